@@ -1,7 +1,9 @@
 /**
- * How far this node has come with each receiver, on its disk before a message leaves: all before the noted one have ended, and that one may have reached the noted nodes.
+ * Records this node's delivery progress for each receiver, on disk, before a message is sent. A note holds a message
+ * number and a list of nodes. All earlier messages have ended, and this message may have reached those nodes.
  *
- * So a process that starts again repeats nothing that has ended, also while the zone cannot remove it; and the node that an agent has moved to is told whom to ask.
+ * A restarted process therefore does not repeat an ended message, even if the zone could not remove it yet. The note
+ * also shows the new host of a moved agent which nodes to ask for a receipt.
  */
 import * as v from 'valibot';
 import type { FormerFeed } from '../../crdt/feed-file.ts';
@@ -15,12 +17,12 @@ const prefix = 'sent ';
 const noteSchema = v.tupleWithRest([v.number(), v.number()], v.custom<NodeId>(isNodeId));
 
 export class DeliveryNotes {
-  /** The last process of this node has left something. */
+  /** Whether the previous process of this node left any notes. */
   readonly isContinued: boolean;
   readonly #entries: SharedEntries;
   readonly #settled: () => Promise<void>;
 
-  /** `entries`: the store `counters`. `settled` resolves when what was written there is on disk. */
+  /** `entries` is the store `counters`. `settled` resolves when the writes to it are on disk. */
   constructor(entries: SharedEntries, former: readonly FormerFeed[], settled: () => Promise<void>) {
     this.#entries = entries;
     this.#settled = settled;
@@ -29,7 +31,7 @@ export class DeliveryNotes {
     this.isContinued = written.length > 0;
   }
 
-  /** Something is kept for this receiver, so that there is a note. */
+  /** Creates the note for a receiver that has a pending message, unless it exists. */
   expect(receiver: string, number: MessageNumber): void {
     if (this.#read(receiver) === undefined) this.#write(prefix + receiver, [...number]);
   }
@@ -39,18 +41,18 @@ export class DeliveryNotes {
     return note !== undefined && compareNumbers(number, note.number) < 0;
   }
 
-  /** It is known that this message has not ended on this node. */
+  /** Returns true if a note shows that this message has not ended on this node. */
   isOpen(receiver: string, number: MessageNumber): boolean {
     return this.#read(receiver) !== undefined && !this.hasEnded(receiver, number);
   }
 
-  /** The nodes that the message may have reached. */
+  /** Returns the nodes that the message may have reached. */
   reached(receiver: string, number: MessageNumber): readonly NodeId[] {
     const note = this.#read(receiver);
     return note !== undefined && compareNumbers(number, note.number) === 0 ? note.nodes : [];
   }
 
-  /** Resolves when it is on disk that the message may reach this node. Rejects with `DATA_DIR_UNUSABLE`. */
+  /** Records that the message may reach `node`, and resolves when that is on disk. Rejects with `DATA_DIR_UNUSABLE`. */
   async sending(receiver: string, number: MessageNumber, node: NodeId): Promise<void> {
     const reached = this.reached(receiver, number);
     if (!reached.includes(node)) this.#entries.set(prefix + receiver, [...number, ...reached, node]);
@@ -61,7 +63,7 @@ export class DeliveryNotes {
     this.#write(prefix + receiver, [epoch, count + 1]);
   }
 
-  /** Nothing is kept for this receiver any more. */
+  /** Deletes the note of a receiver that has no pending messages. */
   forget(receiver: string): void {
     this.#entries.delete(prefix + receiver);
   }
@@ -70,7 +72,7 @@ export class DeliveryNotes {
     try {
       this.#entries.set(key, value);
     } catch {
-      // This node has written too much. The messages go on: their receivers know which ones they have had.
+      // This node has exceeded its storage quota. Delivery continues, because receivers detect duplicates.
     }
   }
 

@@ -2,7 +2,7 @@ import type { FormerFeed } from '../../crdt/feed-file.ts';
 import type { Value } from '../../value.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 
-/** Returns what the last process of this node had written under keys that begin so. */
+/** Returns the entries that the previous process of this node wrote under keys with this prefix. */
 export function formerEntries(
   { self }: SharedEntries,
   former: readonly FormerFeed[],

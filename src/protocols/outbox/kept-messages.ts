@@ -1,6 +1,6 @@
 /**
- * What an outbox keeps, on the disks of its zone: tasks that nobody takes. This node adds them in the order of their numbers, and cancels those that have ended. It reads them once, at
- * its start.
+ * Persists the messages of an outbox in its zone, as tasks that no worker takes. This node adds them in the order of
+ * their numbers, and cancels them when they have ended. It reads the queue only once, at startup.
  */
 import { Backoff } from '../../backoff.ts';
 import { pause } from '../../clock.ts';
@@ -15,17 +15,17 @@ import type { Tasks } from '../coordination/tasks/tasks.ts';
 import { type CoordinationTools, newId } from '../coordination/tools.ts';
 import { compareNumbers, type MessageNumber } from '../messaging/receipts.ts';
 
-/** The queue of the zone in which a node keeps its messages. */
+/** Returns the name of the zone's queue that stores a node's messages. */
 export const outboxOf = (node: NodeId): string => `outbox/${node}`;
 
-/** Returns the node whose outbox the queue is. `queue`: as `queues` names it, with the zone before. */
+/** Returns the node that owns an outbox queue, or undefined for other queues. `queue` may have a zone prefix. */
 export function ownerOfOutbox(queue: string): NodeId | undefined {
   const node = /(?:^|\/)outbox\/(\w+)$/.exec(queue)?.[1];
   return node !== undefined && isNodeId(node) ? node : undefined;
 }
 
 export interface KeptMessage<Item> {
-  /** Begins with its number. The rest is random: nobody else can use the key before. */
+  /** The message number followed by a random suffix, so that no other node can claim the key first. */
   readonly key: string;
   readonly number: MessageNumber;
   readonly item: Item;
@@ -36,27 +36,30 @@ export interface KeptMessage<Item> {
 export interface KeptMessagesParts<Item> {
   readonly tasks: Tasks<Item>;
   readonly owner: NodeId;
-  /** The owner may be malicious, and have added anything. */
+  /** Validates a stored item. The owner may be malicious, and may have stored anything. */
   readonly isItem: (input: unknown) => boolean;
   readonly tools: Pick<CoordinationTools, 'epoch' | 'clock' | 'rng' | 'timeoutMs'>;
-  /** Told of each message that is kept, in order. `isOver`: the zone keeps it no more, though an earlier process may not have sent it. */
+  /**
+   * Called for each stored message, in order. `isOver` means that the zone has removed the message, although an earlier
+   * process may not have sent it.
+   */
   readonly onKept: (message: KeptMessage<Item>, isOver: boolean) => void;
-  /** Resolves when it is on disk which messages have ended. */
+  /** Resolves when the record of ended messages is on disk. */
   readonly settled: () => Promise<void>;
-  /** Told when the zone keeps a message no more. */
+  /** Called when the zone has removed a message. */
   readonly onRemoved: (key: string) => void;
 }
 
 interface Addition<Item> extends PromiseWithResolvers<void> {
   readonly message: KeptMessage<Item>;
   readonly bytes: number;
-  /** On the clock's scale. */
+  /** Monotonic time of the call to `add`. */
   readonly since: number;
-  /** It may be kept, though nobody has said so. */
+  /** The message was submitted with an unknown outcome, so it may be stored. */
   isSent: boolean;
 }
 
-/** Messages of one command, and their bytes: it takes 64 KiB. */
+/** Maximum number and total size of the messages in one command, which is limited to 64 KiB. */
 const maxTogether = 64;
 const maxBytesTogether = 32 * 1024;
 const firstPauseMs = 50;
@@ -68,7 +71,7 @@ export class KeptMessages<Item> {
   readonly #stopping = new AbortController();
   #count = 0;
   #isRead = false;
-  /** In the order of their numbers. */
+  /** Messages waiting to be stored, in the order of their numbers. */
   #additions: Addition<Item>[] = [];
   readonly #ended = new Set<string>();
   #reading: Promise<void> | undefined;
@@ -79,14 +82,14 @@ export class KeptMessages<Item> {
     this.#parts = parts;
   }
 
-  /** Resolves with the key when the message is kept. Rejects as commands to the zone do. */
+  /** Stores a message and resolves with its key. Rejects like any command to the zone. */
   async add(given: Item): Promise<string> {
     const { tools } = this.#parts;
     this.#stopping.signal.throwIfAborted();
     const encoded = encodedWithin(maxValueBytes, 'What an outbox keeps', given);
     const number = [tools.epoch, ++this.#count] as const;
     const key = `${number.join('.')}.${newId(tools)}`;
-    // A copy: what the caller changes later has no effect.
+    // Copy the item, so that later changes by the caller have no effect.
     const message = { key, number, item: decodeStored<Item>(encoded), keptAt: tools.clock.wallNow() };
     const addition = { message, bytes: encoded.length, since: tools.clock.now(), isSent: false };
     const { promise, ...settle } = Promise.withResolvers<void>();
@@ -96,7 +99,7 @@ export class KeptMessages<Item> {
     return key;
   }
 
-  /** Resolves when all that is kept is known here. Rejects as reads of the zone do, and is tried again by itself. */
+  /** Resolves when all stored messages are loaded. Rejects like any read of the zone; a background loop retries. */
   read(): Promise<void> {
     this.#reading ??= this.#read().catch((error: unknown) => {
       this.#reading = undefined;
@@ -105,13 +108,13 @@ export class KeptMessages<Item> {
     return this.#reading;
   }
 
-  /** Asks the zone. Rejects as reads do. */
+  /** Asks the zone whether the message is still stored. Rejects like any read. */
   async isKept(key: string): Promise<boolean> {
     const task = await this.#parts.tasks.get(key, { signal: this.#stopping.signal });
     return task !== undefined && !hasEnded.has(task.state);
   }
 
-  /** Reads what is kept, and adds what waits. Idempotent. */
+  /** Loads the stored messages, then stores the pending ones. Idempotent. */
   start(): void {
     this.#adding ??= this.#work().finally(() => {
       this.#adding = undefined;
@@ -120,7 +123,7 @@ export class KeptMessages<Item> {
     });
   }
 
-  /** The message has ended: it need not be kept any more. */
+  /** Removes an ended message from the zone, in the background. */
   remove(key: string): void {
     this.#ended.add(key);
     this.#startRemoving();
@@ -133,12 +136,12 @@ export class KeptMessages<Item> {
     });
   }
 
-  /** Resolves when the zone has removed all that has ended, or this has stopped. */
+  /** Resolves when the zone has removed all ended messages, or after `stop`. */
   async removed(): Promise<void> {
     await this.#removing;
   }
 
-  /** What has ended is removed before, if that takes no longer than `patienceMs`. */
+  /** Stops, after waiting up to `patienceMs` for the removal of ended messages. */
   async stop(patienceMs: number): Promise<void> {
     await within(this.#parts.tools.clock, patienceMs, this.removed());
     this.#stopping.abort(stopped());
@@ -168,7 +171,7 @@ export class KeptMessages<Item> {
       // An unsafe integer could be rounded up to 17 digits, and the receiver would not recognize its ticket.
       const number = [Number(epoch), Number(count)] as const;
       const isOver = hasEnded.has(state);
-      // Every member can add to this queue, and would speak in the name of this node.
+      // Any member can add to this queue. Its messages must not be sent in the owner's name.
       if (addedBy === owner && number.every(Number.isSafeInteger) && isItem(input)) {
         found.push({ key, number, item: input, keptAt: addedAt, isOver });
       } else if (!isOver) this.remove(key);
@@ -201,7 +204,10 @@ export class KeptMessages<Item> {
     }
   }
 
-  /** Tells callers that have waited for long. What may be kept is added again until that is known, or a later message could go first. */
+  /**
+   * Rejects the callers that have waited too long. A message that may be stored is still retried until the outcome is
+   * known. Otherwise a later message could overtake it.
+   */
   #refuseLate(error: unknown): void {
     const { clock, timeoutMs } = this.#parts.tools;
     const late = clock.now() - timeoutMs / 2;
@@ -218,7 +224,7 @@ export class KeptMessages<Item> {
     while (this.#ended.size > 0 && !signal.aborted) {
       const some = [...this.#ended.values().take(maxTogether)];
       try {
-        await settled().catch(() => undefined); // Health tells of a full disk.
+        await settled().catch(() => undefined); // The health check reports a full disk.
         await Promise.all(some.map((key) => tasks.cancel(key, { signal })));
         for (const key of some) {
           this.#ended.delete(key);
@@ -236,7 +242,7 @@ export class KeptMessages<Item> {
   }
 }
 
-/** No other try helps before somebody has joined the groups. */
+/** Returns whether the zone has two rival validator groups. Retrying is useless until they are merged. */
 const isRival = (error: unknown): boolean => isQuorateError(error, 'REJECTED') && error.data['reason'] === 'two-groups';
 
 const notTried = (cause: QuorateError): QuorateError =>

@@ -1,7 +1,10 @@
 /**
- * Outboxes of devices that do not come back: when one has been away for long, another node of its zone sends what it has left.
+ * Sends the messages of absent nodes. When a node has been away for a long time, another node of its zone takes over
+ * its outbox.
  *
- * The nodes of a zone take turns (`ownerOf`) until one has the lock of that outbox: so one that does nothing holds up nobody, and no two send at a time. When the device is there again, the node finishes the messages that are under way, and the device waits until the lock is free.
+ * The nodes of the zone take turns (`ownerOf`) until one acquires the lock of that outbox. An idle node therefore
+ * cannot block delivery, and only one node sends at a time. When the owner returns, the substitute finishes the
+ * messages in flight, and the owner waits until the lock is free.
  */
 import { every } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -14,17 +17,17 @@ import { outboxOf, ownerOfOutbox } from './kept-messages.ts';
 import { awayMs, type MeshOutbox } from './mesh-outbox.ts';
 
 const lookMs = 60_000;
-/** Outboxes that are watched, and those that this node sends for. Members can invent nodes; the others wait until there is room. */
+/** Maximum numbers of outboxes to track and to take over. Members can invent nodes, so any excess has to wait. */
 const maxAway = 1_024;
 const maxTaken = 64;
-/** How long messages that are under way may take before this node gives up the lock. It can hold up a mesh that stops. Milliseconds. */
+/** Time that messages in flight get before this node releases the lock, in milliseconds. It can delay shutdown. */
 const finishMs = 10_000;
 
 export interface LeftOutboxesParts {
   readonly coordination: Pick<Coordination, 'queues' | 'lock'>;
   readonly tools: Pick<CoordinationTools, 'self' | 'zone' | 'clock'>;
   readonly entries: Pick<SharedEntries, 'nodes' | 'onNodes' | 'zoneOf'>;
-  /** Makes the outbox that sends for another node. */
+  /** Creates an outbox that sends on behalf of another node. */
   readonly make: (node: NodeId) => MeshOutbox;
 }
 
@@ -35,7 +38,7 @@ interface Taken {
 
 export class LeftOutboxes {
   readonly #parts: LeftOutboxesParts;
-  /** Nodes that are away → since when they were seen to be, on the clock's scale. */
+  /** For each absent node, the monotonic time at which it was first seen to be absent. */
   readonly #away = new Map<NodeId, number>();
   readonly #taken = new Map<NodeId, Taken>();
   #isStopped = false;
@@ -44,7 +47,7 @@ export class LeftOutboxes {
   constructor(parts: LeftOutboxesParts) {
     this.#parts = parts;
     const { tools, entries } = parts;
-    // Without a quorum of the zone nothing is read; the next look may.
+    // The read fails while the zone has no quorum. The next poll tries again.
     const stopLooking = every(tools.clock, lookMs, () => this.#look().catch(() => undefined));
     const leaveThoseThere = (): void => {
       if (this.#away.size === 0) return;
@@ -53,7 +56,7 @@ export class LeftOutboxes {
     this.#unsubscribe = [stopLooking, entries.onNodes(leaveThoseThere)];
   }
 
-  /** Those that this node sends for. */
+  /** Returns the outboxes that this node has taken over. */
   all(): Iterable<MeshOutbox> {
     return [...this.#taken.values()].map(({ outbox }) => outbox);
   }
@@ -90,7 +93,7 @@ export class LeftOutboxes {
   async #take(node: NodeId): Promise<void> {
     const { coordination, make } = this.#parts;
     const lock = await coordination.lock(outboxOf(node), { scope: 'zone', wait: false }).catch(() => undefined);
-    if (lock === undefined) return; // Another node sends.
+    if (lock === undefined) return; // Another node has taken it over.
     if (this.#isStopped || !this.#away.has(node)) return lock.release();
     const taken = { outbox: make(node), lock };
     this.#taken.set(node, taken);

@@ -1,7 +1,9 @@
 /**
- * The outbox of a node. Its zone keeps what is in it (`kept-messages.ts`); this node sends it whenever the receiver can be reached, to each receiver in order and one at a time.
+ * The outbox of a node. The zone stores its messages (`kept-messages.ts`). This node sends them whenever the receiver
+ * is reachable, in order and one at a time per receiver.
  *
- * A message is repeated until there is an answer. The receiver knows by its number whether it has had it (`shared-receipts.ts`), so no clock decides whether it runs.
+ * A message is retried until it is answered. The receiver detects duplicates by message number (`shared-receipts.ts`),
+ * so deduplication does not depend on clocks.
  */
 import * as v from 'valibot';
 import { checkCall, numberFrom, wholeFrom } from '../../arguments.ts';
@@ -34,35 +36,41 @@ import { type KeptMessage, KeptMessages, outboxOf, ownerOfOutbox } from './kept-
 import type { Kept, Outbox, OutboxEntry, OutboxOptions, Undelivered } from './outbox.ts';
 
 export interface OutboxParts {
-  /** Whose messages it sends. Default: those of this node. */
+  /** The node whose messages this outbox sends. Default: this node. */
   readonly owner?: NodeId;
   readonly coordination: Coordination;
-  /** Of the validators of the whole mesh. */
+  /** The tools for the validators of the whole mesh, not of the zone. */
   readonly tools: CoordinationTools;
   readonly registry: Pick<Registry, 'find' | 'lookup'>;
   readonly messaging: Pick<LocalMessaging, 'call' | 'callAt'>;
   /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly former: readonly FormerFeed[];
-  /** Resolves when what this node has written there is on disk. */
+  /** Resolves when this node's writes to `entries` are on disk. */
   readonly settled: () => Promise<void>;
   readonly onUndelivered: (lost: Undelivered) => void;
 }
 
 const day = 86_400_000;
-/** A clock may be years behind until there is a link. So nothing is dropped before it was kept for so long by this process, milliseconds. */
+/**
+ * A message expires only after this process has tried it for this long, or for its `keepMs` if that is shorter. A
+ * device's clock may be years behind until it has a link. Milliseconds.
+ */
 const leastMs = 3_600_000;
-/** Then another node of the zone may soon take over (`left-outboxes.ts`), so this one asks the zone before it sends. Milliseconds. */
+/**
+ * After this long, this node checks with the zone before it sends, because another node may soon take over
+ * (`left-outboxes.ts`). Milliseconds.
+ */
 const sureMs = 300_000;
-/** A device may be off or start again for so long before another node sends for it; a guess. Milliseconds. */
+/** How long a node may be absent before another node takes over its outbox, in milliseconds. A guess. */
 export const awayMs = 600_000;
 /** After a partition, the former host of an agent may become reachable this much later than the new one; a guess. Milliseconds. */
 const rejoinMs = 2_000;
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
-/** How many that have ended `list` tells. */
+/** Maximum number of ended messages that `list` returns. */
 const maxEnded = 1_000;
-/** How long removing what was applied may hold up a mesh that stops. Milliseconds. */
+/** Longest time that removing ended messages may delay shutdown, in milliseconds. */
 const removeMs = 1_000;
 
 type Kind = 'cast' | 'task' | 'result';
@@ -73,7 +81,7 @@ interface Item {
   /** Message, task or result. */
   readonly value: Value;
   readonly method?: string | undefined;
-  /** Of the task that the result is for. */
+  /** The task that a result belongs to. */
   readonly task?: Pick<Task, 'key' | 'token'> | undefined;
   /** Wall clock, milliseconds since 1970. */
   readonly until: number;
@@ -84,11 +92,14 @@ interface Sending {
   readonly message: KeptMessage<Item>;
   readonly receiver: string;
   readonly applied: PromiseWithResolvers<void>;
-  /** On the clock's scale. */
+  /** Monotonic time at which this process queued the message. */
   readonly since: number;
-  /** When it was certainly still to be sent by this node: monotonic clock, and wall clock, which goes on while a machine sleeps. */
+  /**
+   * When this node last confirmed that it is responsible for the message. It includes the wall clock, which keeps
+   * running while the machine sleeps.
+   */
   sureAt: readonly [now: number, wallNow: number];
-  /** The nodes that it may have reached. */
+  /** The nodes that the message may have reached. */
   reached: readonly NodeId[];
   state: OutboxEntry['state'];
   error: string | undefined;
@@ -110,13 +121,13 @@ const castArguments = v.object({ ...keeping, agent: givenName, method: v.optiona
 const taskArguments = v.object({ ...keeping, queue: givenName });
 const itemSchema = v.object({
   kind: v.picklist(['cast', 'task', 'result']),
-  // A task that this node added to its own outbox would be sent in its name.
+  // Otherwise the owner could make this node add a task to its own outbox, and send that in its own name.
   to: v.pipe(
     givenName,
     v.check((to) => ownerOfOutbox(to) === undefined),
   ),
   method: v.optional(givenName),
-  // Its fields become part of a command.
+  // Strict, because these fields are copied into a command.
   task: v.optional(v.strictObject({ key: v.unknown(), token: v.unknown() })),
   until: v.number(),
   keepMs: numberFrom(1, 30 * day),
@@ -124,25 +135,25 @@ const itemSchema = v.object({
 
 export class MeshOutbox implements Outbox {
   readonly #parts: OutboxParts;
-  /** Undefined for this node. */
+  /** The node on whose behalf this outbox sends, or undefined for this node's own outbox. */
   readonly #owner: NodeId | undefined;
   readonly #kept: KeptMessages<Item>;
   readonly #notes: DeliveryNotes;
   readonly #stopping = new AbortController();
-  /** Those in which this node sends for others. */
+  /** Returns the outboxes that this node has taken over from absent nodes. */
   others: () => Iterable<MeshOutbox> = () => [];
-  /** By key, in the order of their numbers. */
+  /** Pending messages by key, in the order of their numbers. */
   readonly #open = new Map<string, Sending>();
-  /** The latest last. */
+  /** Ended messages by key, newest last. */
   readonly #ended = new Map<string, Sending>();
-  /** By receiver, the next one first. */
+  /** Pending messages by receiver, in sending order. */
   readonly #lines = new Map<string, Sending[]>();
-  /** One for each line, until it is empty. */
+  /** One sending loop per receiver with pending messages. */
   readonly #senders = new Set<Promise<void>>();
   #isFinishing = false;
-  /** When the zone has answered last. */
+  /** The time of the zone's last reply. */
   #heardAt: readonly [number, number];
-  /** When it answered again after so long that another node may have sent what was kept before. On the clock's scale. */
+  /** Monotonic time of the first reply after a gap so long that another node may have taken over the outbox. */
   #backAt = Number.NEGATIVE_INFINITY;
 
   constructor(parts: OutboxParts) {
@@ -172,7 +183,7 @@ export class MeshOutbox implements Outbox {
 
   async addTask(queue: string, task: NewTask, options: OutboxOptions = {}): Promise<Kept> {
     const { keepMs, signal } = checkCall('outbox.addTask', taskArguments, options, { queue });
-    // Checks the task now: the link may not be back for days.
+    // Validate the task now, because the link may be down for days.
     const { key } = newTaskCommand(this.#parts.tools, task);
     const named = { ...task, key } as unknown as Value;
     return this.#keep({ kind: 'task', to: queue, value: named }, keepMs, signal);
@@ -206,17 +217,20 @@ export class MeshOutbox implements Outbox {
     for (const other of this.others()) yield* other.list();
   }
 
-  /** An earlier process of this node has left something to be sent. */
+  /** Whether an earlier process of this node left messages to send. */
   get isContinued(): boolean {
     return this.#notes.isContinued;
   }
 
-  /** Sends what is kept, from now on. Idempotent. */
+  /** Starts sending the stored messages. Idempotent. */
   start(): void {
     this.#kept.start();
   }
 
-  /** Begins no more messages, and waits until those under way have ended and the zone knows it: the node that sends next would repeat them. */
+  /**
+   * Starts no more deliveries, and waits up to `patienceMs` until those in flight have ended and the zone has removed
+   * them. Otherwise the next sender would repeat them.
+   */
   async finish(patienceMs: number): Promise<void> {
     this.#isFinishing = true;
     await within(this.#parts.tools.clock, patienceMs, Promise.all(this.#senders));
@@ -240,7 +254,7 @@ export class MeshOutbox implements Outbox {
     return { key, applied: neverUnhandled(applied) };
   }
 
-  /** Puts a message in line for its receiver. */
+  /** Queues a message for its receiver. */
   #take(message: KeptMessage<Item>, isOver: boolean): void {
     const { key, number, item } = message;
     const receiver = `${item.kind === 'cast' ? 'agent' : 'queue'}${this.#owner === undefined ? '' : ` of ${this.#owner}`} ${item.to}`;
@@ -255,7 +269,7 @@ export class MeshOutbox implements Outbox {
     this.#hear();
     const since = this.#parts.tools.clock.now();
     const { epoch } = this.#parts.tools;
-    // Another node may be sending what an earlier process has kept.
+    // Another node may be sending the messages that an earlier process stored.
     const sureAt = this.#owner === undefined && number[0] === epoch ? this.#heardAt : never;
     const reached = this.#notes.reached(receiver, number);
     const sending: Sending = {
@@ -277,7 +291,8 @@ export class MeshOutbox implements Outbox {
     for (let next = line[0]; next !== undefined; next = line[0]) {
       const sent = during(this.#parts.tools.telemetry, delivery, () => this.#send(next));
       const outcome = await sent.catch((error: unknown) => ({ error }));
-      if (outcome === 'kept' || this.#stopping.signal.aborted) return; // What has not ended is sent after the next start.
+      // Pending messages are sent after the next start.
+      if (outcome === 'kept' || this.#stopping.signal.aborted) return;
       line.shift();
       if (line.length === 0) this.#lines.delete(receiver);
       this.#end(next, outcome === 'applied' ? undefined : outcome);
@@ -305,7 +320,7 @@ export class MeshOutbox implements Outbox {
     this.#kept.remove(key);
   }
 
-  /** Resolves when the message has been applied, or is left to another node. Rejects when it was refused, or could not be applied in time. */
+  /** Resolves when the message has been applied, or is left to another node. Rejects if it is refused or expires. */
   async #send(sending: Sending): Promise<'applied' | 'kept'> {
     const { clock, rng } = this.#parts.tools;
     const { to, until, keepMs } = sending.message.item;
@@ -320,7 +335,10 @@ export class MeshOutbox implements Outbox {
     return 'kept';
   }
 
-  /** Returns false while the zone does not say, or another node sends. Throws `GRANT_LOST` when another node has sent it. */
+  /**
+   * Returns whether this node may send the message now. That is false while the zone is unreachable or another node
+   * holds the outbox. Throws `GRANT_LOST` if the message was cancelled, or another node has sent it.
+   */
   async #isOurs(sending: Sending): Promise<boolean> {
     const { message, sureAt } = sending;
     const now = this.#now();
@@ -338,7 +356,7 @@ export class MeshOutbox implements Outbox {
     }
   }
 
-  /** Whether another node still holds the lock of this outbox (`left-outboxes.ts`). Rejects as reads do. */
+  /** Returns whether another node holds the lock of this outbox (`left-outboxes.ts`). Rejects like any read. */
   async #isSentByOther(): Promise<boolean> {
     if (this.#owner !== undefined) return false;
     const { coordination, tools } = this.#parts;
@@ -346,7 +364,7 @@ export class MeshOutbox implements Outbox {
     return lock !== undefined && lock.holders.length > 0;
   }
 
-  /** The zone has just answered. */
+  /** Records that the zone has just replied. */
   #hear(): void {
     const now = this.#now();
     if (gapOf(this.#heardAt, now) >= awayMs) this.#backAt = now[0];
@@ -358,7 +376,7 @@ export class MeshOutbox implements Outbox {
     return [clock.now(), clock.wallNow()];
   }
 
-  /** Returns false while the receiver cannot be reached. Throws what it refuses. */
+  /** Makes one delivery attempt. Returns false if the receiver is unreachable, and throws if it refuses. */
   async #apply(sending: Sending): Promise<boolean> {
     const { tools } = this.#parts;
     const { number, item } = sending.message;
@@ -400,7 +418,7 @@ export class MeshOutbox implements Outbox {
       await pause(tools.clock, rejoinMs, this.#stopping.signal);
     if (registry.lookup(to)?.node !== node) return false;
     const idempotencyKey = ticketText({ number, owner: this.#owner, former });
-    // Repeated by this outbox only, which knows where the agent is then.
+    // Only this outbox retries, because it must look up the agent's host before each attempt.
     const options = { idempotencyKey, retries: 0, ...(method !== undefined && { method }) };
     // Only a former host knows whether the handler still runs there, and its receipt may not have reached `node` yet.
     const asked = others.findLast((other) => entries.standing(other) === 'live') ?? node;
@@ -419,7 +437,7 @@ export class MeshOutbox implements Outbox {
   }
 }
 
-/** Each message begins a trace. Otherwise all would belong to the trace of the first one in line. */
+/** Describes the span of one delivery. Without it, all messages would share the trace of the first in the queue. */
 const delivery = (): Work => ({ name: 'deliver from outbox', kind: 'internal', details: {} });
 
 const never = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY] as const;
@@ -432,7 +450,7 @@ const cancelled = (to: string): QuorateError =>
     `Somebody has cancelled this before '${to}' got it, or another node of the zone has sent it while this one was off. Ask before you send it again.`,
     { to, reason: 'cancelled' },
   );
-/** That node tells what it cannot deliver. */
+/** Returns the error for a message that another node sent. That node reports any failed delivery. */
 const takenOver = (to: string): QuorateError =>
   new QuorateError('GRANT_LOST', `Another node of the zone has sent this to '${to}' while this one was away.`, {
     to,

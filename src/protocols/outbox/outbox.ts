@@ -1,7 +1,9 @@
 /**
- * What this node sends as soon as it can: kept on disk while the link to the rest of the mesh is down, even across restarts, and applied once.
+ * Messages that this node sends as soon as it can. They stay on disk while the link to the rest of the mesh is down,
+ * even across restarts, and are applied once.
  *
- * For devices that must not lose what they did while they were alone: a till that reports its sales, a robot that hands in results.
+ * The outbox is for devices that must not lose work done offline, such as a till that reports sales or a robot that
+ * submits results.
  */
 import type { NodeId } from '../../node-id.ts';
 import type { AgentId, Value } from '../../value.ts';
@@ -18,30 +20,33 @@ export interface Outbox {
    * await report.applied(); // Only where you want to wait until it has arrived.
    */
   cast(agent: AgentId, message: unknown, options?: OutboxOptions & { readonly method?: string }): Promise<Kept>;
-  /** Keeps a task for a queue of the whole mesh. Throws like `cast`. */
+  /** Stores a task for a mesh-wide queue. Throws like `cast`. */
   addTask(queue: string, task: NewTask, options?: OutboxOptions): Promise<Kept>;
   /**
-   * Keeps the result of a task that this node took from a queue of the whole mesh. Take such tasks with a long `leaseMs`: when the lease ends before the result arrives, another worker gets the
-   * task, and the result is refused.
+   * Stores the result of a task that this node took from a mesh-wide queue. Take such tasks with a long `leaseMs`. If
+   * the lease expires before the result arrives, another worker gets the task, and the result is rejected.
    */
   finishTask(queue: string, task: Pick<Task, 'key' | 'token'>, result: unknown, options?: OutboxOptions): Promise<Kept>;
   /**
-   * Lists the last 1,000 entries that were applied or failed since this node started, then those that still wait. The first read needs the
-   * zone's validators, and rejects if they do not answer.
+   * Lists the last 1,000 entries that were applied or failed since this node started, then the pending ones. The first
+   * read needs the zone's validators, and rejects if they do not answer.
    */
   list(): AsyncIterable<OutboxEntry>;
 }
 
 export interface OutboxOptions {
-  /** How long to keep it at most, milliseconds, up to 30 days. Then it is dropped, and the event `undelivered` reports it. Default: 7 days. */
+  /**
+   * How long to keep the entry, in milliseconds, up to 30 days. After that it is dropped, and the event `undelivered`
+   * reports it. Default: 7 days.
+   */
   readonly keepMs?: number;
   readonly signal?: AbortSignal;
 }
 
-/** Something that is kept until it is applied. */
+/** A stored message, task or result. */
 export interface Kept {
   readonly key: string;
-  /** Waits until it has been applied. Throws `HANDLER_FAILED` when it was refused or has expired; the message says why. */
+  /** Waits until the entry has been applied. Throws `HANDLER_FAILED`, with the reason, if it was refused or expired. */
   applied(options?: { readonly signal?: AbortSignal }): Promise<void>;
 }
 
@@ -59,11 +64,11 @@ export interface OutboxEntry {
   readonly keptUntil: number;
 }
 
-/** Something was dropped before it could be applied, or was refused. */
+/** Reports an entry that expired or was refused. */
 export interface Undelivered {
   readonly key: string;
   readonly to: string;
   readonly error: string;
-  /** What was kept: the message, the task or the result. */
+  /** The stored message, task or result. */
   readonly value: Value;
 }

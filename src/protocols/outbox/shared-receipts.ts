@@ -1,8 +1,9 @@
 /**
- * Receipts in the entries that all nodes share: for each sender and agent the number of the last message that has ended on this node, and what went wrong with it.
+ * Delivery receipts, stored in the shared entries. For each sender and agent, a receipt holds the number of the last
+ * message that ended on this node, and its error if it failed.
  *
- * They are on this node's disk, so it knows them when it starts again. Other nodes read them when the agent has moved, and believe only the nodes that the sender names: no member can
- * have a message of another one taken for applied.
+ * Receipts are on disk, so they survive a restart. When an agent has moved, its new host reads the receipts of the
+ * former hosts. It trusts only the nodes that the sender names, so no other member can mark a message as applied.
  */
 import * as v from 'valibot';
 import type { FormerFeed } from '../../crdt/feed-file.ts';
@@ -23,11 +24,14 @@ import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { formerEntries } from './former-entries.ts';
 
 const prefix = 'applied ';
-/** On one node, bytes: a quarter of what it may write, so that others cannot take its room. When there are more, the sender that has most loses its oldest. */
+/**
+ * Maximum size of all receipts on one node, in bytes. It is a quarter of the node's quota, so that senders cannot
+ * exhaust that. Above it, the sender that uses the most space loses its oldest receipt.
+ */
 export const maxReceiptBytes = 1024 * 1024;
-/** Of one sender: about 2,000 agents. */
+/** Maximum size of one sender's receipts, in bytes: enough for about 2,000 agents. */
 export const maxSenderBytes = maxReceiptBytes / 4;
-/** Of an entry, beside its key and value: above what it takes. */
+/** Upper bound of an entry's size, excluding its key and value. */
 const overheadBytes = 40;
 const maxErrorText = 300;
 
@@ -38,14 +42,14 @@ export interface SharedReceiptsParts {
   /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly former: readonly FormerFeed[];
-  /** Puts on disk what was written. */
+  /** Flushes the written entries to disk. */
   readonly settle: () => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
 interface OfSender {
   readonly sender: string;
-  /** Key → bytes, the oldest first. */
+  /** The size of each receipt in bytes, by key, oldest first. */
   readonly sizes: Map<string, number>;
   bytes: number;
 }
@@ -84,7 +88,7 @@ export class SharedReceipts implements Receipts {
     if (ticket === undefined) return;
     const key = keyOf(senderOf(callerNode), ticket.owner, agent);
     const { entries, settle } = this.#parts;
-    // One that its sender has given up may end after a later one.
+    // A message that its sender abandoned may end after a later one. Keep the later receipt.
     if (outcomeIn(entries.own(key), ticket.number, agent) !== undefined) return;
     const error = 'error' in outcome ? [outcome.error.message.slice(0, maxErrorText).toWellFormed()] : [];
     this.#write(key, [...ticket.number, ...error]);
@@ -96,7 +100,7 @@ export class SharedReceipts implements Receipts {
     const sender = key.split(/[ /]/, 2)[1] as string;
     const own = this.#bySender.get(sender) ?? { sender, sizes: new Map<string, number>(), bytes: 0 };
     this.#bySender.set(sender, own);
-    this.#forget(own, key); // The latest is the last.
+    this.#forget(own, key); // Re-inserting the key makes it the newest.
     const bytes = overheadBytes + Buffer.byteLength(key) + Buffer.byteLength(JSON.stringify(receipt) ?? '');
     own.sizes.set(key, bytes);
     own.bytes += bytes;
@@ -128,11 +132,14 @@ export class SharedReceipts implements Receipts {
   }
 }
 
-/** What a node has sent for another one counts for itself only: it cannot have messages of that one taken for applied. */
+/**
+ * Returns the key of a receipt. Messages sent on behalf of `owner` have their own key, so that a substitute cannot mark
+ * the owner's messages as applied.
+ */
 const keyOf = (sender: NodeId, owner: NodeId | undefined, agent: AgentId): string =>
   `${prefix}${sender}${owner === undefined ? '' : `/${owner}`} ${agent}`;
 
-/** How the message ended, if the receipt is for it or a later one. */
+/** Returns the outcome of the message, if the receipt is for this message or a later one. */
 function outcomeIn(receipt: unknown, number: MessageNumber, agent: AgentId): HandlerOutcome | undefined {
   const { success, output } = v.safeParse(receiptSchema, receipt);
   if (!success) return undefined;

@@ -1,9 +1,11 @@
 /**
- * One run on its owner. The code of the workflow is run from its beginning, and its calls are numbered. A call whose outcome is in the journal gets it; any other is done, and
- * its outcome is written before the code hears of it.
+ * Executes one run on the node that owns it. The workflow code always runs from the start, and its calls are numbered.
+ * A call whose outcome is in the journal receives that outcome. Any other call is performed, and its outcome is written
+ * to the journal before the code receives it.
  *
- * The code hears all outcomes in the order of the journal, one at a time. So it makes the same calls under the same numbers each time, also where several are under way; a call
- * with another name than the journal has under its number shows that the code has changed.
+ * The code receives outcomes one at a time, in journal order. Each replay therefore makes the same calls under the same
+ * numbers, even with concurrent calls. If the name of a call differs from the journal's entry for that number, the code
+ * has changed.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -44,13 +46,16 @@ export interface ExecutionParts {
   readonly workflow: string;
   readonly token: number;
   readonly code: (execution: Execution, input: Value) => unknown;
-  /** For the steps of all runs of this code here. */
+  /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Slots;
-  /** How steps of this run ended here, until it is in the journal: another node may have the run meanwhile, and this one get it back. */
+  /**
+   * Outcomes of steps that ran on this node and are not in the journal yet. They outlive the execution, because this
+   * node may lose the run and get it back.
+   */
   readonly outcomes: Map<string, Written>;
-  /** How long this node keeps its runs without a word. */
+  /** How long this node keeps its runs without renewing its lease. */
   readonly leaseMs: number;
-  /** Agreed time, as far as this node knows. */
+  /** Returns this node's estimate of agreed time. */
   readonly agreedNow: () => number;
 }
 
@@ -61,7 +66,7 @@ interface Call {
 }
 
 export interface CallTerms {
-  /** Does what is called for, and writes the outcome. `isKnown`: the journal has it already that the run waits. */
+  /** Performs the call and writes its outcome. `isKnown` is true if the journal already records the wait. */
   readonly begin: (number: number, isKnown: boolean) => void;
   readonly errorOf: (failure: Failure) => Error;
   readonly undo?: ((result: Value, context: StepContext) => unknown) | undefined;
@@ -71,44 +76,47 @@ export interface CallTerms {
 type Tries = Omit<StepOptions<never>, 'undo'>;
 
 const longestBackoffMs = 60_000;
-/** A step, or its undoing, at which a run has lost so many nodes in a row is taken for one that ends their processes. As with tasks. */
+/** A step or undo that has lost this many nodes in a row is assumed to crash them. Tasks use the same limit. */
 const maxLosses = 16;
-/** With these a run goes on. */
+/** Entries that show progress, and so reset the count of lost nodes. */
 const steps: ReadonlySet<string> = new Set(['done', 'failed', 'undone', 'notUndone', 'failing', 'cancel', 'resume']);
-/** How long the code may take to ask for what the journal has next, milliseconds. A guess: nothing but steps should take time. */
+/**
+ * Time allowed for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take
+ * time.
+ */
 const stallMs = 30_000;
 
 export class Execution {
   readonly id: string;
   readonly #parts: ExecutionParts;
-  /** This node does not go on with the run any more. */
+  /** Aborts when this node stops executing the run. */
   readonly #over = new AbortController();
-  /** No step is wanted any more: that, or what is done will be undone. */
+  /** Aborts together with `#over`, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new AbortController();
-  /** This node stops: a step that waits for its next try is left to another one. */
+  /** Aborts at shutdown. A step that waits for a retry is left to another node. */
   readonly #leaving = new AbortController();
   readonly #calls: Call[] = [];
   readonly #journal: OwnJournal;
-  /** How many nodes have lost the run since anything was done: what begins now may be what ends them. */
+  /** Nodes that lost the run since its last progress. The next step may be what crashed them. */
   #losses = 0;
-  /** What the journal says of calls, by number. */
+  /** The names of the calls in the journal, by number. */
   readonly #names = new Map<number, string>();
   readonly #settled = new Set<number>();
   readonly #undone = new Set<number>();
-  /** How many entries the code knows the outcome of. */
+  /** The number of journal entries delivered to the code. */
   #delivered = 0;
   #isDelivering = false;
-  /** The code hears nothing any more. */
+  /** When set, the code receives no more outcomes. */
   #isFrozen = false;
-  /** What the code ended with. */
+  /** The entry for the result or error of the code, until it is written. */
   #end: Written | undefined;
   readonly #running = new Set<Promise<void>>();
-  /** Those of them that wait for child runs, which go on without this node. */
+  /** The members of `#running` that wait for child runs. Child runs continue without this node. */
   readonly #children = new WeakSet<Promise<void>>();
-  /** Resolved while steps may begin. */
+  /** Resolved while steps may start. */
   #going = Promise.withResolvers<void>();
   readonly #stall: Alarm;
-  /** When the latest call ended; 0 before the code runs. */
+  /** The time at which the latest call ended; 0 before the code runs. */
   now = 0;
 
   constructor(parts: ExecutionParts) {
@@ -128,7 +136,7 @@ export class Execution {
     });
   }
 
-  /** Has steps wait before they begin. */
+  /** Blocks new steps until `#going` is resolved. */
   #hold(): void {
     this.#going = Promise.withResolvers();
     ignorePromise(this.#going.promise);
@@ -141,7 +149,8 @@ export class Execution {
   /** Reads the journal and runs the code. */
   async start(): Promise<void> {
     await this.#journal.read(1);
-    // Otherwise steps that last longer than the lease, and let nothing else run, would be done again and again.
+    // Write the outcomes left from an earlier ownership first. Otherwise a step that blocks the event loop for longer
+    // than the lease would be repeated forever.
     for (const outcome of this.#parts.outcomes.values()) void this.write(outcome);
     await this.#journal.written();
     const [first] = this.#journal.entries;
@@ -151,15 +160,15 @@ export class Execution {
     void this.#deliver();
   }
 
-  /** The journal has so many entries now. */
+  /** Reads new entries until the local journal has `length` entries. */
   hear(length: number): void {
     void this.#journal.read(length);
   }
 
-  /** Begins no other step, and resolves when those under way have ended and are written. */
+  /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
   async drain(): Promise<void> {
     this.#leaving.abort(stopped());
-    this.#going.reject(stopped()); // Steps of a paused run wait for this one.
+    this.#going.reject(stopped()); // The steps of a paused run are waiting on this promise.
     this.#hold();
     this.#going.reject(stopped());
     const steps = (): Promise<void>[] => [...this.#running].filter((one) => !this.#children.has(one));
@@ -167,18 +176,18 @@ export class Execution {
     await this.#journal.written();
   }
 
-  /** Does nothing more for this run. Its code stands still for ever, as if the process had ended. */
+  /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
   stop(reason: unknown): void {
     this.#over.abort(reason);
     this.#ending.abort(reason);
     this.#stall.cancel();
   }
 
-  /** Resolves with what the journal has for the next number, or will have. */
+  /** Registers the next call, and resolves with its outcome once that is in the journal. */
   call(name: string, terms: CallTerms): Promise<Value> {
     if (inStep.getStore() === this) throw calledInStep(this.id, name);
     const { promise, resolve, reject } = Promise.withResolvers<Value>();
-    // One that nobody awaits may fail.
+    // The code may never await this promise.
     ignorePromise(promise);
     const number = this.#calls.length;
     const written = this.#names.get(number);
@@ -194,31 +203,31 @@ export class Execution {
     return promise;
   }
 
-  /** Runs a step until it has succeeded or all tries have failed, and writes how it ended. */
+  /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
   perform(number: number, name: string, run: (context: StepContext) => unknown, options: Tries, isChild = false): void {
     if (!isChild && this.#losses >= maxLosses) {
       this.#refuse({ call: number + 1, was: name, losses: this.#losses });
       return;
     }
-    // A child run may need the slot in which this one would wait for it.
+    // Waiting for a child takes no slot, because the child run may need that slot.
     const slots = isChild ? undefined : this.#parts.slots;
     const terms = { key: this.#keyOf(number), ...options, name };
     const performing = this.#try(run, terms, this.#ending.signal, slots)
       .then((tried) => void this.#writeOutcome({ ...tried, call: number, name }))
-      // Nobody wants it any more. It failed, or did not begin, so there is nothing to undo.
+      // The step was abandoned. It failed or never started, so there is nothing to undo.
       .catch(() => undefined)
       .finally(() => this.#running.delete(performing));
     this.#running.add(performing);
     if (isChild) this.#children.add(performing);
   }
 
-  /** Runs `act` at this agreed time, if the run still wants it then. */
+  /** Calls `act` at the given agreed time, unless the run is ending by then. */
   at(time: number, act: () => void): void {
     const waitMs = Math.max(0, time - this.#parts.agreedNow());
     pause(this.#parts.tools.clock, waitMs, this.#ending.signal).then(act, () => undefined);
   }
 
-  /** Resolves when all that was written is in the journal. */
+  /** Resolves when this entry and all earlier ones are in the journal. */
   write(entry: Written): Promise<void> {
     return this.#journal.write(entry);
   }
@@ -276,7 +285,7 @@ export class Execution {
         const value = encodedWithin(maxValueBytes, 'The result of a step', await tried);
         return { kind: 'done', value, tries: attempt };
       } catch (error) {
-        // It would lose the run each time.
+        // The step blocked the event loop until the lease was lost. A retry would do the same.
         if (blocked !== undefined && this.#over.signal.aborted) {
           return { kind: 'failed', value: encodeFailure(blocked), tries: attempt };
         }
@@ -294,7 +303,7 @@ export class Execution {
 
   #workOn(step: string, key: string): Work {
     const { workflow } = this.#parts;
-    // The run may have begun in a process that is gone, so its steps belong to what has started it.
+    // The process that started the run may be gone, so the parent span comes from the journal.
     const { name: traceparent } = this.#journal.entries[0] ?? {};
     const labels = { 'quorate.workflow': workflow, 'quorate.step': step };
     return {
@@ -306,7 +315,7 @@ export class Execution {
     };
   }
 
-  /** Waits until a step may begin. */
+  /** Waits until the run is not paused and a slot is free. */
   async #enter(slots: Slots | undefined, unwanted: AbortSignal): Promise<void> {
     for (;;) {
       const going = this.#going;
@@ -317,7 +326,7 @@ export class Execution {
     }
   }
 
-  /** Tells the code what the journal says, entry by entry; each time the code does what follows before it hears the next. */
+  /** Delivers journal entries to the code one by one. The code reacts to each before it receives the next. */
   async #deliver(): Promise<void> {
     if (this.#isDelivering || this.now === 0) return;
     this.#isDelivering = true;
@@ -339,7 +348,7 @@ export class Execution {
     }
   }
 
-  /** The next entry, if the code has asked for it. */
+  /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
   #next(): Entry | undefined {
     const entry = this.#journal.entries[this.#delivered];
     const isOutcome = entry?.kind === 'done' || entry?.kind === 'failed';
@@ -381,7 +390,7 @@ export class Execution {
         const isUndone = tried.kind === 'done';
         await this.#writeOutcome({ kind: isUndone ? 'undone' : 'notUndone', call: number, name, value: tried.value });
       } catch {
-        return; // Another node goes on with it.
+        return; // Another node continues the undo.
       }
     }
     await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
@@ -393,11 +402,11 @@ export class Execution {
       this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '' });
   }
 
-  /** The run goes on when a person resumes it. */
+  /** Marks the run as stuck until it is resumed. */
   #refuse(why: Obstacle): void {
     if (this.#isFrozen) return;
     this.#isFrozen = true;
-    // A run that is to be undone is undone as far as the code fits.
+    // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
     if (this.#ending.signal.aborted) void this.#deliver();
     else {
       const refusal = { kind: 'refused', value: encodeValue(why) } as const;
@@ -405,7 +414,7 @@ export class Execution {
     }
   }
 
-  /** What counts at once, whatever the code has heard so far. */
+  /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
   #note({ kind, call = -1, name = '' }: Entry): void {
     this.#parts.outcomes.delete(placeOf({ kind, call }));
     if (kind === 'lost') this.#losses += 1;
@@ -422,12 +431,15 @@ export class Execution {
   }
 }
 
-/** Resolves when all that follows from what was resolved before has happened, but for what waits for timers or I/O. To be called from a promise's reaction. */
+/** Resolves when the microtask queue has drained. Must be called from a microtask. */
 const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
-/** A step and its undoing have an outcome each. */
+/** Returns the key in `outcomes`. A step and its undo have separate keys. */
 const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number }): string =>
   `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;
 
-/** Whose step runs: a call in there would have a number only until another node goes on, which doesn't run the step again. */
+/**
+ * The execution whose step is running. Calls inside a step are forbidden: a replay skips the step, and would number the
+ * later calls differently.
+ */
 const inStep = new AsyncLocalStorage<Execution>();

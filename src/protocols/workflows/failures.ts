@@ -1,4 +1,4 @@
-/** What can go wrong in a run: as the journal keeps it, and as the code and people are told. */
+/** Failures of a run: their form in the journal, and the errors that report them. */
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../codec.ts';
 import { duration } from '../../duration.ts';
@@ -8,14 +8,14 @@ import { otherVersion } from '../coordination/answers.ts';
 import { type Entry, maxCalls } from '../coordination/journal/commands.ts';
 import { describeThrown } from '../messaging/outcome.ts';
 
-/** What was thrown, as the journal keeps it. */
+/** A thrown error, as stored in the journal. */
 export interface Failure {
   readonly name: string;
   readonly message: string;
   readonly code?: string;
 }
 
-/** Another member may have written it, and something else. */
+/** Returns the failure in an entry. Tolerates other shapes, because another node may have written the entry. */
 export function failureIn(entry: Entry): Failure {
   const found = v.safeParse(failureSchema, outcomeOf(entry));
   return found.success ? found.output : { name: 'Error', message: '' };
@@ -36,14 +36,14 @@ export function encodeFailure(thrown: unknown): Uint8Array {
   return encodeValue({ name, message, ...(code !== undefined && { code }) });
 }
 
-/** Why no node can go on with a run until a person resumes it. `call`: from 1 on. */
+/** The reason why a run is stuck. `call` counts from 1. */
 export interface Obstacle {
   readonly call: number;
   /** The name of this call in the journal. */
   readonly was: string;
   /** Its name in the code. */
   readonly is?: string | undefined;
-  /** So many processes in a row have ended while they worked on it. */
+  /** The number of consecutive processes that exited while running this call. */
   readonly losses?: number;
 }
 

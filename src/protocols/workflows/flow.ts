@@ -1,4 +1,4 @@
-/** What the code of a workflow calls, over the journal of its run. */
+/** Implements `Flow`, the API of workflow code, on top of an execution. */
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../arguments.ts';
 import { duration } from '../../duration.ts';
@@ -62,7 +62,7 @@ export function flowOver(execution: Execution, { version, startChild }: FlowPart
     });
   }
 
-  /** Waits for what another node says. `question`: what a person is asked. */
+  /** Waits for an event or an approval. `question` is shown to the approver. */
   function wait(label: string, question: Uint8Array | undefined, timeoutMs: number | undefined): Promise<Value> {
     const since = execution.now;
     return execution.call(label, {
@@ -99,7 +99,7 @@ export function flowOver(execution: Execution, { version, startChild }: FlowPart
     return results;
   });
 
-  // The code may await a promise later than it fails, above all where the journal has the failure already.
+  // A promise may reject before the code awaits it, especially when the failure is replayed from the journal.
   return {
     id,
     version,

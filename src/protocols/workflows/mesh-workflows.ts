@@ -1,4 +1,4 @@
-/** Workflows of a node: what it defines, the runs that it goes on with, and handles of all others. */
+/** The workflows of a node: its definitions, the runs that it executes, and handles for any run. */
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../arguments.ts';
 import { pause } from '../../clock.ts';
@@ -45,14 +45,14 @@ interface Definition {
   readonly code: (flow: Flow, input: never) => unknown;
 }
 
-/** How long the runs of a node that went silent wait for another. As with locks. */
+/** Time until the runs of an unresponsive node move to another node. Locks use the same default. */
 const leaseMs = 10_000;
-/** How long steps may take to end when the mesh stops; and the word that this node is gone. */
+/** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
 const drainMs = 5_000;
 const leaveMs = 1_000;
-/** Runs of which a node remembers what its steps gave, after another node has taken them. */
+/** Maximum number of runs whose unwritten step outcomes this node keeps after losing the run. */
 const maxRemembered = 100;
-/** How long a node waits after the validators refused its workflows. */
+/** Delay before a retry after the validators rejected this node's workflows. */
 const refusedMs = 10_000;
 
 const versions = wholeFrom(1, Number.MAX_SAFE_INTEGER);
@@ -75,15 +75,15 @@ export class MeshWorkflows implements Workflows {
   readonly #tools: CoordinationTools;
   readonly #definitions: Definition[] = [];
   readonly #executions = new Map<string, Execution>();
-  /** By run and version, the latest last. */
+  /** Unwritten step outcomes by version and run, most recently used last. */
   readonly #outcomes = new Map<string, ExecutionParts['outcomes']>();
   readonly #stopping = new AbortController();
-  /** Counts the leases of this process: the validators take runs back from all before. */
+  /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
   #isLeaving = false;
   #lease: KeptLease | undefined;
   #following: Following | undefined;
-  /** Agreed time when it was last heard, on the clock of this node. */
+  /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
   constructor(tools: CoordinationTools) {
@@ -107,7 +107,8 @@ export class MeshWorkflows implements Workflows {
     }
     this.#definitions.push({ name, version, since, code, slots: new Slots(concurrency) });
     if (this.#turn === 0) void this.#serve();
-    else void this.#attend({ signal: this.#stopping.signal }).catch(() => undefined); // The next renewal says it again.
+    // On failure, the next lease renewal announces the definition.
+    else void this.#attend({ signal: this.#stopping.signal }).catch(() => undefined);
     return { name, version, start: (...given) => this.start<Result>(name, ...given) };
   }
 
@@ -163,7 +164,7 @@ export class MeshWorkflows implements Workflows {
     return understood(definedSchema, accepted(await this.#tools.client.query({ kind: 'journal.defined' }, options)));
   }
 
-  /** Lets steps end that run, and gives the runs to other nodes. */
+  /** Lets running steps finish, and hands the runs over to other nodes. */
   async stop(): Promise<void> {
     const { clock, client } = this.#tools;
     if (this.#turn > 0) {
@@ -175,11 +176,12 @@ export class MeshWorkflows implements Workflows {
     this.#stopping.abort(stopped());
     this.#end();
     if (this.#turn > 0) {
-      await client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch(() => undefined); // Its lease ends.
+      // On failure, the lease expires instead.
+      await client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch(() => undefined);
     }
   }
 
-  /** Takes runs from now on, until the mesh stops. */
+  /** Acquires a lease, and executes the assigned runs until the mesh stops. */
   async #serve(): Promise<void> {
     const { signal } = this.#stopping;
     const { client, clock } = this.#tools;
@@ -210,7 +212,7 @@ export class MeshWorkflows implements Workflows {
     } catch (error) {
       if (signal.aborted) return;
       this.#tools.onError(error, 'taking runs of workflows');
-      // The validators refused it. They may have room later.
+      // The validators rejected the announcement. They may have space later.
       await pause(clock, refusedMs, signal).then(
         () => void this.#serve(),
         () => undefined,
@@ -243,7 +245,7 @@ export class MeshWorkflows implements Workflows {
     this.#agreed = { time, heardAt: clock.now() };
   }
 
-  /** Begins the runs that this node has been given, and ends those that others have. */
+  /** Starts the runs that are assigned to this node, and stops those that no longer are. */
   async #look(signal: AbortSignal): Promise<void> {
     const { client, self } = this.#tools;
     const owned = new Set<string>();

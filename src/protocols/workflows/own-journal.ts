@@ -1,4 +1,7 @@
-/** The journal of a run as its owner has it: all entries so far, and what is to be added. Others add to it as well: signals, answers of people, a wish to end. */
+/**
+ * The owner's copy of a run's journal, and the entries that wait to be appended. Other nodes also add entries: signals,
+ * approvals and cancellations.
+ */
 import { pause } from '../../clock.ts';
 import { isQuorateError } from '../../errors.ts';
 import { accepted, understood } from '../coordination/answers.ts';
@@ -16,19 +19,21 @@ export interface OwnJournalParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'self' | 'onError'>;
   readonly id: string;
   readonly token: number;
-  /** Ends all that waits. */
+  /** Aborts all pending reads and writes. */
   readonly over: AbortSignal;
-  /** Told of each entry, in order. */
+  /** Called for each new entry, in order. */
   readonly onEntry: (entry: Entry) => void;
-  /** Told when the entries that came together are known. */
+  /** Called after each batch of new entries. */
   readonly onNews: () => void;
-  /** Whether an entry that was refused is still wanted. */
+  /** Returns whether a rejected entry should be written again. */
   readonly isWanted: (entry: Written) => boolean;
-  /** Nothing can be written any more: another node has gone on with the run, or it has ended. */
+  /** Called when writing has become impossible: another node owns the run, or the run has ended. */
   readonly onLost: (error: unknown) => void;
 }
 
-/** Until what was refused is written or read again, milliseconds. There may be room then, or a validator that is well. */
+/**
+ * Delay before a rejected read or write is retried, in milliseconds. Space may be free by then, or a validator healthy.
+ */
 const refusedMs = 5_000;
 const losses: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
 const isLoss = (error: unknown): boolean => isQuorateError(error) && losses.has(error.code);
@@ -44,7 +49,7 @@ export class OwnJournal {
     this.#parts = parts;
   }
 
-  /** Resolves when this and all that was written before is in the journal, or `over` has aborted. */
+  /** Resolves when this entry and all earlier ones are in the journal, or `over` has aborted. */
   write(entry: Written): Promise<void> {
     this.#queue.push(entry);
     this.#writing ??= this.#flush();
@@ -55,7 +60,7 @@ export class OwnJournal {
     await this.#writing;
   }
 
-  /** Resolves when so many entries are known, or `over` has aborted. */
+  /** Resolves when the local copy has `length` entries, or `over` has aborted. */
   async read(length: number): Promise<void> {
     while (this.entries.length < length && !this.#parts.over.aborted) {
       this.#reading ??= this.#read().finally(() => {
@@ -94,7 +99,7 @@ export class OwnJournal {
 
   async #flush(): Promise<void> {
     const { tools, id, over, isWanted, onLost } = this.#parts;
-    await undefined; // What is written at the same moment travels together.
+    await undefined; // Batches the entries that are written in the same tick.
     let wasRefused = false;
     while (this.#queue.length > 0 && !over.aborted) {
       const batch = this.#nextBatch();
@@ -135,14 +140,15 @@ export class OwnJournal {
     });
     const [from, length, at] = understood(appendedSchema, answer);
     const asStored = entries.map((entry) => ({ at, node: tools.self, ...entry }));
-    // Otherwise some of it was there already, or was answered at once.
+    // Skip the read only if exactly these entries were stored. The validators drop duplicates, and may answer a wait
+    // immediately.
     const isCertain = entries.length === 1 || entries.every(({ kind }) => kind !== 'waits');
     if (isCertain && length === from + entries.length) this.#learn(from, asStored);
     await this.read(length);
   }
 
   #learn(from: number, entries: readonly Entry[]): void {
-    if (from > this.entries.length) return; // Some before it are missing: they will be read.
+    if (from > this.entries.length) return; // Earlier entries are missing; a read will fetch them.
     for (const entry of entries.slice(this.entries.length - from)) {
       this.entries.push(entry);
       this.#parts.onEntry(entry);

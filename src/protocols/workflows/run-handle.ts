@@ -1,4 +1,4 @@
-/** A run as anybody sees it, on any node. */
+/** The handle of a run. It works on any node. */
 import * as v from 'valibot';
 import { checkCall, checked } from '../../arguments.ts';
 import { encodeValue } from '../../codec.ts';
@@ -83,7 +83,7 @@ export function runHandle<Result>(
     },
     async history(options) {
       checkCall('history', orderingArguments, options);
-      await find(options); // Says what is wrong with the id.
+      await find(options); // Throws a helpful error if the id is unknown.
       const pages = client.pages({ kind: 'journal.read', id }, entriesSchema, ({ next }) => next, options);
       const entries = [];
       for await (const page of pages) entries.push(...page.entries);
@@ -128,7 +128,7 @@ export function statusOf({
   return { id, workflow, version, state, node: node as NodeId | undefined, startedAt, endedAt, steps: done, waitsFor };
 }
 
-/** Returns the result. Throws why there is none. */
+/** Returns the result of a run, or throws an error that explains why there is none. */
 function resultOf({ id, workflow, state }: Head, outcome: Value): Value {
   if (state === 'done') return outcome;
   if (state === 'stuck') {

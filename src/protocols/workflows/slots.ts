@@ -1,4 +1,4 @@
-/** Lets so many work at once. The others wait, and get their turn in the order in which they came. */
+/** A semaphore. Waiting callers get a slot in order of arrival. */
 import { untilAborted } from '../../waiting.ts';
 
 export class Slots {
@@ -9,7 +9,7 @@ export class Slots {
     this.#free = count;
   }
 
-  /** Resolves when there is a slot. It has to be given back with `leave`. */
+  /** Resolves when the caller holds a slot. Release it with `leave`. */
   async enter(signal: AbortSignal): Promise<void> {
     if (this.#free > 0) {
       this.#free -= 1;
@@ -20,7 +20,7 @@ export class Slots {
     try {
       await untilAborted(promise, signal);
     } catch (error) {
-      if (!this.#line.delete(resolve)) this.leave(); // It was given one at the same moment.
+      if (!this.#line.delete(resolve)) this.leave(); // A slot was granted just as the signal aborted.
       throw error;
     }
   }

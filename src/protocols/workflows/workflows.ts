@@ -1,16 +1,18 @@
 /**
- * Workflows: plain code that survives its process. The result of each step is written into a journal that the validators keep. When the process ends, another node that
- * defines the workflow runs the code again: finished steps give their results at once, and the rest goes on.
+ * Workflows: ordinary code that survives its process. The result of each step is written to a journal that the
+ * validators store. If the process exits, another node that defines the workflow runs the code again. Finished steps
+ * return their stored results immediately, and execution continues from there.
  *
- * So the code between steps must do the same each time: no clock, no randomness, no I/O outside of steps.
+ * The code between steps must therefore be deterministic: no clock, no randomness and no I/O outside of steps.
  */
 import type { NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
 
 export interface Workflows {
   /**
-   * Says that this process can run a workflow. It then takes its share of the runs, including those that another process has left behind. Call it when the process starts, on
-   * every node that should run it. Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` for a version that this process defines already.
+   * Registers a workflow in this process. The process then executes its share of the runs, including those that another
+   * process left unfinished. Call it at startup on every node that should run the workflow. Throws `INVALID_ARGUMENT`,
+   * or `ALREADY_EXISTS` if this process already defines the version.
    *
    * @example
    * const release = mesh.workflows.define('release', async (flow, tag: string) => {
@@ -26,38 +28,48 @@ export interface Workflows {
     options?: WorkflowOptions,
   ): Workflow<Input, Result>;
   /**
-   * Starts a run, on a node that defines the workflow; until there is one, the run waits. Resolves when the run is stored. With an `id` that is in use, it gives that run
-   * if workflow and input are the same, and throws `ALREADY_EXISTS` if not. Throws `PAYLOAD_TOO_LARGE` for an input above 32 KiB, `LIMIT_EXCEEDED`, and the errors of any command.
+   * Starts a run, and resolves when the run is stored. The run waits until some node defines the workflow. If `id` is
+   * in use with the same workflow and input, returns the existing run.
+   *
+   * Throws `ALREADY_EXISTS` (`id` is in use with another workflow or input), `PAYLOAD_TOO_LARGE` (input above 32 KiB),
+   * `LIMIT_EXCEEDED`, and the errors of any command.
    *
    * @example
    * const run = await mesh.workflows.start('release', 'v2.0.0', { id: 'release-2.0.0' });
    * console.log(await run.result());
    */
   start<Result = Value>(workflow: string, input?: unknown, options?: StartRunOptions): Promise<WorkflowRun<Result>>;
-  /** Returns a handle of a run, without asking whether there is one. */
+  /** Returns a handle for a run, without checking that the run exists. */
   get<Result = Value>(id: string): WorkflowRun<Result>;
-  /** Returns runs, the latest first. */
+  /** Lists runs, newest first. */
   list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]>;
-  /** Returns the names of the workflows that live nodes define, 200 at most. */
+  /** Returns the names of up to 200 workflows that live nodes define. */
   defined(options?: Patience): Promise<readonly string[]>;
 }
 
 export interface WorkflowOptions {
   /**
-   * Raise it when you change the steps. A run begins in the latest version of the node that starts it; where that node does not define the workflow, in the latest one of most nodes. It
-   * goes on only where its version is defined. A whole number of at least 1; default 1.
+   * The version of the code. Increase it when you change the steps. An integer of at least 1; default 1.
+   *
+   * A new run uses the latest version of the node that starts it. If that node does not define the workflow, the run
+   * uses the latest version of most nodes. A run continues only on nodes that define its version.
    */
   readonly version?: number;
   /** The oldest version whose runs this code can continue. `flow.version` is the version of a run. Default: `version`. */
   readonly since?: number;
-  /** How many steps of all its runs work at once in this process; the others wait. A step that waits for another run keeps its place meanwhile, `flow.child` takes none. A step that ignores its `signal` loses its place after 5 s. Default 100. */
+  /**
+   * Maximum number of steps that run at once in this process, across all runs of this definition. Default 100.
+   *
+   * A step that waits for another run keeps its slot, but `flow.child` uses none. A step that ignores its aborted
+   * `signal` loses its slot after 5 s.
+   */
   readonly concurrency?: number;
 }
 
 export interface Workflow<Input, Result> {
   readonly name: string;
   readonly version: number;
-  /** Starts a run, as `mesh.workflows.start` does. The input may be left out where the workflow takes none. */
+  /** Starts a run, like `mesh.workflows.start`. The input may be omitted if the workflow takes none. */
   start(
     ...given: undefined extends Input
       ? [input?: Input, options?: StartRunOptions]
@@ -67,29 +79,32 @@ export interface Workflow<Input, Result> {
 
 interface Patience {
   readonly signal?: AbortSignal | undefined;
-  /** How long to wait at most, milliseconds. */
+  /** The longest time to wait, in milliseconds. */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface StartRunOptions extends Patience {
-  /** 1 to 256 characters. Default: the name of the workflow and twelve letters. */
+  /** 1 to 256 characters. Default: the name of the workflow, followed by twelve random characters. */
   readonly id?: string | undefined;
 }
 
 export interface ListRunsOptions extends Patience {
   readonly workflow?: string | undefined;
-  /** `true`: only those that have not ended. `false`: only those that have. */
+  /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
   /** Default 100. */
   readonly limit?: number | undefined;
 }
 
-/** A run, wherever it is. All methods throw `NOT_FOUND` if there is none of that id. */
+/** A handle for a run on any node. All methods throw `NOT_FOUND` if no run has this id. */
 export interface WorkflowRun<Result = Value> {
   readonly id: string;
   /**
-   * Resolves with what the workflow returned. Rejects with `WORKFLOW_FAILED` when it failed or was cancelled, after its steps were undone; with `DEFINITION_CONFLICT` when the code
-   * has changed, so that no node can go on with it (it is `stuck`); and with `TIMED_OUT`. Default: waits as long as `signal` allows.
+   * Resolves with the return value of the workflow. By default it waits until the run ends or `signal` aborts.
+   *
+   * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. If the run is
+   * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed) or `WORKFLOW_FAILED` (a step keeps crashing its
+   * process). Rejects with `TIMED_OUT` after `timeoutMs`.
    */
   result(options?: Patience): Promise<Result>;
   status(options?: Patience): Promise<WorkflowStatus>;
@@ -101,23 +116,26 @@ export interface WorkflowRun<Result = Value> {
    * for await (const { waitsFor } of run.watch()) for (const { name, question } of waitsFor) ask(name, question);
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<WorkflowStatus>;
-  /** Returns what has happened so far, in order. Results of steps are kept until the run ends; approvals are kept after that, too. */
+  /** Returns the events of the run so far, in order. Step results are dropped when the run ends; approvals are kept. */
   history(options?: Patience): Promise<readonly WorkflowEvent[]>;
   /** Lets running steps finish, and starts no new ones until `resume`. */
   pause(options?: Patience): Promise<void>;
   /**
-   * Continues a run that is paused or stuck. If a run has added nothing to its history for 10 s, another node takes it over, and repeats the steps that were under way.
+   * Resumes a run that is paused or stuck. Called on any other run that has recorded nothing for 10 s, it moves the run
+   * to another node, which repeats the unfinished steps.
    */
   resume(options?: Patience): Promise<void>;
   /**
-   * Cancels the run, and undoes its finished steps. Resolves when this is stored; `result` tells when it has ended. Called again while nothing happens, it takes the run from its node, as `resume` does.
-   * Throws `NOT_PERMITTED` when it has ended before.
+   * Cancels the run and undoes its finished steps. Resolves when the request is stored; use `result` to wait for the
+   * end. Repeating the call on a run that makes no progress moves it to another node, like `resume`. Throws
+   * `NOT_PERMITTED` if the run has already ended.
    */
   cancel(options?: Patience): Promise<void>;
   /** Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the run has ended. */
   signal(event: string, value?: unknown, options?: Patience): Promise<void>;
   /**
-   * Answers `flow.approve(name)`. Throws `NOT_FOUND` when the run does not ask this; `data.open` lists what it asks.
+   * Answers `flow.approve(name)`. Throws `NOT_FOUND` if the run is not waiting for this approval; `data.open` lists the
+   * pending ones.
    *
    * @example
    * await mesh.workflows.get('release-2.0.0').approve('publish', { approved: true, by: 'ada' });
@@ -127,7 +145,7 @@ export interface WorkflowRun<Result = Value> {
 
 export interface Approval {
   readonly approved: boolean;
-  /** Who decided. */
+  /** The person who decided. */
   readonly by?: string | undefined;
   readonly note?: string | undefined;
 }
@@ -135,21 +153,23 @@ export interface Approval {
 export interface WorkflowStatus {
   readonly id: string;
   readonly workflow: string;
-  /** Undefined until a node has taken it. */
+  /** Undefined until a node has taken the run. */
   readonly version: number | undefined;
   /**
-   * `waiting`: no live node defines this workflow in this version. `stuck`: the code does not fit what was done, or 16 processes in a row have ended while they worked on a step; `result` says which. Fix the cause, and call `resume`. `undoing`: it fails or was
-   * cancelled, and steps are being undone.
+   * - `waiting`: no live node defines this workflow in this version.
+   * - `stuck`: the code does not match the journal, or 16 processes in a row exited during one step. `result` reports
+   *   which. Fix the cause, and call `resume`.
+   * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
-  /** Where it runs. */
+  /** The node that executes the run. */
   readonly node: NodeId | undefined;
-  /** Milliseconds since 1970, as all times here. */
+  /** Milliseconds since 1970, like all times of a run. */
   readonly startedAt: number;
   readonly endedAt: number | undefined;
   /** How many steps, waits and child runs have ended. */
   readonly steps: number;
-  /** The first 16 events and people it waits for. */
+  /** The first 16 events and approvals that the run waits for. */
   readonly waitsFor: readonly WorkflowWait[];
 }
 
@@ -157,15 +177,18 @@ export interface WorkflowWait {
   readonly kind: 'event' | 'approval';
   readonly name: string;
   readonly since: number;
-  /** What the person is asked. */
+  /** The question for the approver. */
   readonly question: Value;
 }
 
 export interface WorkflowEvent {
   readonly at: number;
   /**
-   * `taken` and `lost`: by `node`. `done`, `failed`: a step, wait or child run. `waits`: for an event or a person. `failing`: the workflow threw, so what is done is undone.
-   * `left`: its `node` stopped. `refused`: it is stuck.
+   * - `taken`, `lost`, `left`: `node` took the run, lost it, or released it at shutdown.
+   * - `done`, `failed`: a step, wait or child run ended.
+   * - `waits`: the run waits for an event or an approval.
+   * - `failing`: the workflow threw an error, so its steps are being undone.
+   * - `refused`: the run is stuck.
    */
   readonly what:
     | 'started'
@@ -185,9 +208,12 @@ export interface WorkflowEvent {
     | 'refused'
     | 'ended';
   readonly node: NodeId;
-  /** Of the step; with `taken`, `lost` and `left`, of the node as it was called then. `sleep`, `event <name>`, `approval <name>` and `run <workflow>` are the other calls. */
+  /**
+   * The name of the step. Other calls are named `sleep`, `event <name>`, `approval <name>` and `run <workflow>`. For
+   * `taken`, `lost` and `left` it is the name that the node had at the time.
+   */
   readonly name: string | undefined;
-  /** How often a step was tried by the node that finished it. */
+  /** The number of attempts made by the node that finished the step. */
   readonly tries: number | undefined;
   /** A result, an input, a question or an error. */
   readonly value: Value;
@@ -214,13 +240,15 @@ export interface Flow {
    * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
    */
   step<T>(name: string, run: (context: StepContext) => T | Promise<T>, options?: StepOptions<T>): Promise<T>;
-  /** Runs functions side by side, at most `concurrency` (default 10) at once, and resolves with their results in order. */
+  /**
+   * Runs functions concurrently, at most `concurrency` (default 10) at once, and resolves with their results in order.
+   */
   all<const Tasks extends readonly (() => unknown)[]>(
     tasks: Tasks,
     options?: ConcurrencyOptions,
   ): Promise<{ -readonly [Index in keyof Tasks]: Awaited<ReturnType<Tasks[Index]>> }>;
   /**
-   * Does the same for each item, at most `concurrency` (default 10) at once, and resolves with the results in order.
+   * Calls `each` for every item, at most `concurrency` (default 10) at once, and resolves with the results in order.
    *
    * @example
    * await flow.map(files, (file) => flow.step(`compile ${file}`, () => compile(file)), { concurrency: 4 });
@@ -234,11 +262,14 @@ export interface Flow {
   sleep(ms: number): Promise<void>;
   /** Waits for `run.signal(name, value)`. Rejects with `TIMED_OUT` after `timeoutMs`, if given. */
   event<T = Value>(name: string, options?: WaitOptions): Promise<T>;
-  /** Waits until a person approves by `run.approve(name, …)` or `quorate workflows approve`. Rejects with `NOT_PERMITTED` when the person does not, and with `TIMED_OUT`. */
+  /**
+   * Waits for approval through `run.approve(name, …)` or `quorate workflows approve`. Rejects with `NOT_PERMITTED` if
+   * approval is denied, and with `TIMED_OUT` after `timeoutMs`, if given.
+   */
   approve(name: string, question?: unknown, options?: WaitOptions): Promise<Approval>;
   /**
-   * Starts another workflow, and resolves with its result. The validators cancel it when this run fails or is cancelled meanwhile, unless something else had started it under the same
-   * `id`. Rejects like a step.
+   * Starts another workflow, and resolves with its result. Rejects like a step. If this run fails or is cancelled, the
+   * child is cancelled too, unless it already existed under the same `id`.
    */
   child<T = Value>(workflow: string, input?: unknown, options?: { readonly id?: string }): Promise<T>;
 }
@@ -248,30 +279,38 @@ export interface ConcurrencyOptions {
 }
 
 export interface WaitOptions {
-  /** Ends the wait, and with it the question to a person. After a `Promise.race` the run would go on asking. */
+  /** Ends the wait after this time, and withdraws the question. With `Promise.race` the question would stay open. */
   readonly timeoutMs?: number;
 }
 
 export interface StepOptions<T> {
-  /** For each try, milliseconds: then `signal` aborts, and the try has failed. Default: none. */
+  /** Time limit per attempt, in milliseconds. When it expires, `signal` aborts and the attempt fails. Default: none. */
   readonly timeoutMs?: number;
-  /** How often to try again. Default 0. What a rate limit refuses (`RATE_LIMITED`) is tried again when the limit allows it, and does not count. */
+  /**
+   * The number of retries. Default 0. An attempt that throws `RATE_LIMITED` does not count, and is retried when the
+   * limit allows it.
+   */
   readonly retries?: number;
-  /** The wait before the second try, milliseconds; it doubles each time, up to a minute. Default 1,000. */
+  /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */
   readonly backoffMs?: number;
-  /** What `context.key` is. Default: one for each step of each run. */
+  /** The value of `context.key`. Default: unique for each step of each run. */
   readonly key?: string;
-  /** Undoes the step. Called with the result when the run fails or is cancelled, the latest step first, with the same tries as the step. */
+  /**
+   * Undoes the step when the run fails or is cancelled. It receives the step's result, and has the same retry options.
+   * Steps are undone in reverse order.
+   */
   readonly undo?: (result: T, context: StepContext) => unknown;
 }
 
 export interface StepContext {
-  /** The same each time the step is tried, on any node: an idempotency key for what the step changes. That of `undo` ends in `/undo`. */
+  /**
+   * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
+   */
   readonly key: string;
   /** A fencing token that rises whenever a node takes over the run. A resource can use it to refuse the previous node (`TokenGuard`). */
   readonly token: number;
   /** Starts at 1, and again at 1 when another node takes over the run. */
   readonly attempt: number;
-  /** Aborts when the try has lasted too long, the run is cancelled, or this node is not its owner any more. */
+  /** Aborts when the attempt times out, the run fails or is cancelled, or this node loses the run. */
   readonly signal: AbortSignal;
 }

@@ -1,33 +1,33 @@
-/** What the journal of workflows is told and asked, and what it answers. */
+/** Commands, queries and replies of the workflow journal. */
 import * as v from 'valibot';
 import { maxNameLength, maxValueBytes } from '../machine/limits.ts';
 import { bytes, integer, name, node, row, trace, whole } from '../machine/shapes.ts';
 
-/** Calls of one run: steps, sleeps, waits and children. */
+/** Maximum number of calls in one run: steps, sleeps, waits and child runs. */
 export const maxCalls = 10_000;
-/** Workflows, each version one, that a node can say it runs. */
+/** Maximum number of workflows that one node can serve. Each version counts separately. */
 export const maxServed = 100;
-/** Of a node, characters. */
+/** Maximum length of a node's name, in characters. */
 export const maxNodeName = 80;
-/** Short, because a node that says nothing keeps its runs for so long. */
+/** Kept short, because an unresponsive node keeps its runs for this long. */
 const maxLeaseMs = 60_000;
-/** What a command may carry in entries, bytes; the rest of it is names. */
+/** Maximum size of the entries in one command, in bytes. The rest of the command is reserved for names. */
 export const maxBatchBytes = 40 * 1024;
 
-/** `event <name>`, `approval <name>`: what a run waits for is named so. Longer than a name by that word. */
+/** The name of a call. It has room for a prefix, as in `event <name>` and `approval <name>`. */
 const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
 const value = v.optional(bytes(maxValueBytes));
 const call = whole(0, maxCalls - 1);
 
-/** What only the owner of a run writes. */
+/** Entries that only the owner of a run may write. */
 const written = v.variant('kind', [
   v.strictObject({ kind: v.picklist(['done', 'failed']), call, name: label, value, tries: v.optional(whole(1)) }),
-  /** It waits for an event, or for a person. */
+  /** The call waits for an event or an approval. */
   v.strictObject({ kind: v.literal('waits'), call, name: label, value }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value }),
-  /** The workflow threw: what is done is undone from here on. */
+  /** The workflow threw an error. Its completed steps are now undone. */
   v.strictObject({ kind: v.literal('failing'), value }),
-  /** The owner's code does not fit the journal, or a step ends each process. The owner gives the run back. */
+  /** The owner releases the run because its code does not match the journal, or a step crashes every process. */
   v.strictObject({ kind: v.literal('refused'), value }),
   v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
 ]);
@@ -42,18 +42,21 @@ export const journalCommands = v.variant('kind', [
     id: name,
     workflow: name,
     input: bytes(maxValueBytes),
-    /** The run that starts it as its child, and the token of that run's owner. */
+    /** For a child run: the id of the parent run, and the token of the parent's owner. */
     parent: v.optional(v.strictTuple([name, whole(1)])),
     trace: v.optional(trace),
   }),
-  /** This node runs these workflows: [name, oldest version, version]. Repeated within `leaseMs`, or its runs go to others. */
+  /**
+   * Announces the workflows that this node serves, as [name, oldest version, latest version]. The node must repeat it
+   * within `leaseMs`, or its runs move to other nodes.
+   */
   v.strictObject({
     kind: v.literal('journal.attend'),
-    /** A later one ends what the node had under an earlier one. */
+    /** A higher session number releases the runs that the node owned in earlier sessions. */
     session: v.strictTuple([whole(), whole()]),
     leaseMs: whole(100, maxLeaseMs),
     serves: v.pipe(v.array(v.strictTuple([name, whole(1), whole(1)])), v.maxLength(maxServed)),
-    /** What people call the node: its id may be that of another process later. */
+    /** The node's display name. It is recorded because another process may later use the same node id. */
     name: v.optional(v.pipe(v.string(), v.maxLength(maxNodeName))),
   }),
   v.strictObject({ kind: v.literal('journal.leave') }),
@@ -109,12 +112,14 @@ const kinds = [
 ] as const;
 export type EntryKind = (typeof kinds)[number];
 
-/** One line of a journal. `node`: who wrote it; the new owner of `taken`, the old one of `lost` and `left`, and `name` is what it was called. `name` of `started` is the trace that the run belongs to. */
+/** One entry of a journal. */
 export interface Entry {
   readonly kind: EntryKind;
   /** Agreed time. */
   readonly at: number;
+  /** The writer. For `taken` it is the new owner, and for `lost` and `left` the previous owner. */
   readonly node: string;
+  /** The name of the call. For `taken`, `lost` and `left` it is the node's name, and for `started` the trace. */
   readonly name?: string | undefined;
   readonly call?: number | undefined;
   readonly value?: Uint8Array | undefined;
@@ -131,7 +136,7 @@ export const entryRow = row({
   tries: v.optional(integer),
 });
 
-// What clients read of it.
+// Replies to clients.
 
 const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
 
@@ -143,16 +148,16 @@ export const headSchema = v.strictObject({
   node: v.optional(v.string()),
   startedAt: v.number(),
   endedAt: v.optional(v.number()),
-  /** Steps and other calls that have ended. */
+  /** The number of steps and other calls that have ended. */
   done: integer,
-  /** [name, since, what is asked]. */
+  /** Each entry is [name, start time, question]. */
   waits: v.array(v.tuple([v.string(), v.number(), v.optional(bytes())])),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 
-/** With the result of an ended run, or why it goes on no more. */
+/** `outcome` is the result of an ended run, or the reason why the run is stuck. */
 export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });
-/** `next`: what the query after this one goes on from. */
+/** `next` is the cursor for the next page. */
 export const entriesSchema = v.strictObject({ entries: v.array(entryRow.schema), next: v.optional(integer) });
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
 /** Workflows that live nodes define. */
@@ -162,10 +167,10 @@ export const ownedSchema = v.strictObject({
   runs: v.array(v.tuple([v.string(), v.string(), integer, integer, integer])),
   next: v.optional(integer),
 });
-/** Where the entries were put, how many there are now, and agreed time. */
+/** [index of the first appended entry, new length of the journal, agreed time]. */
 export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 
-/** Tells a node that there is something new in its runs. */
+/** Returns the topic that notifies a node of changes to the runs that it owns. */
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
-/** Tells that a run has another state or owner, or waits for something. */
+/** Returns the topic that reports when a run changes its state or owner, or starts to wait. */
 export const runTopic = (id: string): string => `journal/run/${id}`;

@@ -1,11 +1,16 @@
 /**
- * Journals of workflows: what each run has done so far, and which node goes on with it.
+ * Workflow journals: what each run has done so far, and which node owns it.
  *
- * Nodes say which workflows they run, again and again. Each run belongs to one of them, with a token higher than that of every owner before. Only with this token can entries be
- * added, so what an owner does after its time leaves no trace. When a node says nothing any more, its runs go to others.
+ * Nodes periodically announce the workflows that they serve. Each run is assigned to one such node, with a token higher
+ * than that of every previous owner. Appending requires this token, so a former owner cannot write. When a node stops
+ * announcing, its runs move to other nodes.
  *
- * Invariants: a run has at most one owner, which serves its workflow in its version; the first step fixes that version; each call has at most one outcome; a journal only grows until its
- * run has ended; a run that is undone or has ended as such has cancelled its children; whatever adds bytes asks for room, and a node gets at most half of it.
+ * Invariants:
+ * - A run has at most one owner, which serves the run's workflow and version. The first step fixes that version.
+ * - Each call has at most one outcome.
+ * - A journal is append-only until its run ends.
+ * - A run that is being undone, or was undone, has cancelled its children.
+ * - Every command that adds bytes checks for space. One node gets at most half of the space.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -44,24 +49,30 @@ import {
   type Run,
 } from './runs.ts';
 
-/** How long an ended run is kept, agreed milliseconds; less where its starter needs the room. */
+/** Retention of an ended run, in milliseconds of agreed time. It is evicted earlier if space runs out. */
 const keptMs = 24 * 3_600_000;
 const maxRuns = Math.min(maxThings, 20_000);
-/** Signals of one node that came before their run waited for them. There is no limit for all nodes together: some could use it up for the others. */
+/**
+ * Maximum number of buffered signals per node and run. There is no limit across nodes, because a few nodes could then
+ * exhaust it for the others.
+ */
 const maxSignals = 1_000;
-/** A run to which nothing was written for so long is taken from its node when a person has it cancelled or resumed once more. As long as a lease. */
+/** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
 const silentMs = 10_000;
-/** What starts a run, or is told to one, leaves room for runs that go on; and those leave room for runs that are undone or end, which makes room. */
+/**
+ * Shares of the capacity. Starts and signals leave space for open runs to continue. Those in turn leave space for runs
+ * to be undone and to end, which frees space.
+ */
 const startShare = 3 / 4;
 const goOnShare = 15 / 16;
-/** Entries of one answer, bytes, but for the last one. */
+/** Maximum size of the entries in one reply, in bytes. The last entry may exceed it. */
 const maxPageBytes = 64 * 1024;
 const maxPageRuns = 100;
 const maxPageNames = 200;
 
-/** Entries that lead to the end of a run, or of what its owner does for it. */
+/** Entries that lead to the end of a run, or to its release by the owner. */
 const lastKinds: ReadonlySet<string> = new Set(['failing', 'refused', 'ended']);
-/** Entries that watchers of a run are told of. They are not told of steps, because there are too many. */
+/** Entries that notify the watchers of a run. Steps do not, because there are too many. */
 const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'ended']);
 
 type Versions = readonly [since: number, latest: number];
@@ -78,12 +89,12 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   readonly commands = journalCommands;
   readonly queries = journalQueries;
   readonly countsBytes = true;
-  /** In the order of their numbers. */
+  /** Ordered by run number. */
   readonly #runs = new Map<string, Run>();
   readonly #workers = new Map<NodeId, Worker>();
-  /** The same by workflow: which versions each node serves. */
+  /** An index of `#workers` by workflow: the versions that each node serves. */
   readonly #offers = new Map<string, Map<NodeId, readonly Versions[]>>();
-  /** Runs that no node serves, by workflow and version. */
+  /** Runs without an owner, by workflow and version. */
   readonly #free = new Map<string, Map<number, Set<Run>>>();
   readonly #room = new Room<Run>((a, b) => endOf(a) - endOf(b) || a.number - b.number);
 
@@ -139,7 +150,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     const { client } = context;
     const [parentId, token] = command.parent ?? [];
     const parent = parentId === undefined ? undefined : this.#runs.get(parentId);
-    // It would outlive a parent that has ended, or is being undone.
+    // The child would outlive a parent that has ended or is being undone.
     const isOrphan = parent?.owner !== client || parent.token !== token || parent.undoing !== undefined;
     if (parentId !== undefined && isOrphan) return refused('STALE_TOKEN', { id: parentId, token: token ?? 0 });
     const run = newRun({ id, workflow, starter: client, number: context.nextToken() });
@@ -190,7 +201,8 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     if (!this.#makeRoom(context.client, cost, isLast ? 1 : goOnShare, context)) return full(id, context);
     for (const entry of entries) {
       if (run.owner !== context.client || isStale(run, entry)) continue;
-      const value = entry.value?.slice(); // Not the whole command for the sake of a few bytes of it.
+      // Copy it, so that the journal does not retain the buffer of the whole command.
+      const value = entry.value?.slice();
       this.#add(run, { ...entry, value, at: context.time, node: context.client });
       if (entry.kind === 'waits') this.#answerWait(run, entry.name, context);
       if (entry.kind === 'ended') this.#end(run, context);
@@ -225,7 +237,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     } else {
       const isSo = { cancel: run.undoing !== undefined, pause: run.isPaused, resume: !run.isPaused && !run.isRefused };
       if (isSo[what]) {
-        // Whoever says it again has seen that nothing happens.
+        // A repeated request suggests that the owner is not acting on the first one.
         if (what !== 'pause' && at - endOf(run) >= silentMs) this.#handOver(run, context);
         return done();
       }
@@ -241,7 +253,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     return done();
   }
 
-  /** Has these undone, but for those that are already. */
+  /** Marks the runs as cancelled, except those that are already being undone. */
   #cancel(runs: Iterable<Run>, context: CommandContext): void {
     for (const run of runs) {
       if (run.undoing !== undefined) continue;
@@ -252,7 +264,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     }
   }
 
-  /** Gives the first signal of that name to the first call that waits for it. */
+  /** Delivers the oldest buffered signal with this label to the first call that waits for it. */
   #answerWait(run: Run, label: string, context: Context): void {
     const at = run.signals.findIndex((one) => one.name === label);
     const wait = run.waits.values().find((one) => one.name === label);
@@ -263,7 +275,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     this.#add(run, { kind: 'done', at: context.time, node: signal.node, call, name, value: signal.value });
   }
 
-  /** Takes a run from its node, and gives it to another one if there is any. */
+  /** Takes a run from its owner and reassigns it, preferably to another node. */
   #handOver(run: Run, context: Context): void {
     const { owner } = run;
     if (owner === undefined) return;
@@ -272,7 +284,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     context.emit(nodeTopic(owner), run.id);
   }
 
-  /** Gives runs that no node has to those that can go on with them. `last`: a node that gets them only where there is no other. */
+  /** Assigns ownerless runs to nodes that serve them. The node `last` is chosen only if there is no other. */
   #assign(runs: readonly Run[], context: Context, last?: NodeId): void {
     const unserved = new Set<string>();
     for (const run of runs) {
@@ -297,7 +309,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     }
   }
 
-  /** Ends a cancelled run in which nothing was done that could be undone. */
+  /** Ends a cancelled run that has nothing to undo. Returns whether it did. */
   #endsUnbegun(run: Run, context: Context): boolean {
     const { node } = run.entries.findLast(({ kind }) => kind === 'cancel') ?? {};
     if (node === undefined || run.undoing !== 'cancelled' || run.settled.size > 0) return false;
@@ -309,7 +321,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     return true;
   }
 
-  /** The runs without a node that one with these workflows can go on with, in the order of their start. */
+  /** Returns the ownerless runs that a node with these workflows can execute, oldest first. */
   #freeFor(serves: Serves): readonly Run[] {
     const found = serves.flatMap(([workflow, since, latest]) =>
       [...(this.#free.get(workflow) ?? [])].flatMap(([version, runs]) =>
@@ -320,7 +332,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   }
 
   #list(run: Run): void {
-    if (run.isRefused) return; // It waits for a person.
+    if (run.isRefused) return; // A stuck run waits until it is resumed.
     const { workflow, version } = run;
     const versions = this.#free.get(workflow) ?? new Map<number, Set<Run>>();
     this.#free.set(workflow, versions.set(version, (versions.get(version) ?? new Set()).add(run)));
@@ -334,7 +346,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     if (versions?.size === 0) this.#free.delete(run.workflow);
   }
 
-  /** The node with the fewest runs among those that serve this one. */
+  /** Returns the node with the fewest runs among those that serve this run, and the version to use. */
   #choose(run: Run, last: NodeId | undefined): readonly [NodeId, version: number] | undefined {
     const version = run.version || this.#firstVersion(run);
     let best: { readonly node: NodeId; readonly load: number } | undefined;
@@ -347,7 +359,10 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     return best && [best.node, version];
   }
 
-  /** The version in which a run begins: that of its starter, or else of most nodes. Were it the latest of all, a node could take all runs by a high one. */
+  /**
+   * Returns the version for a new run: the latest one of the starting node, or else the most common latest version.
+   * Using the highest version would let one node take all runs by announcing a high number.
+   */
   #firstVersion({ workflow, starter }: Run): number {
     const offers = this.#offers.get(workflow);
     const own = offers?.get(starter);
@@ -384,7 +399,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     return worker;
   }
 
-  /** This node goes on with nothing any more. */
+  /** Removes a worker and reassigns its runs. */
   #dismiss(node: NodeId, context: Context, how: 'lost' | 'left' = 'lost'): void {
     const worker = this.#unemploy(node);
     if (worker === undefined) return;
@@ -400,7 +415,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     this.#release(run);
   }
 
-  /** Its owner does nothing more for it. */
+  /** Removes the owner of a run. */
   #release(run: Run): void {
     if (run.owner !== undefined) this.#workers.get(run.owner)?.runs.delete(run);
     run.owner = undefined;
@@ -416,7 +431,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     for (const signal of run.signals.splice(0)) this.#room.charge(signal.node, -costOf(signal));
     for (const entry of run.entries) this.#room.charge(entry.node, -costOf(entry));
     this.#room.charge(run.starter, -costOfRun(run));
-    // The history stays, with what people have decided; results of steps are of no use any more.
+    // Keep the history and the approvals, but drop the step results, which are no longer needed.
     for (const [at, entry] of run.entries.entries()) {
       const isDecision = entry.name?.startsWith('approval ') === true;
       if (entry.kind === 'done' && entry.value !== undefined && !isDecision)
@@ -426,7 +441,10 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     context.schedule(runKey(run), context.time + keptMs);
   }
 
-  /** Forgets runs that have ended, where so much more has no room otherwise. `share`: of the room, for what has not ended. */
+  /**
+   * Evicts ended runs until `more` bytes fit. Returns false if the node may not add that much. `share` is the fraction
+   * of the capacity that open runs may use.
+   */
   #makeRoom(node: string, more: number, share: number, context: Context): boolean {
     if (!this.#room.admits(node, more, share * context.maxBytes)) return false;
     for (const run of this.#room.inTheWay(more, context.maxBytes)) this.#forget(run, context);
@@ -440,7 +458,10 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     this.#room.release(run, run.starter, costOfAll(run));
   }
 
-  /** Adds what is only told to people: nothing depends on it, so it is left out when there is no room. */
+  /**
+   * Adds a history entry about a change of owner. Correctness does not depend on it, so it is omitted if space is
+   * short.
+   */
   #note(run: Run, entry: Entry, context: Context): void {
     const cost = costOf(entry);
     const most = startShare * context.maxBytes;
@@ -453,7 +474,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     this.#room.charge(entry.node, costOf(entry));
   }
 
-  /** The latest first. */
+  /** Returns one page of the matching runs, newest first. */
   #found({ workflow, open, after = Number.POSITIVE_INFINITY }: JournalQuery & { kind: 'journal.list' }): Value {
     const found = [...this.#runs.values()].reverse().filter((run) => {
       const isWanted = open === undefined || (run.ended === undefined) === open;
@@ -516,8 +537,8 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   }
 }
 
-/** Above what a node with these workflows takes, with its deadline. */
 const latestOf = (versions: readonly Versions[]): number => Math.max(...versions.map(([, latest]) => latest));
+/** Returns an upper bound of the size of a worker with these workflows, including its deadline. */
 const offerBytes = (serves: Serves): number => serves.reduce((sum, [name]) => sum + 24 + Buffer.byteLength(name), 512);
 
 const full = (id: string, { maxBytes }: Context): Answer =>

@@ -1,37 +1,37 @@
-/** What the reducer of journals remembers of a run, and what a run takes. */
+/** The state of a run in the journal reducer, and its size accounting. */
 import type { NodeId } from '../../../node-id.ts';
 import type { Entry, Head, Written } from './commands.ts';
 
-/** A signal that came before the run waited for it. */
+/** A signal that arrived before the run waited for it. */
 export interface Signal {
   readonly name: string;
   readonly node: NodeId;
   readonly value?: Uint8Array | undefined;
 }
 
-/** All but `entries` and `signals` follows from the entries and the other runs, or is given when the run starts. */
+/** The flags and collections below `owner` are derived from `entries`. */
 export interface Run {
   readonly id: string;
   readonly workflow: string;
-  /** Who started it. */
+  /** The node that started the run. */
   readonly starter: NodeId;
-  /** Higher than that of each run before. */
+  /** Higher than the number of every earlier run. */
   readonly number: number;
-  /** The open run that has started this one as its child. */
+  /** The open run that started this one as a child. */
   parent: Run | undefined;
-  /** What it has started so, while it is open itself. */
+  /** The child runs. Cleared when this run ends. */
   readonly children: Set<Run>;
   readonly entries: Entry[];
   readonly signals: Signal[];
-  /** That of the owner which took its first step; 0 while a run without steps has no owner. */
+  /** The workflow version, fixed by the first step. It is 0 while the run has neither steps nor an owner. */
   version: number;
   /** The fencing token of the latest owner; 0 until a node has taken the run. */
   token: number;
   owner: NodeId | undefined;
   isPaused: boolean;
-  /** Its last owner could not go on: it waits until a person has it go on. */
+  /** The last owner could not continue the run. It is stuck until it is resumed or cancelled. */
   isRefused: boolean;
-  /** What is done is undone: it fails, or was cancelled. */
+  /** Why the completed steps are being undone, if they are. */
   undoing: 'failed' | 'cancelled' | undefined;
   ended: 'done' | 'failed' | 'cancelled' | undefined;
   readonly settled: Set<number>;
@@ -55,7 +55,7 @@ export const newRun = (given: Pick<Run, 'id' | 'workflow' | 'starter' | 'number'
   ...{ undoing: undefined, ended: undefined, settled: new Set(), undone: new Set(), waits: new Map() },
 });
 
-/** Adds an entry, and what follows from it. */
+/** Appends an entry and updates the derived state. */
 export function add(run: Run, entry: Entry): void {
   run.entries.push(entry);
   const { kind, call = -1 } = entry;
@@ -73,9 +73,12 @@ export function add(run: Run, entry: Entry): void {
   if (kind === 'refused' || kind === 'resume' || kind === 'cancel') run.isRefused = kind === 'refused';
 }
 
-/** True when something was done in it, or may have been asked for: another version of the code may not go on with it. */
+/** Returns whether the run has made any recorded call. After that, its version must not change. */
 export const isBegun = ({ settled, waits, children }: Run): boolean => settled.size + waits.size + children.size > 0;
-/** What is cancelled with a run: it, its children, and theirs. What is being undone has cancelled its own. */
+/**
+ * Returns the runs to cancel together with `run`: itself and its open descendants. Skips runs that are being undone,
+ * because they have already cancelled their children.
+ */
 export function familyOf(run: Run): ReadonlySet<Run> {
   const family = new Set([run]);
   for (const { children } of family) {
@@ -83,10 +86,10 @@ export function familyOf(run: Run): ReadonlySet<Run> {
   }
   return family;
 }
-/** When it was last written to, agreed time. */
+/** Returns the agreed time of the last entry. */
 export const endOf = ({ entries }: Run): number => entries.at(-1)?.at ?? 0;
 
-/** Whether an entry says what the journal has already: it was sent twice, or something came before it. */
+/** Returns whether an entry is a duplicate, or is superseded by an earlier entry. */
 export function isStale({ settled, undone, waits, undoing, ended }: Run, entry: Written): boolean {
   if (ended !== undefined) return true;
   switch (entry.kind) {
@@ -123,7 +126,7 @@ export function headOf(run: Run): Head {
   };
 }
 
-/** The first 16, with as many questions as an answer has room for. */
+/** Returns the first 16 waits. Omits the questions that do not fit into a reply. */
 function firstOf(waits: Run['waits']): Entry[] {
   let room = 40 * 1024;
   return [...waits.values()].slice(0, 16).map((wait) => {
@@ -142,10 +145,10 @@ function stateOf({ ended, isRefused, isPaused, undoing, owner }: Run): Head['sta
   return undoing === undefined ? 'running' : 'undoing';
 }
 
-/** Above what its encoding takes. */
+/** Returns an upper bound of the encoded size of an entry. */
 export const costOf = ({ name = '', value }: Pick<Entry, 'name' | 'value'>): number =>
   160 + 3 * name.length + (value?.length ?? 0);
-/** Of a run that has ended. */
+/** Returns the total size of an ended run. */
 export const costOfAll = (run: Run): number => run.entries.reduce((sum, entry) => sum + costOf(entry), costOfRun(run));
 export const costOfRun = ({ id, workflow }: Pick<Run, 'id' | 'workflow'>): number =>
   600 + 6 * id.length + 3 * workflow.length;

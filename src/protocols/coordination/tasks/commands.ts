@@ -1,30 +1,30 @@
-/** What the reducer of tasks is told and asked, and how it keeps a task. */
+/** Commands, queries and stored records of the tasks reducer. */
 import * as v from 'valibot';
 import { decodePayload } from '../../../payload.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
 import { maxValueBytes } from '../machine/limits.ts';
 import { bytes, integer, knownNode, name, trace, whole } from '../machine/shapes.ts';
 
-/** A progress note, or the answer to a question, encoded. */
+/** Maximum encoded size of a progress note or of an answer to a question. */
 export const maxNoteBytes = 4_096;
 export const maxCriteriaBytes = 1_024;
-/** Of a question, and of an error, which is cut. Characters. */
+/** Maximum length of a question or an error message, in characters. Longer error messages are truncated. */
 export const maxTextLength = 1_000;
 export const maxQuestions = 8;
-/** Tasks that one waits for. */
+/** Maximum number of dependencies of one task. */
 export const maxAfter = 64;
 export const maxAttempts = 1_000;
 export const maxBackoffMs = 3_600_000;
-/** How long a rate limit may put a task off: totals are for a month at most. */
+/** Longest time that a rate limit may postpone a task. Limits on totals span at most a month. */
 export const maxPauseMs = 31 * 86_400_000;
-/** Criteria that one `take` says its agent meets. */
+/** Maximum number of criteria that one `take` can list as met by its agent. */
 export const maxFits = 32;
-/** How long a worker stays in line without asking again. */
+/** Longest time that a worker stays in the wait list without repeating its `take`. */
 export const maxWaitMs = 60_000;
-/** The time that fits into a `Date`. */
+/** The largest timestamp that a `Date` can hold. */
 const maxTime = 8.64e15;
 
-/** A value, encoded by `payload.ts`. */
+/** Returns the schema of a value encoded by `payload.ts`. */
 const encoded = (most: number) =>
   v.pipe(
     bytes(most),
@@ -45,7 +45,7 @@ const newTask = v.strictObject({
   notBefore: whole(0, maxTime),
   for: v.optional(criteria),
   attempts,
-  /** Of workers: after so many the task is given up. */
+  /** The task fails after losing this many workers. */
   maxLosses: v.optional(whole(1, 1_000_000)),
   backoffMs,
   trace: v.optional(trace),
@@ -53,31 +53,34 @@ const newTask = v.strictObject({
 export type NewTaskCommand = v.InferOutput<typeof newTask>;
 
 const queue = name;
-/** What a node repeats until it has an answer, after days too. Per queue it sends one at a time, and their numbers rise: epoch first, then count. */
+/**
+ * Sequence number `[epoch, count]` that deduplicates commands from an outbox, which may retry for days. A node sends
+ * one such command per queue at a time, with increasing numbers.
+ */
 const sent = v.optional(v.strictTuple([whole(), whole()]));
-/** Of the id of a worker that takes tasks. */
+/** Length of a worker id. */
 export const idLength = 32;
 const id = v.pipe(v.string(), v.length(idLength));
-/** The worker that holds a task. */
+/** Fields that identify a task and prove that the sender holds it. */
 const held = { queue, key, token: whole(1) };
 
 export const taskCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.add'), queue, tasks: v.array(newTask), sent }),
-  /** Repeated with the same id, it gives the same task, and renews its lease. */
+  /** Idempotent: repeating it with the same id returns the same task and renews its lease. */
   v.strictObject({
     kind: v.literal('tasks.take'),
     queue,
     id,
     agent: v.optional(name),
-    /** Criteria of ready tasks that the agent meets. */
+    /** The criteria of ready tasks that the agent meets. */
     fits: v.pipe(v.array(criteria), v.maxLength(maxFits)),
     leaseMs: whole(minLeaseMs, maxLeaseMs),
-    /** 0: now or not at all. */
+    /** How long to stay in the wait list. With 0 the worker does not wait. */
     waitMs: whole(0, maxWaitMs),
-    /** Higher at each start of the node. What it held before goes back. */
+    /** Increases each time the node starts. Tasks that the node held in earlier epochs return to their queues. */
     epoch: whole(),
   }),
-  /** Leaves the line, and gives back what was given meanwhile. */
+  /** Removes the worker from the wait list, and releases any task assigned to it in the meantime. */
   v.strictObject({ kind: v.literal('tasks.leave'), queue, id }),
   v.strictObject({ kind: v.literal('tasks.renew'), ...held, note: v.optional(note) }),
   v.strictObject({ kind: v.literal('tasks.finish'), ...held, result: encoded(maxValueBytes), sent }),
@@ -86,7 +89,7 @@ export const taskCommands = v.variant('kind', [
     ...held,
     error: text,
     retry: v.boolean(),
-    /** A rate limit held it up for so long: this is no attempt. */
+    /** Set if a rate limit refused the work: the time to wait. The attempt then does not count as a failure. */
     pauseMs: v.optional(whole(0, maxPauseMs)),
   }),
   v.strictObject({ kind: v.literal('tasks.giveBack'), ...held, note: v.optional(note) }),
@@ -100,65 +103,65 @@ export type CommandOf<Verb extends string> = Extract<TaskCommand, { kind: `tasks
 
 export const taskStates = ['waiting', 'ready', 'running', 'asking', 'done', 'failed', 'cancelled'] as const;
 const state = v.picklist(taskStates);
-/** Priority, and place among those with the same. */
+/** Position of a ready task: its priority, and its rank among the tasks with that priority. */
 const turn = v.strictTuple([integer, whole()]);
 
 export const taskQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.get'), queue, key }),
-  /** In the order of their last change. */
+  /** Lists tasks in the order of their last change. */
   v.strictObject({ kind: v.literal('tasks.page'), queue, after: v.optional(whole(), 0), state: v.optional(state) }),
-  /** The criteria of tasks that are ready, by the turn of the first task of each. */
+  /** Lists the distinct criteria of ready tasks, ordered by the position of the first task with each. */
   v.strictObject({ kind: v.literal('tasks.criteria'), queue, after: v.optional(turn) }),
-  /** Of all queues. */
+  /** Lists the open questions of all queues. */
   v.strictObject({ kind: v.literal('tasks.questions') }),
-  /** By name; `after` is one. */
+  /** Lists queues by name, starting after the name `after`. */
   v.strictObject({ kind: v.literal('tasks.queues'), after: v.optional(queue) }),
 ]);
 export type TaskQuery = v.InferOutput<typeof taskQueries>;
 
-/** Who works on a task, or waits for one. */
+/** A worker that holds a task or waits for one. */
 const holder = v.strictObject({
   node: knownNode,
   id: v.string(),
   agent: v.optional(v.string()),
   leaseMs: whole(),
   epoch: whole(),
-  /** It knows that it has the task. False: it was given the task while it waited in line, and may have died there. */
+  /** Whether the worker has confirmed the task. False if the task was assigned while it waited: it may be dead. */
   knows: v.boolean(),
 });
 export type Holder = v.InferOutput<typeof holder>;
 
-/** A task as it is stored, and as queries show it. */
+/** A task as it is stored and as queries return it. */
 export const taskRecord = v.strictObject({
   ...newTask.entries,
   input: bytes(),
   for: v.optional(bytes()),
   state,
-  /** In the order of adding. */
+  /** Increases in the order in which tasks are added. */
   number: whole(),
-  /** Its place among those with its priority: its number, until it fails and stands at the end again. */
+  /** Rank among tasks of the same priority. Equals `number` until a failure moves the task to the back. */
   turn: whole(),
-  /** Rises with each change of any task. */
+  /** Set on each change, from a counter that all tasks share. */
   version: whole(),
   addedBy: knownNode,
   addedAt: v.number(),
   changedAt: v.number(),
   failures: whole(),
-  /** How often its holder disappeared. */
+  /** Number of times that the task lost its holder. */
   losses: whole(),
-  /** Of its last holder; 0 before the first. */
+  /** Fencing token of the latest holder, or 0 if there has been none. */
   token: whole(),
   holder: v.optional(holder),
-  /** Was silent for longer than its lease. If it is heard again before another worker has the task, it has the task again. */
+  /** The holder whose lease expired. It regains the task if it responds before another worker takes it. */
   former: v.optional(holder),
   note: v.optional(bytes()),
   question: v.optional(v.string()),
   error: v.optional(v.string()),
-  /** The nodes that wrote these. */
+  /** The nodes that wrote `note`, `question` and `error`. */
   noteBy: v.optional(knownNode),
   questionBy: v.optional(knownNode),
   errorBy: v.optional(knownNode),
-  /** [question, answer, who answered]. */
+  /** Each entry is [question, answer, answering node]. */
   answers: v.optional(v.array(v.strictTuple([v.string(), bytes(), knownNode]))),
   result: v.optional(bytes()),
 });
@@ -166,7 +169,7 @@ export type TaskRecord = v.InferOutput<typeof taskRecord>;
 
 export const taskPage = v.strictObject({ tasks: v.array(taskRecord), next: v.optional(whole()) });
 
-/** What a human is asked: the oldest tasks first. */
+/** Questions that wait for a human, oldest task first. */
 export const openQuestions = v.array(
   v.strictObject({
     queue: v.string(),
@@ -185,14 +188,14 @@ export const queuesPage = v.strictObject({
 
 export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v.optional(turn) });
 
-/** A worker that waits in line. */
+/** A worker in the wait list of a queue. */
 export const waiterRecord = v.strictObject({ queue, holder, until: v.number() });
 export type Waiter = v.InferOutput<typeof waiterRecord>;
 
-/** Something about the task is new. */
+/** Emitted when a task changes. */
 export const changeEvent = v.object({ key: v.string() });
 export const changesOf = (queue: string): string => `tasks/changes/${queue}`;
 
-/** The worker in line with this id has been given a task; or one is ready for agents that meet these criteria. */
+/** Emitted when the waiting worker `id` is assigned a task, or when a task with the criteria `for` becomes ready. */
 export const readyEvent = v.object({ id: v.optional(v.string()), for: v.optional(bytes()) });
 export const readyOf = (queue: string): string => `tasks/ready/${queue}`;

@@ -1,16 +1,17 @@
 /**
- * Works on several tasks at a time, each in a hand of its own.
+ * Runs several tasks concurrently, each in its own take-and-work loop.
  *
- * One hand at most waits in line, so that other workers get their turn. When it has a task, there may be more, so it calls another hand. Where there are many, all hands take
- * and finish tasks side by side: each waits for the validators without holding up the others.
+ * At most one loop is in the queue's wait list, so that other workers get their turn. When that loop gets a task, more
+ * may be ready, so it wakes an idle loop. Under load all loops take and finish tasks in parallel, and each waits for
+ * the validators without blocking the others.
  */
 import { type Clock, pause } from '../../../clock.ts';
 import { untilAborted } from '../../../waiting.ts';
 
-/** Takes a task, and returns what works on it. Undefined: there is none, and it was not to wait. */
+/** Takes a task and returns a function that processes it. Returns undefined if none is ready and `waits` is false. */
 export type TakeWork = (waits: boolean, signal: AbortSignal) => Promise<(() => Promise<void>) | undefined>;
 
-/** Goes on until `signal` aborts and all tasks have ended. Rejects when no task can be taken any more. */
+/** Runs `count` loops until `signal` aborts and all their tasks have ended. Rejects if taking a task fails. */
 export async function workWithHands(
   count: number,
   take: TakeWork,
@@ -39,7 +40,10 @@ export async function workWithHands(
   if (!signal?.aborted) throw failed.signal.reason;
 }
 
-/** In one process nothing here waits for I/O: timers and sockets must have their turn. */
+/**
+ * Returns a function that yields to the event loop at most every 10 ms. In a single-process mesh a worker never waits
+ * for I/O, so it would otherwise starve timers and sockets.
+ */
 export function rests(clock: Clock): () => Promise<void> {
   let restedAt = clock.now();
   return async () => {

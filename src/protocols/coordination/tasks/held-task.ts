@@ -1,4 +1,4 @@
-/** A task as its worker has it: keeps the lease, tells when the task is lost, and ends it once. */
+/** The worker's handle for a task. It renews the lease, signals the loss of the task, and ends the task once. */
 import * as v from 'valibot';
 import { checked } from '../../../arguments.ts';
 import { ignorePromise, neverUnhandled } from '../../../emitter.ts';
@@ -20,7 +20,7 @@ import { changesOf, maxNoteBytes, maxPauseMs, maxTextLength, type TaskRecord } f
 import { askAgainMs, isAbout, sentences } from './reading.ts';
 import type { Task } from './tasks.ts';
 
-/** How long giving back may hold up a mesh that stops, milliseconds. */
+/** Longest time that releasing a task may delay shutdown, in milliseconds. */
 const giveBackMs = 1_000;
 
 export interface HeldTaskParts {
@@ -32,7 +32,7 @@ export interface HeldTaskParts {
   readonly onEnd: (task: HeldTask) => void;
 }
 
-/** Named as the conventions of OpenTelemetry name what is done with messages. */
+/** Describes a telemetry span, following the OpenTelemetry conventions for messaging. */
 export function workOn(queue: string, done: 'send' | 'process', details: Facts, trace?: TraceContext): Work {
   const labels = {
     'messaging.system': 'quorate',
@@ -64,7 +64,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly #lease: KeptLease;
   readonly #lost = new AbortController();
   #ending: Promise<void> | undefined;
-  /** One question at a time. */
+  /** Serializes questions: settles when the previous one has been answered. */
   #asked: Promise<unknown> = Promise.resolve();
 
   constructor(parts: HeldTaskParts) {
@@ -92,7 +92,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     });
   }
 
-  /** What `work` begins belongs to the task. */
+  /** Runs `work` in the trace context of the task. */
   within<T>(work: () => T): T {
     return this.#activity === undefined ? work() : this.#activity.within(work);
   }
@@ -116,7 +116,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
           return this.#command('finish', { result: bytes });
         } catch (error) {
           unfit = error;
-          return this.#failure(error, false); // Another try would give a result like this one.
+          return this.#failure(error, false); // A retry would produce an equally invalid result.
         }
       } catch (error) {
         return this.#failure(error);
@@ -161,12 +161,12 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     return decodeStored(answer);
   }
 
-  /** A task that is left unfinished fails. */
+  /** Fails the task unless it has already ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.allSettled([this.fail('Its worker abandoned it before it was finished.')]);
   }
 
-  /** The mesh stops: another node takes the task at once. */
+  /** Releases the task at shutdown, so that another node can take it immediately. */
   async stop(): Promise<void> {
     this.#lose('stopped');
     try {
@@ -177,7 +177,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     }
   }
 
-  /** What ends it first counts. Nobody has to wait for it. */
+  /** Ends the task. Only the first call has an effect. Callers need not await the result. */
   #end(makeCommand: () => Promise<Sent>): Promise<void> {
     this.#ending ??= (async () => {
       const command = await makeCommand();

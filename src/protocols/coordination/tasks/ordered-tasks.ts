@@ -1,4 +1,4 @@
-/** Queues of tasks over the ordered state: the same code alone and under validators. */
+/** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
 import * as v from 'valibot';
 import { checkCall, functionOf, oneOf, wholeFrom } from '../../../arguments.ts';
 import { compileCriteria } from '../../../crdt/registry-criteria.ts';
@@ -63,11 +63,11 @@ import type {
 } from './tasks.ts';
 
 const defaultLeaseMs = 10_000;
-/** How long tasks may take to end when the mesh stops. As steps of workflows. */
+/** Time that running tasks get to finish at shutdown. Workflow steps get the same. */
 const drainMs = 5_000;
 const defaultAttempts = 5;
 const defaultBackoffMs = 1_000;
-/** New tasks of one command, bytes: with what belongs to each they fit into it. */
+/** Maximum size of the new tasks in one command, in bytes. It leaves room for the rest of the command. */
 const maxAddedBytes = 48 * 1024;
 
 interface Abortable {
@@ -101,7 +101,7 @@ const getArguments = v.object({ key: givenName, ...readOptions });
 const manageArguments = v.object({ key: givenName, ...orderingOptions });
 const listArguments = v.object({ ...readOptions, state: v.optional(oneOf(...taskStates)) });
 
-/** The tasks that this process holds. Those that `work` or `worker` has taken, with what resolves when they have ended. */
+/** The tasks that this process holds. For tasks taken by `work` or `worker`, the value resolves when the task ends. */
 type Held = Map<HeldTask, Promise<void> | undefined>;
 
 export class OrderedTasks implements TaskQueues {
@@ -129,7 +129,7 @@ export class OrderedTasks implements TaskQueues {
     return found.map(({ holder, ...question }) => ({ ...question, holder: holder && { agent: undefined, ...holder } }));
   }
 
-  /** Takes no more tasks, and lets workers end those that they have. */
+  /** Stops taking tasks, and waits up to `drainMs` for workers to finish their current ones. */
   async drain(): Promise<void> {
     this.#draining.abort(stopped());
     await within(this.#tools.clock, drainMs, Promise.all(this.#held.values()));
@@ -148,7 +148,7 @@ export class OrderedTasks implements TaskQueues {
     return found;
   }
 
-  /** Gives back what this process works on. */
+  /** Releases all tasks that this process holds. */
   async stop(): Promise<void> {
     for (const one of [this.#draining, this.#stopping]) one.abort(stopped());
     await Promise.all([...this.#held.keys()].map((task) => task.stop()));
@@ -158,9 +158,9 @@ export class OrderedTasks implements TaskQueues {
 class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   readonly name: string;
   readonly #tools: CoordinationTools;
-  /** By all queues of this node. */
+  /** Shared by all queues of this node. */
   readonly #held: Held;
-  /** No more tasks are taken. */
+  /** Aborts when this node stops taking tasks. */
   readonly #draining: AbortSignal;
   readonly #stopping: AbortSignal;
 
@@ -317,13 +317,16 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     }
   }
 
-  /** Resolves when a worker can take another task. */
+  /** Resolves when the worker is free to take another task. */
   #ended(task: Task<Input, Result>, finished: Promise<void>): Promise<void> {
     const told = finished.catch((error: unknown) => this.#onError(error));
     return hasLeft(this.#tools.clock, told, task.signal);
   }
 
-  /** Takes a task. Undefined: there was none in time. `timeoutMs`: undefined for workers, which wait as long as it takes. */
+  /**
+   * Takes a task, or returns undefined if none became available in time. Workers pass no `timeoutMs`, and wait
+   * indefinitely.
+   */
   async #take(
     { as: agent, leaseMs = defaultLeaseMs, signal }: TakeOptions,
     timeoutMs: number | undefined,
@@ -345,7 +348,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       const command = { kind: 'tasks.take', queue, id, agent, fits, leaseMs, waitMs: wait ? maxWaitMs : 0, epoch };
       const record = accepted(await client.submit(command, within), sentences);
       if (record === undefined) return undefined;
-      // The answer came late: asking again renews the lease, or tells that the task is lost.
+      // The reply was slow. Repeating the command renews the lease, or reveals that the task is lost.
       if (!isAgain && clock.now() - lease.beganAt > leaseMs / 2) return ask(within, true);
       return { record: understood(taskRecord, record), lease };
     };
@@ -374,14 +377,14 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       this.#held.set(task as HeldTask, timeoutMs === undefined ? promise : undefined);
       return task;
     } catch (error) {
-      // It may have been given a task just now.
+      // The validators may have just assigned a task to this worker.
       client.repeat({ kind: 'tasks.leave', queue, id }).catch((failed: unknown) => this.#onError(failed));
       if (error === late) return undefined;
       throw error;
     }
   }
 
-  /** The criteria of ready tasks that this agent meets: those whose turn comes first. */
+  /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next in line. */
   async #criteriaFor(agent: AgentId, within: OrderingOptions): Promise<Uint8Array[]> {
     const query = { kind: 'tasks.criteria', queue: this.name };
     const pages = this.#tools.client.pages(query, criteriaPage, ({ next }) => next, within);
@@ -399,7 +402,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     try {
       return compileCriteria(decodeStored(criteria)).every((test) => test.holds(record));
     } catch {
-      return false; // Another version, or a hostile node, has added the task.
+      return false; // The criteria are invalid: another version or a malicious node added the task.
     }
   }
 
@@ -408,7 +411,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const told = new Set<string>();
     for await (const { tasks } of this.#tools.client.pages(query, taskPage, ({ next }) => next, options)) {
       for (const record of tasks) {
-        // One that changes meanwhile comes again.
+        // A task that changes during the listing appears again on a later page.
         if (!told.has(record.key)) yield infoOf(record);
         told.add(record.key);
       }
@@ -436,14 +439,14 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     }
   }
 
-  /** Of what nobody waits for. A lost task goes on elsewhere. */
+  /** Reports an error of background work. A lost task is not an error: another worker continues it. */
   #onError(error: unknown): void {
     if (!isExpected(error) && !isQuorateError(error, 'GRANT_LOST'))
       this.#tools.onError(error, `tasks of '${this.name}'`);
   }
 }
 
-/** Encodes a task for the validators. Throws what `add` throws for its arguments. */
+/** Encodes a task for the validators. Throws the same argument errors as `add`. */
 export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>): NewTaskCommand {
   checkCall('a task', newTaskArguments, task);
   const { input, key = newId(tools), priority = 0, after = [], notBefore = 0 } = task;
@@ -452,15 +455,15 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
   return {
     ...{ key, priority, after: [...after], attempts, backoffMs },
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
-    // Equal inputs have equal bytes: a task may be added again.
+    // The encoding is canonical, so that adding the same task again is recognized.
     input: encodedWithin(maxValueBytes, 'The input of a task', input),
     notBefore: Math.max(0, Math.ceil(Number(notBefore))),
-    // Equal criteria have equal bytes: their tasks stand in one line.
+    // The encoding is canonical, so that tasks with equal criteria share one ready list.
     ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
   };
 }
 
-/** As many as fit into one command, one at least. */
+/** Returns as many tasks from index `from` as fit into one command, and at least one. */
 function firstPart(tasks: readonly NewTaskCommand[], from: number): NewTaskCommand[] {
   let bytes = 0;
   const over = tasks.findIndex(({ input, key, after, for: criteria }, at) => {

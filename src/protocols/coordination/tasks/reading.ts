@@ -1,14 +1,14 @@
-/** Tasks as the validators tell of them. */
+/** Converts the validators' replies about tasks into public types and error messages. */
 import * as v from 'valibot';
 import type { Value } from '../../../value.ts';
 import { decodeStored, type Sentences } from '../answers.ts';
 import { changeEvent, type TaskRecord } from './commands.ts';
 import type { TaskInfo } from './tasks.ts';
 
-/** How often a waiting caller asks again if it hears nothing, milliseconds. This only makes up for lost events. */
+/** Polling interval of a waiting caller, in milliseconds. Polling only makes up for lost events. */
 export const askAgainMs = 10_000;
 
-/** Whether an event is about this task. */
+/** Returns a predicate that matches change events of the task `key`. */
 export const isAbout =
   (key: string) =>
   (payload: Value): boolean =>

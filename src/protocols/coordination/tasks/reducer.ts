@@ -33,20 +33,20 @@ import {
   waiterBytes,
 } from './store.ts';
 
-/** How long tasks are kept that are done or cancelled, and those that were given up. Milliseconds. */
+/** Retention of done or cancelled tasks, and of failed tasks, in milliseconds. */
 const keepEndedMs = 3_600_000;
 const keepFailedMs = 604_800_000;
-/** An open task of which nothing was heard for so long is given up, so that what everybody has forgotten takes no room for ever. Milliseconds. */
+/** An open task fails after this long without activity, so that abandoned tasks free their space. Milliseconds. */
 export const keepOpenMs = 30 * 86_400_000;
-/** How far away the time of a task may be, milliseconds. */
+/** How far in the future `notBefore` may be, in milliseconds. */
 const maxAheadMs = 366 * 86_400_000;
-/** New tasks leave the rest for what workers and humans say of them. */
+/** Share of the capacity that new tasks may fill. The rest is reserved for notes, errors, questions and answers. */
 const addShare = 3 / 4;
-/** A task that has lost so many holders is taken for one that kills them. */
+/** Default for `maxLosses`. A task that has lost this many workers is assumed to crash them. */
 const usualLosses = 16;
-/** A worker in line that was given a task says so within this time, or has died there. */
+/** A waiting worker must confirm an assigned task within this time, or it is presumed dead. */
 const confirmMs = 2_000;
-/** Tasks, and bytes of them, in one page. */
+/** Maximum number of tasks, and of their bytes, in one page. */
 const maxPageTasks = 256;
 const maxPageBytes = 64 * 1024;
 const maxPageCriteria = 64;
@@ -58,7 +58,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   readonly commands = taskCommands;
   readonly queries = taskQueries;
   readonly countsBytes = true;
-  /** A result is always taken; what is over then is forgotten with the next command that needs room. */
+  /** A result is always accepted, even above the limit. The next command that needs space evicts the excess. */
   readonly spareBytes = 64 * 1024;
   readonly #store = new TaskStore();
 
@@ -109,7 +109,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     }
     const { state, holder } = task.record;
     if (holder !== undefined) {
-      // Others that wait for the same process would wait in vain.
+      // The process is unresponsive, so its other workers would not confirm a task either.
       const waiters = this.#store.waiting.of(holder.node).filter(({ queue }) => queue === task.queue.name);
       for (const waiter of waiters) this.#leaveLine(waiter, context);
       this.#lose(task, holder, context, holder.knows ? holder : undefined);
@@ -170,7 +170,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const node = context.client;
     this.#loseBefore(node, epoch, context);
     const holder = { node, id, leaseMs, epoch, knows: true };
-    // People can do without the name of the agent.
+    // The agent's name is only informational, so it is omitted when there is no space.
     const named = { ...holder, ...(agent !== undefined && this.#hasRoom(node, agent, context) && { agent }) };
     const queue = this.#store.queues.get(name) ?? newQueue(name);
     const task = this.#store.held.get(node, id, name);
@@ -182,7 +182,8 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const keys = ['', ...fits.map(criteriaKey)];
     const find = (): Task | undefined => keys.flatMap((key) => queue.ready.get(key)?.first ?? []).sort(byTurn)[0];
     let first = find();
-    // Another worker of this process had it: the process stood still, and may be about to say that the work is done.
+    // Return a task to its former holder if that is another worker of this process. The process was only paused, and
+    // that worker may be about to report its result.
     for (let former = first?.record.former; first && isBeside(holder, former); former = first?.record.former) {
       this.#regain(first, { holder: { ...former, knows: false } }, confirmMs, context);
       first = find();
@@ -205,9 +206,9 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     this.#loseBefore(node, epoch + 1, context);
   }
 
-  /** Takes back what the processes of a node had that began before this epoch. */
+  /** Removes the waiting workers and releases the tasks of this node's processes that started before `epoch`. */
   #loseBefore(node: NodeId, epoch: number, context: Context): void {
-    // Those that wait first, or they would be given what the others had.
+    // Remove the waiting workers first, or the released tasks would be assigned to them.
     for (const waiter of this.#store.waiting.before(node, epoch)) this.#leaveLine(waiter, context);
     for (const task of [...this.#store.held.before(node, epoch)].sort(byVersion)) {
       if (task.record.holder !== undefined) this.#lose(task, task.record.holder, context);
@@ -222,7 +223,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     return done();
   }
 
-  /** What only the holder may do. */
+  /** Applies the commands that only the holder of a task may send. */
   #onHeld(command: CommandOf<'renew' | 'finish' | 'fail' | 'giveBack' | 'ask'>, context: CommandContext): Answer {
     const task = this.#store.queues.get(command.queue)?.tasks.get(command.key);
     if (task === undefined) return refused('GRANT_LOST', { reason: 'unknown' });
@@ -234,7 +235,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const { token, holder, state } = record;
     if (token !== command.token || holder?.node !== context.client) {
       const isSame = token === command.token && holder === undefined;
-      // It was sent again after its answer was lost.
+      // The command is a retry whose first reply was lost.
       if (
         isSame &&
         (command.kind === 'tasks.finish'
@@ -276,7 +277,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
         const changes = { failures, error: said, errorBy: node };
         if (!command.retry || failures >= record.attempts) this.#fail(task, changes, context);
         else {
-          // Others have their turn before it is tried again.
+          // Move the task to the back, so that other tasks run before the retry.
           const later = { turn: context.nextToken(), notBefore: context.time + backoffMs };
           this.#next(task, { ...changes, ...later, ...noQuestion }, context);
         }
@@ -285,7 +286,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
       case 'tasks.giveBack': {
         const { note } = command;
         const noted = note !== undefined && this.#hasRoom(node, note, context) && { note, noteBy: node };
-        // Otherwise the worker that gave it back would take it again at once.
+        // Delay the task if no worker is waiting. Otherwise the same worker would take it again immediately.
         const isWanted = task.queue.line.values().some(({ until }) => until > context.time);
         const isAsking = record.question !== undefined;
         const notBefore = isWanted || isAsking ? record.notBefore : context.time + record.backoffMs;
@@ -305,7 +306,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     }
   }
 
-  /** What anybody may do. */
+  /** Applies the commands that any node may send. */
   #onManage(command: CommandOf<'answer' | 'cancel' | 'retry'>, context: CommandContext): Answer {
     const task = this.#store.queues.get(command.queue)?.tasks.get(command.key);
     const state = task?.record.state ?? 'cancelled';
@@ -332,7 +333,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     return done(true);
   }
 
-  /** Finds the place of a task that nobody holds any more. */
+  /** Requeues a task that has no holder: it becomes waiting, asking or ready, or is assigned to a waiting worker. */
   #next(task: Task, changes: Changes, context: Context): void {
     const { queue, record } = task;
     const { after = record.after, notBefore = record.notBefore } = changes;
@@ -360,13 +361,13 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     this.#due(task, context.time + leaseMs, context);
   }
 
-  /** Its former worker is heard again before another one has taken the task. */
+  /** Returns a task to its former holder, which responded before another worker took the task. */
   #regain(task: Task, changes: Changes, leaseMs: number, context: Context): void {
     this.#change(task, { ...changes, state: task.record.question === undefined ? 'running' : 'asking' }, context);
     this.#due(task, context.time + leaseMs, context);
   }
 
-  /** The process of the holder is dead, or was silent for too long. */
+  /** Takes a task from a holder whose process died or whose lease expired. */
   #lose(task: Task, { knows }: Holder, context: Context, former?: Holder): void {
     const { maxLosses = usualLosses } = task.record;
     const losses = task.record.losses + Number(knows);
@@ -383,7 +384,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     this.#tellFollowers(task, context);
   }
 
-  /** Has all that waits for this task, directly or not, heed that it has failed, or is tried again. */
+  /** Propagates the failure or retry of a task to all tasks that depend on it, directly or indirectly. */
   #tellFollowers(task: Task, context: Context): void {
     const all = new Set([task]);
     for (const one of all) {
@@ -391,7 +392,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     }
   }
 
-  /** A task fails while one that it waits for has failed. Returns whether this is news. */
+  /** Fails a task if one of its dependencies has failed, and revives it if none has. Returns whether it changed. */
   #heed(task: Task, context: Context): boolean {
     const { queue, record } = task;
     const failed = record.after.find((key) => queue.tasks.get(key)?.record.state === 'failed');
@@ -401,7 +402,10 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     return true;
   }
 
-  /** Why a task ends that waited for another one, if there is room for it. Forgets nothing for that: its caller goes through tasks. */
+  /**
+   * Returns the error for a task that ends because of a dependency, if there is space for it. Evicts nothing, because
+   * the caller is iterating over tasks.
+   */
   #because({ record: { addedBy } }: Task, why: string, context: Context): Changes {
     const error = `It waited, and ${why}`;
     const { room } = this.#store;
@@ -411,13 +415,13 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   }
 
   #end(task: Task, state: 'done' | 'failed' | 'cancelled', changes: Changes, context: Context): void {
-    // Only the workers of a task that can be retried still need its answers.
+    // Answers are kept only for a failed task, which can be retried.
     const answers = state === 'failed' ? task.record.answers : undefined;
     this.#change(task, { ...changes, ...noQuestion, state, holder: undefined, answers }, context);
     this.#due(task, context.time + (state === 'failed' ? keepFailedMs : keepEndedMs), context);
   }
 
-  /** Cancels a task, and those that could never begin then. */
+  /** Cancels a task and all tasks that depend on it, directly or indirectly. */
   #cancel(task: Task, context: Context): void {
     const all = new Set([task]);
     const why = `'${task.record.key}' was cancelled or forgotten.`;
@@ -429,13 +433,16 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   }
 
   #forget(task: Task, context: Context): void {
-    // Others may wait for a task that was given up.
+    // A failed task may still have dependents.
     if (task.record.state === 'failed') this.#cancel(task, context);
     this.#due(task, undefined, context);
     this.#store.remove(task);
   }
 
-  /** Forgets tasks that are over, where so much more has no room otherwise. `share`: of the room, for what is open. */
+  /**
+   * Evicts done and cancelled tasks until `bytes` more fit. Returns false if the node may not add that much. `share` is
+   * the fraction of the capacity that open tasks may use.
+   */
   #makeRoom(node: NodeId, bytes: number, context: Context, share = 1): boolean {
     if (!this.#store.room.admits(node, bytes, share * context.maxBytes)) return false;
     for (const task of this.#store.room.inTheWay(bytes, context.maxBytes)) this.#forget(task, context);
@@ -446,7 +453,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     return this.#makeRoom(node, textBytes(said), context);
   }
 
-  /** The only way in which a task changes. A member that is undefined is taken away. */
+  /** Updates a task and its indexes, and emits a change event. A field set to undefined is removed. */
   #change(task: Task, changes: Changes, context: Context): void {
     const { record, queue } = task;
     this.#store.unlist(task);
@@ -461,7 +468,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     context.schedule(String(record.number), at);
   }
 
-  /** Where there is no room in line, the worker asks again later. */
+  /** Adds a worker to the wait list if there is space. Otherwise the worker polls again later. */
   #joinLine(queue: Queue, waiter: Waiter, context: Context): void {
     if (!this.#makeRoom(waiter.holder.node, waiterBytes(waiter), context)) return;
     this.#store.enterLine(queue, waiter);
@@ -493,7 +500,7 @@ const tooManyLosses = (losses: number): string =>
   `It has lost ${losses} workers: their processes ended, or stood still for longer than their lease.`;
 const noQuestion = { question: undefined, questionBy: undefined };
 
-/** Node ids have no spaces. */
+/** Returns the deadline key of a waiting worker. The key can be parsed because node ids contain no spaces. */
 const waiterKey = ({ queue, holder: { node, id } }: Waiter): string => `${node} ${id} ${queue}`;
 function waiterIn(key: string): [node: NodeId, id: string, queue: string] {
   const [node = ''] = key.split(' ', 1);

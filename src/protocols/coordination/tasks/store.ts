@@ -1,5 +1,6 @@
 /**
- * The tasks and waiting workers of all queues, with how they are found: by key, by change, by holder, by turn; and the room that each node takes. It decides nothing.
+ * Stores the tasks and waiting workers of all queues, indexed by key, version, holder and position. It also accounts
+ * for the space that each node uses. All decisions are made in `reducer.ts`.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -19,9 +20,9 @@ import {
 export interface Task {
   readonly queue: Queue;
   readonly record: TaskRecord;
-  /** Tasks that wait for this one. */
+  /** Tasks that depend on this one. */
   readonly followers: Set<Task>;
-  /** What it takes, by the nodes that wrote it. */
+  /** The bytes that the task uses, split by the nodes that wrote them. */
   costs: readonly Cost[];
 }
 type Cost = readonly [node: NodeId, bytes: number];
@@ -29,13 +30,13 @@ type Cost = readonly [node: NodeId, bytes: number];
 export interface Queue {
   readonly name: string;
   readonly tasks: Map<string, Task>;
-  /** By version: the latest change last. */
+  /** Tasks by version, most recently changed last. */
   readonly changes: Map<number, Task>;
-  /** What is ready, by the criteria of its agents; `''` for any. */
+  /** Ready tasks, grouped by their criteria. The key `''` holds the tasks without criteria. */
   readonly ready: Map<string, Sorted<Task>>;
-  /** The first of each that has criteria. */
+  /** The first task of each group in `ready` that has criteria. */
   readonly heads: Sorted<HasTurn>;
-  /** In the order in which they came. */
+  /** The wait list: workers that wait for a task, in order of arrival. */
   readonly line: Set<Waiter>;
 }
 
@@ -47,10 +48,10 @@ export const byTurn = ({ record: a }: HasTurn, { record: b }: HasTurn): number =
   b.priority - a.priority || a.turn - b.turn;
 export const byVersion = (a: Task, b: Task): number => a.record.version - b.record.version;
 
-/** What nodes hold or wait for, by node, queue and the id of the worker. */
+/** Indexes held tasks or waiting workers by node, queue and worker id. */
 class ByHolder<T> {
   readonly #nodes = new Map<NodeId, Map<string, readonly [Holder, T]>>();
-  /** Not above the lowest epoch of what a node has. */
+  /** For each node, a lower bound of the epochs of its entries. */
   readonly #epochs = new Map<NodeId, number>();
 
   add(holder: Holder, queue: string, item: T): void {
@@ -76,12 +77,11 @@ class ByHolder<T> {
     return [...(this.#nodes.get(node)?.values() ?? [])].map(([, item]) => item);
   }
 
-  /** Returns what a node had before its start with this epoch. */
+  /** Returns the node's entries from epochs before `epoch`. The caller must remove them. */
   before(node: NodeId, epoch: number): readonly T[] {
     if ((this.#epochs.get(node) ?? epoch) >= epoch) return [];
     const all = [...(this.#nodes.get(node)?.values() ?? [])];
     const old = all.filter(([holder]) => holder.epoch < epoch);
-    // All these go now.
     this.#epochs.set(node, epoch);
     return old.map(([, item]) => item);
   }
@@ -99,10 +99,13 @@ const maxSent = 4_096;
 const sentRecord = v.strictTuple([knownNode, name, whole(), whole()]);
 type SentRecord = v.InferOutput<typeof sentRecord>;
 
-/** The last number that each node has sent to a queue from its outbox. Where there are too many, the one that was used longest ago is forgotten. */
+/**
+ * The last sequence number that each node's outbox sent to each queue. When the table is full, the least recently used
+ * entry is evicted.
+ */
 class SentNumbers {
   readonly #charge: (node: NodeId, bytes: number) => void;
-  /** In the order of their last use. */
+  /** Least recently used first. */
   readonly #last = new Map<string, SentRecord>();
 
   constructor(charge: (node: NodeId, bytes: number) => void) {
@@ -143,7 +146,7 @@ class SentNumbers {
   }
 }
 
-/** Above what it takes in a snapshot. */
+/** Returns an upper bound of the record's size in a snapshot. */
 const sentBytes = ([, queue]: SentRecord): number => 100 + 3 * queue.length;
 
 export class TaskStore {
@@ -152,11 +155,11 @@ export class TaskStore {
   readonly tasks = new Map<number, Task>();
   readonly held = new ByHolder<Task>();
   readonly waiting = new ByHolder<Waiter>();
-  /** Tasks that are done or cancelled are forgotten when there is no room. */
+  /** Space accounting. Done and cancelled tasks are evicted when space runs out. */
   readonly room = new Room<Task>(byVersion);
   readonly sent = new SentNumbers((node, bytes) => this.room.charge(node, bytes));
 
-  /** Puts a task where it is found, and charges its bytes. */
+  /** Adds a task to the indexes and charges its bytes. */
   list(task: Task): void {
     const { queue, record } = task;
     this.#charge(task);
@@ -165,7 +168,7 @@ export class TaskStore {
     if (record.holder !== undefined) this.held.add(record.holder, queue.name, task);
   }
 
-  /** The reverse of `list`, before the record changes. */
+  /** Reverses `list`. Call it before changing the record. */
   unlist(task: Task): void {
     const { queue, record } = task;
     this.#discharge(task);
@@ -174,7 +177,7 @@ export class TaskStore {
     if (record.holder !== undefined) this.held.delete(record.holder, queue.name);
   }
 
-  /** It waits for one task less, and for others still. */
+  /** Removes the finished dependency `done` from a task that still has other dependencies. */
   shorten(task: Task, done: string): void {
     const { record, costs } = task;
     record.after = record.after.filter((key) => key !== done);
@@ -201,7 +204,7 @@ export class TaskStore {
     this.room.charge(waiter.holder.node, waiterBytes(waiter));
   }
 
-  /** Takes a waiting worker out of its line. */
+  /** Removes a worker from the wait list. */
   leaveLine(queue: Queue, waiter: Waiter): void {
     queue.line.delete(waiter);
     this.waiting.delete(waiter.holder, queue.name);
@@ -213,7 +216,7 @@ export class TaskStore {
     if (tasks.size === 0 && line.size === 0) this.queues.delete(name);
   }
 
-  /** Adds a task as its record says. */
+  /** Creates a task from its record and indexes it. */
   add(queue: Queue, record: TaskRecord): Task {
     const task: Task = { queue, record, followers: new Set(), costs: [] };
     this.queues.set(queue.name, queue);
@@ -236,7 +239,7 @@ export class TaskStore {
     const sent = this.sent.all();
     if (this.queues.size === 0 && sent.length === 0) return undefined;
     const queues = [...this.queues.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-    // By number: what a task waits for was added before it.
+    // Ordered by number, so that each task comes after its dependencies.
     const tasks = [...this.tasks.values()].map(({ queue, record }) => [queue.name, record]);
     return { tasks, line: queues.flatMap(({ line }) => [...line]), ...(sent.length > 0 && { sent }) };
   }
@@ -247,7 +250,7 @@ export class TaskStore {
     this.sent.restore(sent);
     for (const [name, record] of tasks) this.add(this.queues.get(name) ?? newQueue(name), record);
     for (const waiter of line) this.enterLine(this.queues.get(waiter.queue) ?? newQueue(waiter.queue), waiter);
-    // What is listed by change was listed by number above.
+    // The tasks were added in the order of their numbers, but `changes` must be ordered by version.
     for (const task of [...this.tasks.values()].sort(byVersion)) {
       this.unlist(task);
       this.list(task);
@@ -255,7 +258,7 @@ export class TaskStore {
   }
 }
 
-/** Changes the line of ready tasks in which this one belongs. */
+/** Applies `change` to the ready list for this task's criteria, and updates `heads`. */
 function setReady({ queue, record }: Task, change: (line: Sorted<Task>) => void): void {
   const key = criteriaKey(record.for);
   const line = queue.ready.get(key) ?? new Sorted<Task>(byTurn);
@@ -282,10 +285,10 @@ export const newQueue = (name: string): Queue => ({
 export const criteriaKey = (criteria: Uint8Array | undefined): string => Buffer.from(criteria ?? []).toString('latin1');
 const isForgettable = ({ state }: TaskRecord): boolean => state === 'done' || state === 'cancelled';
 
-/** Above what a task takes in a snapshot, with its deadline: in all. */
+/** Returns an upper bound of the task's total size in a snapshot, including its deadline. */
 export const sizeOf = ({ costs }: Pick<Task, 'costs'>): number => costs.reduce((sum, [, bytes]) => sum + bytes, 0);
 
-/** What each node has written of it. */
+/** Returns the bytes of a task, split by the nodes that wrote them. */
 function costsOf(queue: string, record: TaskRecord): readonly Cost[] {
   const { addedBy, noteBy, errorBy, questionBy, answers = [], former, holder = former, note, result } = record;
   const costs: Cost[] = [[addedBy, bytesOf(queue, record) + (result?.length ?? 0)]];
@@ -299,16 +302,16 @@ function costsOf(queue: string, record: TaskRecord): readonly Cost[] {
 
 const nameBytes = (name: string): number => 4 + Buffer.byteLength(name);
 
-/** Above what a new task takes. */
+/** Returns an upper bound of the size of a new task. */
 export function bytesOf(queue: string, { key, input, after, for: criteria, trace }: NewTaskCommand): number {
   let size = 700 + input.length + (criteria?.length ?? 0) + (trace?.length ?? 0);
   for (const text of [queue, key, ...after]) size += nameBytes(text);
   return size;
 }
 
-/** Above what is written into a task takes, with the id of the node that wrote it. */
+/** Returns an upper bound of the size of a text or value stored in a task, including its writer's node id. */
 export const textBytes = (said: string | Uint8Array | undefined): number => 96 + Buffer.byteLength(said ?? '');
 
-/** The name of the queue is in its deadline as well. */
+/** Returns an upper bound of a waiting worker's size. The queue name counts twice: it is also in the deadline key. */
 export const waiterBytes = ({ queue, holder }: Waiter): number =>
   400 + 2 * Buffer.byteLength(queue) + Buffer.byteLength(holder.agent ?? '');

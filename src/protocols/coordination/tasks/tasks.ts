@@ -1,8 +1,9 @@
 /**
  * Tasks that outlive the process that works on them.
  *
- * A task is held by one worker at a time, under a lease that the worker's process renews by itself. When that process dies, the task goes back with its last note, and
- * another worker takes it. So the work on a task may begin more than once; `token` lets the place that its effect goes to refuse a worker that is late (`TokenGuard`).
+ * One worker at a time holds a task, under a lease that its process renews automatically. If that process dies, the
+ * task returns to the queue with its last progress note, and another worker takes it. Work on a task can therefore
+ * start more than once. A resource can use the task's `token` to reject writes from a stale worker (`TokenGuard`).
  */
 import type { Criteria } from '../../../crdt/registry-criteria.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -12,7 +13,7 @@ import type { InScope, OrderingOptions, ReadOptions } from '../ordering.ts';
 
 export interface TaskQueues {
   /**
-   * Returns the queue of that name, empty at first. Names are 1 to 256 characters.
+   * Returns the queue with this name. A new queue is empty. Names are 1 to 256 characters long.
    *
    * @example
    * const builds = mesh.coordination.tasks<{ commit: string }, string>('builds');
@@ -20,77 +21,86 @@ export interface TaskQueues {
    * await builds.work(async ({ input }) => build(input.commit), { concurrency: 4, signal });
    */
   tasks<Input = Value, Result = Value>(queue: string, options?: InScope): Tasks<Input, Result>;
-  /** Reads what workers of all queues ask a human, the oldest tasks first, 64 at most. `tasks(queue).answer(key, answer)` answers. Rejects like any read. */
+  /**
+   * Returns up to 64 unanswered questions from all queues, oldest task first. Answer one with
+   * `tasks(queue).answer(key, answer)`. Rejects like any read.
+   */
   openQuestions(options?: ReadOptions & InScope): Promise<readonly TaskQuestion[]>;
-  /** Reads which queues have tasks or waiting workers, by name. Rejects like any read. */
+  /** Returns the queues that have tasks or waiting workers, sorted by name. Rejects like any read. */
   queues(options?: ReadOptions & InScope): Promise<readonly TaskQueueStatus[]>;
 }
 
 export interface TaskQueueStatus {
   readonly queue: string;
-  /** How many are in each state. Those that have ended count until they are forgotten. */
+  /** The number of tasks in each state. Ended tasks count until they are removed. */
   readonly tasks: Readonly<Record<TaskState, number>>;
 }
 
-/** What a task waits for a human to answer. */
+/** A question of a task that waits for a human's answer. */
 export interface TaskQuestion extends Pick<TaskInfo, 'key' | 'holder' | 'changedAt'> {
   readonly queue: string;
   readonly question: string;
 }
 
 /**
- * A task that is `ready` or `asking` fails when nothing has happened to it for 30 days.
+ * The state of a task.
  *
- * - `waiting`: for the tasks in `after`, for its time, or for its next attempt.
- * - `ready`: the next worker takes it.
- * - `running`: a worker has it.
+ * - `waiting`: it waits for the tasks in `after`, for `notBefore`, or for its next attempt.
+ * - `ready`: the next available worker takes it.
+ * - `running`: a worker holds it.
  * - `asking`: it waits for a human's answer to `question`.
- * - `done`, `failed`, `cancelled`: it has ended. A task fails with one in `after` that has failed, and waits again when that one is retried.
+ * - `done`, `failed`, `cancelled`: it has ended.
+ *
+ * A task fails when a task in its `after` fails, and waits again when that task is retried. A task that is `ready`, or
+ * `asking` without a worker, fails after 30 days without activity.
  */
 export type TaskState = 'waiting' | 'ready' | 'running' | 'asking' | 'done' | 'failed' | 'cancelled';
 
 export interface NewTask<Input = Value> {
-  /** What a worker is given. At most 32 KiB, encoded. */
+  /** The input for the worker. At most 32 KiB, encoded. */
   readonly input: Input;
-  /** Names the task in its queue. A key that the queue knows already is not added again; with another input it is refused. Default: random. */
+  /**
+   * Identifies the task in its queue. Adding an existing key has no effect if the input is the same, and is rejected
+   * otherwise. Default: random.
+   */
   readonly key?: string | undefined;
-  /** Tasks with a higher one are taken first, then those added first. A whole number, default 0. */
+  /** Tasks with higher priority are taken first; ties go to the task added first. An integer, default 0. */
   readonly priority?: number | undefined;
-  /** Keys of tasks that must be done before: known to the queue, or earlier in the same call. At most 64. */
+  /** Keys of up to 64 tasks that must be done first. Each must be in the queue, or earlier in the same call. */
   readonly after?: readonly string[] | undefined;
   /** The earliest time at which a worker may take it: a date, or milliseconds since 1970. At most a year from now. */
   readonly notBefore?: Date | number | undefined;
-  /** Only agents that meet these criteria take it, as in `registry.query`. */
+  /** Only agents that meet these criteria can take the task. The criteria are those of `registry.query`. */
   readonly for?: Criteria | undefined;
-  /** How many attempts it gets, including the first: 1 to 1,000. Default 5. */
+  /** Maximum number of attempts, including the first: 1 to 1,000. Default 5. */
   readonly attempts?: number | undefined;
-  /** How many workers may die or hang with this task before it counts as failed, 1 to 1,000,000. Default 16. */
+  /** The task fails once this many workers have died or hung while holding it: 1 to 1,000,000. Default 16. */
   readonly maxLosses?: number | undefined;
-  /** The pause after its first failure, milliseconds; it doubles with each, up to an hour. Default 1,000. */
+  /** The delay after the first failure, in milliseconds. It doubles with each failure, up to an hour. Default 1,000. */
   readonly backoffMs?: number | undefined;
 }
 
-/** A task as everybody sees it. Times are milliseconds since 1970. */
+/** A task as any node can read it. Times are milliseconds since 1970. */
 export interface TaskInfo<Input = Value, Result = Value> {
   readonly key: string;
   readonly state: TaskState;
   readonly input: Input;
   readonly priority: number;
-  /** Tasks that it still waits for. */
+  /** The dependencies that are not done yet. */
   readonly after: readonly string[];
   readonly notBefore: number | undefined;
   readonly for: Criteria | undefined;
-  /** How often it has failed. */
+  /** The number of failed attempts. */
   readonly failures: number;
-  /** Why it failed the last time, why a rate limit has put it off, or why it was cancelled with another one. */
+  /** The reason for the last failure, for a delay by a rate limit, or for a cancellation caused by a dependency. */
   readonly error: string | undefined;
   /** The last note that its worker saved with `progress`. */
   readonly note: Value;
-  /** What a human is asked. */
+  /** The question that waits for a human's answer. */
   readonly question: string | undefined;
   /** Set when the task is done. */
   readonly result: Result | undefined;
-  /** Who works on it. */
+  /** The worker that holds the task. */
   readonly holder: { readonly node: NodeId; readonly agent: AgentId | undefined } | undefined;
   readonly addedBy: NodeId;
   readonly addedAt: number;
@@ -98,53 +108,65 @@ export interface TaskInfo<Input = Value, Result = Value> {
 }
 
 export interface TakeOptions {
-  /** The agent of this node that works on it. Needed for tasks with criteria. */
+  /** The agent on this node that does the work. Required to take tasks that have criteria. */
   readonly as?: AgentId | undefined;
-  /** How long a task stays with a process that went silent, milliseconds, 100 to 3,600,000. Default 10,000. The lease is renewed automatically. */
+  /**
+   * How long an unresponsive process keeps a task, in milliseconds: 100 to 3,600,000. Default 10,000. The lease is
+   * renewed automatically.
+   */
   readonly leaseMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface WorkerOptions extends TakeOptions {
-  /** Tasks at the same time. One whose `signal` has aborted counts for 5 s more, unless its work ends before. Default 1. */
+  /**
+   * Maximum number of tasks in progress at once. A task whose `signal` has aborted counts until its work ends, for at
+   * most 5 s more. Default 1.
+   */
   readonly concurrency?: number | undefined;
 }
 
-/** A task that this process works on. Only the first call of `finish`, `fail` or `giveBack` counts. */
+/** A task that this process holds. Only the first call of `finish`, `fail` or `giveBack` has an effect. */
 export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
   readonly key: string;
   readonly input: Input;
   /** The last note that the previous worker saved with `progress`. Continue from there. */
   readonly note: Value;
-  /** How often it has failed before. */
+  /** The number of earlier attempts that failed. */
   readonly failures: number;
-  /** The node that added it, authenticated. */
+  /** The authenticated node that added the task. */
   readonly addedBy: NodeId;
-  /** The fencing token: higher than that of each worker before. Send it along with every effect of the task. */
+  /** The fencing token, higher than that of every previous worker. Send it with every write that the task makes. */
   readonly token: number;
   /**
    * The trace context of the task: `mesh.call(agent, message, { trace: task.trace })`. Calls in the handler of `work` use it automatically.
    * Undefined if the task is not traced.
    */
   readonly trace: TraceContext | undefined;
-  /** Aborts with `GRANT_LOST` when the task is not this worker's any more: its lease has ended, or somebody has cancelled it. */
+  /** Aborts with `GRANT_LOST` when this worker loses the task, because the lease expired or the task was cancelled. */
   readonly signal: AbortSignal;
-  /** Keeps a note for people, and for the next worker if this one dies. At most 4 KiB, encoded. Rejects with `GRANT_LOST`, `LIMIT_EXCEEDED`, or the errors of any command. Need not be awaited. */
+  /**
+   * Saves a progress note, for people and for the next worker if this one dies. At most 4 KiB, encoded. Rejects with
+   * `GRANT_LOST`, `LIMIT_EXCEEDED`, or the errors of any command. Need not be awaited.
+   */
   progress(note: Value): Promise<void>;
   /**
-   * Ends the task with a result, or with what a promise gives: if that rejects, the task fails. At most 32 KiB, encoded: a larger one fails the task, and rejects with
-   * `PAYLOAD_TOO_LARGE`. Rejects with `GRANT_LOST` when another worker has the task, or the errors of any command. Need not be awaited.
+   * Completes the task with a result, or with the value of a promise. If the promise rejects, the attempt fails. A
+   * result above 32 KiB, encoded, fails the task and rejects with `PAYLOAD_TOO_LARGE`. Rejects with `GRANT_LOST` if
+   * another worker has the task, or with the errors of any command. Need not be awaited.
    */
   finish(result?: Result | PromiseLike<Result>): Promise<void>;
   /**
-   * Reports that this attempt failed. The task is tried again after a pause, unless this was its last attempt or `retry` is false. After `RATE_LIMITED` it is tried again when the limit allows it, and no attempt counts.
+   * Reports that this attempt failed. The task is retried after a delay, unless this was its last attempt or `retry` is
+   * false. A `RATE_LIMITED` error does not count as an attempt: the task is retried when the limit allows it.
    */
   fail(error: unknown, options?: { readonly retry?: boolean }): Promise<void>;
-  /** Another worker takes it. This does not count as a failure. */
+  /** Returns the task to the queue for another worker. This does not count as a failure. */
   giveBack(note?: Value): Promise<void>;
   /**
-   * Waits for a human's answer (`tasks.answer`, or `quorate tasks answer`). A worker that asks the same question again after another one has died, gets the answer
-   * that was given. A task has at most 8 questions, each of at most 1,000 characters. `signal` ends the wait; the question stays until the next one.
+   * Asks a human a question, and waits for the answer (`tasks.answer`, or `quorate tasks answer`). Answers are stored:
+   * a later worker that asks the same question gets the same answer. A task can have at most 8 questions of at most
+   * 1,000 characters each. `signal` ends the wait, but the question stays open until another one replaces it.
    */
   askHuman(question: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<Value>;
 }
@@ -152,8 +174,11 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
 export interface Tasks<Input = Value, Result = Value> {
   readonly name: string;
   /**
-   * Adds a task, or many, and resolves with the key of each. Safe to repeat with the same keys. Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS` (a key that is known with another
-   * input), `NOT_FOUND` (a task in `after` that is unknown or cancelled), `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`, and the errors of any command. Many are added in parts of up to 48 KiB; after an error, the first ones may have been added.
+   * Adds one or more tasks, and resolves with their keys. It is safe to repeat with the same keys. Large lists are
+   * added in batches of up to 48 KiB, so the first tasks may have been added even after an error.
+   *
+   * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS` (the key exists with another input), `NOT_FOUND` (a task in `after` is
+   * unknown or cancelled), `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`, and the errors of any command.
    *
    * @example
    * await pages.add(urls.map((url) => ({ key: url, input: { url } })));
@@ -162,13 +187,15 @@ export interface Tasks<Input = Value, Result = Value> {
   add(task: NewTask<Input>, options?: OrderingOptions): Promise<string>;
   add(tasks: readonly NewTask<Input>[], options?: OrderingOptions): Promise<string[]>;
   /**
-   * Gives each task to `handler`, up to `concurrency` at a time. What it returns is the result; an error fails the task, and the others go on. Resolves when `signal` has aborted and the
-   * tasks under way have ended. Throws `STOPPED` when the mesh stops.
+   * Calls `handler` for each task, up to `concurrency` at a time. The return value becomes the task's result. An error
+   * fails that attempt and does not affect other tasks. Resolves when `signal` has aborted and the running tasks have
+   * ended. Throws `STOPPED` when the mesh stops.
    */
   work(handler: (task: Task<Input, Result>) => Result | PromiseLike<Result>, options?: WorkerOptions): Promise<void>;
   /**
-   * Gives tasks to a loop. The end of the loop's body finishes the task, unless the body has already ended it. An error that leaves the loop, or a `break`, fails a task that is not
-   * finished. To work on several at a time, let the body call `finish` with a promise and not wait for it. Ends like `work`.
+   * Yields tasks to a `for await` loop. The end of the loop body finishes the task, unless the body has already ended
+   * it. Leaving the loop by an error or `break` fails an unfinished task. To process several tasks at once, pass a
+   * promise to `finish` and do not await it. Ends like `work`.
    *
    * @example
    * for await (const task of builds.worker({ concurrency: 4, signal })) {
@@ -177,29 +204,42 @@ export interface Tasks<Input = Value, Result = Value> {
    */
   worker(options?: WorkerOptions): AsyncIterable<Task<Input, Result>>;
   /**
-   * Waits for a task and takes it; undefined when there was none in time. If you take a task yourself, you must end it: with `await using`, leaving the scope fails a task that
-   * is not finished. Throws the errors of any command.
+   * Waits for a task and takes it. Returns undefined if none became available in time. The caller must end the task.
+   * With `await using`, leaving the scope fails an unfinished task. Throws the errors of any command.
    */
   take(
     options?: TakeOptions & {
-      /** `false`: only if there is one now. Default true. */
+      /** With `false`, takes a task only if one is ready now. Default true. */
       readonly wait?: boolean | undefined;
       /** Default: `coordination.timeoutMs` of the mesh. */
       readonly timeoutMs?: number | undefined;
     },
   ): Promise<Task<Input, Result> | undefined>;
-  /** Reads one task. Those that are done or cancelled are kept for an hour, or less where there is no room: then the node that has added most of them loses the oldest. Failed ones are kept for a week. */
+  /**
+   * Returns one task, or undefined if it is unknown. Failed tasks are kept for a week, done and cancelled tasks for an
+   * hour. When space runs out, the node whose done and cancelled tasks use the most space loses its oldest ones
+   * earlier.
+   */
   get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined>;
-  /** Waits until the task has ended, and returns its result. Throws `NOT_FOUND`, and `HANDLER_FAILED` for a task that was given up or cancelled. It waits without a limit unless you give `timeoutMs`, and then throws `TIMED_OUT`. */
+  /**
+   * Waits until the task has ended, and returns its result. Throws `NOT_FOUND`, or `HANDLER_FAILED` if the task failed
+   * or was cancelled. Waits indefinitely unless `timeoutMs` is given; then it throws `TIMED_OUT`.
+   */
   result(key: string, options?: OrderingOptions): Promise<Result>;
-  /** Reads the tasks, or those in one state: those that changed last come last. They are read page by page, while the loop goes on. */
+  /** Lists all tasks, or those in one state, most recently changed last. Pages are fetched as the loop advances. */
   list(options?: ReadOptions & { readonly state?: TaskState | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
   /** Yields every task, and then each change. A slow reader gets the newest state of each task. Ends when `signal` aborts. */
   watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
-  /** Answers the question of a task. Throws `NOT_FOUND` when it asks none. */
+  /** Answers the question of a task. Throws `NOT_FOUND` if the task has no open question. */
   answer(key: string, answer: Value, options?: OrderingOptions): Promise<void>;
-  /** Cancels a task that has not ended, and those that wait for it. The worker's `signal` aborts soon after. False when it had ended, or is unknown. */
+  /**
+   * Cancels a task and all tasks that depend on it. The worker's `signal` aborts soon after. Resolves with false if the
+   * task is unknown, done or already cancelled.
+   */
   cancel(key: string, options?: OrderingOptions): Promise<boolean>;
-  /** Starts a failed task again with all its attempts, or takes a task from its worker and gives it to the next one. Resolves with false for other tasks. */
+  /**
+   * Requeues a failed task with its attempts reset, or takes a task from its worker and requeues it. Resolves with
+   * false for other tasks, including those that failed because of a dependency.
+   */
   retry(key: string, options?: OrderingOptions): Promise<boolean>;
 }
