@@ -229,7 +229,7 @@ export interface Flow {
   readonly id: string;
   /** The version in which the run began. */
   readonly version: number;
-  /** When the latest call ended, milliseconds since 1970: the same on each node. */
+  /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
   readonly now: number;
   /**
    * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 32 KiB

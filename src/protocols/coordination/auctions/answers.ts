@@ -1,4 +1,4 @@
-/** Makes terms of options, states of views, and errors of refusals. */
+/** Converts options to terms, views to public states, and refusals to error messages. */
 import { checked } from '../../../arguments.ts';
 import { decodeValue, encodeValue } from '../../../codec.ts';
 import type { ErrorData } from '../../../errors.ts';
@@ -9,7 +9,10 @@ import { type AuctionView, viewSchema } from './book.ts';
 import { maxDurationMs } from './limits.ts';
 import { type OrderedTerms, termsSchema } from './terms.ts';
 
-/** Fills in defaults and checks. Throws `INVALID_ARGUMENT` with every wrong field, `UNSUPPORTED_VALUE` for the resource. */
+/**
+ * Applies defaults and validates. Throws `INVALID_ARGUMENT` listing every invalid field, or `UNSUPPORTED_VALUE` if the
+ * resource cannot be encoded.
+ */
 export function termsFrom(options: AuctionOptions, bidders: readonly Bidder[] | undefined): OrderedTerms {
   const { resource, reserve = 0 } = options;
   const terms = {
@@ -21,7 +24,7 @@ export function termsFrom(options: AuctionOptions, bidders: readonly Bidder[] | 
   return checked(termsSchema, terms, 'These terms of an auction are not valid');
 }
 
-/** Nothing but what the mechanism knows: a misspelt or foreign option of a JavaScript caller shows in the schema's message. */
+/** Returns the terms specific to the mechanism. Unknown options are passed on, so that the schema reports them. */
 function mechanismTerms(options: AuctionOptions, reserve: number): Record<string, unknown> {
   const { id, resource, reserve: _, bidders, signal, timeoutMs, ...rest } = options;
   switch (rest.mechanism) {
@@ -44,7 +47,7 @@ export const viewFrom = (answer: Answer): AuctionView => understood(viewSchema, 
 
 export function publicTerms({ resource, ...terms }: OrderedTerms): AuctionTerms {
   const decoded = decodeValue(resource);
-  // The node that opened it may have written anything; bytes that are not a valid value count as undefined.
+  // The opening node may have written anything. Bytes that are not a valid value are read as undefined.
   return { ...terms, resource: decoded.ok ? decoded.value : undefined };
 }
 

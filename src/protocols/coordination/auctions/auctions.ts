@@ -1,8 +1,9 @@
 /**
- * Auctions decide which agent gets a resource, and for how much. The ordered log decides, so no node runs the auction, and all see the same result.
+ * Auctions decide which agent gets a resource, and at what price. The ordered log decides, so no single node runs the
+ * auction, and all nodes see the same result.
  *
- * Amounts are whole numbers of the smallest unit (cents, tokens, milliseconds of a GPU), from 0 to 2^53 − 1. Ties and second prices must come out alike
- * at every node and in every language, and fractions do not.
+ * Amounts are integers in the smallest unit (cents, tokens, milliseconds of a GPU), from 0 to 2^53 − 1. Ties and second
+ * prices must be identical on every node and in every language, which fractions cannot guarantee.
  *
  * An auction moves no money and takes no deposit. The result names the winner, and the bidders that did not reveal.
  */
@@ -13,10 +14,11 @@ import type { InScope, OrderingOptions } from '../ordering.ts';
 
 export interface Auctions {
   /**
-   * Opens an auction, or joins the one that has this id and the same terms.
+   * Opens an auction, or joins the existing one with the same id and terms. If you supply the `id`, the call is safe to
+   * repeat after `UNKNOWN_OUTCOME`.
    *
-   * Rejects with `INVALID_ARGUMENT`, `NOT_FOUND` (no node has a named bidder), `ALREADY_EXISTS` (the id has other terms), `LIMIT_EXCEEDED` (too many are
-   * open), and the errors of any command. With an `id` of yours it can be repeated after `UNKNOWN_OUTCOME`.
+   * Rejects with `INVALID_ARGUMENT`, `NOT_FOUND` (a named bidder is not registered), `ALREADY_EXISTS` (the id exists
+   * with other terms), `LIMIT_EXCEEDED` (too many open auctions), and the errors of any command.
    *
    * @example
    * const auction = await mesh.coordination.auction({
@@ -25,17 +27,25 @@ export interface Auctions {
    * const { sold, winner, price, token } = await auction.result();
    */
   auction(options: AuctionOptions & InScope): Promise<Auction>;
-  /** Returns the auction with this id, to bid in or to watch. Sealed bids of this node are revealed from then on, also those made before a restart. Rejects with `NOT_FOUND`, and like any read. */
+  /**
+   * Returns a handle for an existing auction, to bid or to watch. This node then also reveals its sealed bids,
+   * including those made before a restart. Rejects with `NOT_FOUND`, and like any read.
+   */
   joinAuction(id: string, options?: OrderingOptions): Promise<Auction>;
-  /** Returns the state of an auction; a finished one is kept for an hour. Rejects with `NOT_FOUND`, and like any read. */
+  /**
+   * Returns the state of an auction. A finished auction is kept for an hour. Rejects with `NOT_FOUND`, and like any
+   * read.
+   */
   inspectAuction(id: string, options?: OrderingOptions): Promise<AuctionState>;
   /** Lists the auctions that are not over, oldest first. Rejects like any read. */
   openAuctions(options?: OrderingOptions & InScope): Promise<readonly AuctionSummary[]>;
   /**
-   * Bids for an agent of this node in every auction that names it; with `open: true` also in those that name no bidders. The returned function ends that.
+   * Bids automatically for an agent of this node in every auction that invites it. With `open: true` it also bids in
+   * auctions that name no bidders. Returns a function that stops the bidding.
    *
-   * `answer` returns the amount, or undefined not to bid. An amount below `minimum` does not count. It is called once in a sealed auction, at each price of a Dutch
-   * one, and whenever another agent leads in an English one, until the agent does not bid. Its errors are logged, and other auctions go on.
+   * `answer` returns the amount, or undefined to pass. An amount below `minimum` counts as a pass. It is called once in
+   * a sealed auction, and at each price in a Dutch auction. In an English auction it is called whenever the agent is
+   * not leading, until it passes. Its errors are logged and do not affect other auctions.
    *
    * @example
    * const stop = mesh.coordination.bidder('trainer', async (auction, { minimum }) => (minimum <= 900 ? 900 : undefined));
@@ -44,11 +54,11 @@ export interface Auctions {
 }
 
 /**
- * - `sealedBidSecondPrice`: no bidder sees another's bid before bidding is over. The highest wins and pays the second highest, so it is best to bid what the
- *   resource is worth to you (Vickrey 1961).
- * - `sealedBidFirstPrice`: the winner pays what it bid.
- * - `english`: bids are open, and rise.
- * - `dutch`: the price falls until an agent takes it.
+ * - `sealedBidSecondPrice`: bids stay secret until bidding is over. The highest bidder wins and pays the second-highest
+ *   bid, so the best strategy is to bid your true value (Vickrey 1961).
+ * - `sealedBidFirstPrice`: bids stay secret, and the winner pays its own bid.
+ * - `english`: bids are public and ascending.
+ * - `dutch`: the price falls until an agent accepts it.
  */
 export type AuctionMechanism = 'sealedBidSecondPrice' | 'sealedBidFirstPrice' | 'english' | 'dutch';
 
@@ -57,42 +67,48 @@ export type AuctionOptions = SealedAuctionOptions | EnglishAuctionOptions | Dutc
 interface CommonOptions extends OrderingOptions {
   /** 1 to 256 bytes of UTF-8. Default: a random one. */
   readonly id?: string;
-  /** What is sold, for the bidders to read; at most 16 KiB encoded. */
+  /** Describes the item to the bidders. At most 16 KiB, encoded. */
   readonly resource: Value;
-  /** Below it nothing is sold; all bidders see it. Default 0. */
+  /** The lowest price at which the resource is sold. It is visible to all bidders. Default 0. */
   readonly reserve?: number;
-  /** Only these agents may bid, each from the node it lives on now. Default: every agent may. At most 256. */
+  /** Up to 256 agents that may bid, each only from the node where it lives now. Default: any agent may bid. */
   readonly bidders?: readonly AgentId[];
 }
 
 export interface SealedAuctionOptions extends CommonOptions {
   readonly mechanism: 'sealedBidSecondPrice' | 'sealedBidFirstPrice';
-  /** How long bids are taken, milliseconds. No duration here may be longer than 30 days. */
+  /** Length of the bidding phase, in milliseconds. No duration of an auction may exceed 30 days. */
   readonly bidMs: number;
-  /** How long bidders have to reveal, milliseconds; it ends as soon as all have. Default 30,000 (enough for most restarts). */
+  /**
+   * Maximum length of the reveal phase, in milliseconds. It ends as soon as all bids are revealed. Default 30,000,
+   * which is enough for most restarts.
+   */
   readonly revealMs?: number;
 }
 
 export interface EnglishAuctionOptions extends CommonOptions {
   readonly mechanism: 'english';
-  /** How long bids are taken at least, milliseconds. */
+  /** Minimum length of the bidding phase, in milliseconds. */
   readonly bidMs: number;
   /** The lowest first bid. Default: the reserve. */
   readonly startPrice?: number;
-  /** By how much a bid must exceed the one before. Default 1. */
+  /** The least amount by which a bid must exceed the previous one. Default 1. */
   readonly increment?: number;
-  /** How much time remains at least after each bid, milliseconds, so that no bidder wins by being last. Default: a tenth of `bidMs`. */
+  /**
+   * Minimum time left after each bid, in milliseconds, so that a last-moment bid can still be answered. Default: a
+   * tenth of `bidMs`.
+   */
   readonly quietMs?: number;
-  /** How long the auction lasts at most, milliseconds. Default: ten times `bidMs`, at most 30 days. */
+  /** Maximum length of the auction, in milliseconds. Default: ten times `bidMs`, at most 30 days. */
   readonly hardEndMs?: number;
 }
 
 export interface DutchAuctionOptions extends CommonOptions {
   readonly mechanism: 'dutch';
   readonly startPrice: number;
-  /** What the price falls by at each step; the last price is the reserve. At most 10,000 steps. */
+  /** The price reduction per step. The last price is the reserve. At most 10,000 steps. */
   readonly stepBy: number;
-  /** How long each price stands, milliseconds of agreed time; at least 10. */
+  /** How long each price applies, in milliseconds of agreed time. At least 10. */
   readonly stepMs: number;
 }
 
@@ -101,7 +117,7 @@ export interface Bidder {
   readonly node: NodeId;
 }
 
-/** What was agreed at the opening, defaults filled in. */
+/** The terms fixed when the auction opened, with defaults applied. */
 export type AuctionTerms = (
   | Agreed<SealedAuctionOptions>
   | Agreed<EnglishAuctionOptions>
@@ -109,7 +125,7 @@ export type AuctionTerms = (
 ) & {
   readonly resource: Value;
   readonly reserve: number;
-  /** Undefined: every agent may bid. */
+  /** Undefined if any agent may bid. */
   readonly bidders?: readonly Bidder[];
 };
 
@@ -119,19 +135,22 @@ export interface Auction {
   readonly id: string;
   readonly terms: AuctionTerms;
   /**
-   * Bids for an agent of this node. Resolves when the bid stands: a sealed one is committed, an English one leads, a Dutch one has won at the price of that
-   * moment, never above `amount`. A sealed bid may be replaced until bidding is over; this node reveals it by itself, as long as its mesh runs.
+   * Bids for an agent of this node. Resolves when the bid is accepted: a sealed bid is committed, an English bid leads,
+   * and a Dutch bid has won. A Dutch bid pays the current price, never more than `amount`. A sealed bid can be replaced
+   * until bidding is over. This node reveals it automatically, provided that its mesh is running.
    *
-   * Rejects with `CONFLICT` (less than `data.minimum`), `NOT_PERMITTED` (`data.reason`: the agent was not invited, lives elsewhere, or bidding is over),
-   * `LIMIT_EXCEEDED`, `NOT_FOUND`, and the errors of any command. After `UNKNOWN_OUTCOME` bid again: the same bid counts once.
+   * Rejects with `CONFLICT` (the bid is below `data.minimum`), `NOT_PERMITTED` (see `data.reason`: the agent was not
+   * invited, lives on another node, or bidding is over), `LIMIT_EXCEEDED`, `NOT_FOUND`, and the errors of any command.
+   * After `UNKNOWN_OUTCOME`, repeat the bid: it counts only once.
    *
    * @example
    * await auction.bid(450, { as: 'trainer' });
    */
   bid(amount: number, options: BidOptions): Promise<BidReceipt>;
   /**
-   * Waits for the end, even while there is no quorum. Rejects with `TIMED_OUT` (default: the longest the auction can last, and `coordination.timeoutMs` more),
-   * `NOT_FOUND` when it is forgotten, or the reason of `signal`.
+   * Waits for the result, even while there is no quorum. The default timeout is the auction's maximum length plus
+   * `coordination.timeoutMs`. Rejects with `TIMED_OUT`, `NOT_FOUND` (the auction is no longer stored), or the reason of
+   * `signal`.
    */
   result(options?: OrderingOptions): Promise<AuctionResult>;
   /** Yields the current state and each later one, until the auction is over or `signal` aborts. A slow reader skips to the newest state. */
@@ -154,15 +173,22 @@ export interface AuctionState {
   readonly id: string;
   readonly terms: AuctionTerms;
   readonly phase: AuctionPhase;
-  /** Agreed times, milliseconds since 1970. */
+  /** Agreed time, in milliseconds since 1970. */
   readonly openedAt: number;
-  /** When the phase ends, unless all have revealed sooner, or an English bid moves it; of a closed auction, when it closed. */
+  /**
+   * When the phase is due to end. A sealed auction closes earlier once all bids are revealed, and an English bid can
+   * extend the time. For a closed auction, the time at which it closed.
+   */
   readonly endsAt: number;
-  /** The bidders, in the order of the bids that stand. An English amount is shown at once, a sealed one when it is revealed. */
+  /**
+   * The current bid of each bidder, oldest first. English amounts are visible immediately, sealed ones once revealed.
+   */
   readonly bids: readonly (Bidder & { readonly amount?: number })[];
-  /** The least that is worth bidding now: English above the leader, Dutch the price, sealed the reserve. */
+  /**
+   * The lowest useful bid: the leading bid plus the increment (English), the price (Dutch), or the reserve (sealed).
+   */
   readonly minimum: number;
-  /** English: the leader. */
+  /** The leading bid of an English auction. */
   readonly leader?: BidReceipt;
   readonly result?: AuctionResult;
 }
@@ -181,21 +207,23 @@ export interface AuctionResult {
   readonly sold: boolean;
   readonly winner?: Bidder;
   readonly price?: number;
-  /** Highest first; equal ones as they came. English: the highest of each bidder. */
+  /** Highest first; equal bids in order of arrival. For an English auction, the highest bid of each bidder. */
   readonly bids: readonly BidReceipt[];
-  /** Bidders that committed and did not reveal: they cannot win. */
+  /** Bidders that committed to a bid and did not reveal it. They cannot win. */
   readonly unrevealed: readonly Bidder[];
-  /** Fencing token of the winner, higher than that of any grant or sale before. Give it to `TokenGuard` at the resource. */
+  /**
+   * The winner's fencing token, higher than that of any earlier grant or sale. Pass it to the resource's `TokenGuard`.
+   */
   readonly token?: number;
   /** Agreed time, milliseconds since 1970. */
   readonly closedAt: number;
 }
 
 export interface BidQuestion {
-  /** The least that is worth bidding now. */
+  /** The lowest useful bid. */
   readonly minimum: number;
   readonly state: AuctionState;
-  /** Aborts when the answer would come too late, or is not wanted any more. */
+  /** Aborts when the answer would be too late, or is no longer needed. */
   readonly signal: AbortSignal;
 }
 

@@ -1,4 +1,4 @@
-/** Bids by itself for an agent of this node: hears of auctions, asks the agent, bids what it says. */
+/** Bids automatically for an agent of this node: discovers auctions, asks the agent, and submits its bids. */
 import * as v from 'valibot';
 import { isQuorateError } from '../../../errors.ts';
 import type { AgentId } from '../../../value.ts';
@@ -12,7 +12,7 @@ import { AuctionHandle } from './handle.ts';
 import { maxOpen } from './limits.ts';
 import { followAuction, type Revealer } from './revealer.ts';
 
-/** How often the list of auctions is read although nothing was heard, milliseconds. */
+/** Polling interval for the list of auctions, in case events were lost. Milliseconds. */
 const rereadMs = 10_000;
 
 const openedSchema = v.object({ id: v.string() });
@@ -59,7 +59,7 @@ export class AutomaticBidder {
 
   #consider(id: string): void {
     if (this.#over.signal.aborted || this.#participations.has(id)) return;
-    if (this.#participations.size >= maxOpen) return; // No more are open at once; the next reading finds it.
+    if (this.#participations.size >= maxOpen) return; // The next poll picks it up.
     this.#participations.set(id, new Participation(this.#parts, id, () => this.#participations.delete(id)));
   }
 }
@@ -73,7 +73,7 @@ class Participation {
   #handle: AuctionHandle | undefined;
   #newest: AuctionView | undefined;
   #asking = false;
-  /** What it was last asked with; the same is not asked twice. */
+  /** The minimum bid at the last question. The agent is asked only once for each minimum. */
   #askedAt: number | undefined;
   #out = false;
 
@@ -84,7 +84,7 @@ class Participation {
     this.#stopFollowing = followAuction(parts.tools, id, undefined, {
       onView: (view) => void this.#onView(view),
       onEnd: (error) => {
-        // An auction that is forgotten before it was read is over for this bidder too.
+        // An auction that was evicted before it was read has simply ended.
         if (error !== undefined && !isQuorateError(error, 'NOT_FOUND')) this.#report(error);
         this.stop();
       },
@@ -101,7 +101,7 @@ class Participation {
     const { tools, revealer } = this.#parts;
     this.#newest = view;
     const mayBid = this.#mayBid(view);
-    // Also reveals what an earlier life of this process bid.
+    // Creating the handle also reveals the bids of an earlier process of this node.
     if (mayBid) this.#handle ??= new AuctionHandle(tools, revealer, view);
     if (!mayBid || view.phase !== 'bidding') {
       this.#out = true;
@@ -131,7 +131,7 @@ class Participation {
     if (view === undefined || this.#out || this.#over.signal.aborted || view.minimum === this.#askedAt)
       return undefined;
     const mine = (bidder: Bidder): boolean => this.#isMe(bidder);
-    // A leader need not bid again; an agent with a sealed bid, also of an earlier process, has bid.
+    // The leader need not bid again. Neither does an agent with a sealed bid, even one from an earlier process.
     if (view.terms.mechanism === 'english') return view.leader !== undefined && mine(view.leader) ? undefined : view;
     return view.bids.some(mine) ? undefined : view;
   }
@@ -151,8 +151,8 @@ class Participation {
     try {
       await handle.bid(amount, { as: agent, signal });
     } catch (error) {
-      // Others were faster; the next view says how it stands, or that it is over.
-      if (isRetryable(error)) this.#askedAt = undefined; // Asked again with the next view, if there is time.
+      // In an open auction, being outbid or too late is normal. The next view shows the new state.
+      if (isRetryable(error)) this.#askedAt = undefined; // Ask again at the next view, if there is time.
       const outrun = isQuorateError(error, 'CONFLICT') || isQuorateError(error, 'NOT_PERMITTED');
       if (!(outrun && (terms.mechanism === 'english' || terms.mechanism === 'dutch'))) throw error;
     }

@@ -1,4 +1,4 @@
-/** One auction as the ordered state holds it, and what the outside sees of it. */
+/** One auction as the ordered state stores it, and its public view. */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
@@ -15,13 +15,13 @@ const phaseSchema = v.picklist(['bidding', 'revealing', 'closed']);
 
 const entrySchema = v.strictObject({
   ...bidderSchema.entries,
-  /** Place in the log of the bid that stands; ties go by it. */
+  /** The position of this bid in the log. It breaks ties. */
   order: whole,
   number: whole,
-  /** Of a sealed bid. */
+  /** Only for a sealed bid. */
   commitment: v.exactOptional(bytes()),
   sealed: v.exactOptional(bytes()),
-  /** Once it is open. */
+  /** Absent until a sealed bid is revealed. */
   amount: v.exactOptional(amountSchema),
 });
 export type Entry = v.InferOutput<typeof entrySchema>;
@@ -37,7 +37,7 @@ export const resultSchema = v.strictObject({
 });
 export type OrderedResult = v.InferOutput<typeof resultSchema>;
 
-/** What everybody may see of an auction as it is. */
+/** The fields that are both stored and public. */
 const shownEntries = {
   id: idSchema,
   opening: whole,
@@ -51,7 +51,7 @@ const shownEntries = {
 const bookSchema = v.strictObject({
   ...shownEntries,
   opener: node,
-  /** Dutch: of now. */
+  /** The current price of a Dutch auction. */
   price: whole,
   nextOrder: whole,
   entries: v.array(entrySchema),
@@ -59,11 +59,11 @@ const bookSchema = v.strictObject({
 type StoredBook = v.InferOutput<typeof bookSchema>;
 
 export interface Book extends Omit<StoredBook, 'entries'> {
-  /** By bidder, in the order of the bids that stand; emptied at the end, when the result says it all. */
+  /** The current bid of each bidder, oldest first. Cleared on closing, when the result replaces it. */
   entries: Map<string, Entry>;
 }
 
-/** A bidder is an agent of a node: a node bids only for its own agents. */
+/** Identifies a bidder by node and agent, because a node may bid only for its own agents. */
 export const bidderKey = (node: NodeId, agent: string): string => `${node}/${agent}`;
 
 export const bidderOf = ({ agent, node }: Bidder): Bidder => ({ agent, node });
@@ -79,7 +79,7 @@ export function leaderOf(book: Book): StandingBid | undefined {
   return book.terms.mechanism === 'english' ? ranked(standing(book))[0] : undefined;
 }
 
-/** The least that can lead or win now. */
+/** Returns the lowest amount that can lead or win now. */
 export function minimumOf(book: Book): number {
   const { terms } = book;
   if (terms.mechanism === 'dutch') return book.price;
@@ -117,9 +117,9 @@ export function statementOf(book: Book, result: OrderedResult): Value {
 }
 
 export const snapshotSchema = v.strictObject({
-  /** In the order of their openings. */
+  /** In opening order. */
   auctions: v.array(bookSchema),
-  /** Ids in the order in which they closed. */
+  /** The ids of the closed auctions, in closing order. */
   finished: v.array(idSchema),
 });
 

@@ -1,4 +1,4 @@
-/** What can be ordered and asked of auctions, as schemas. `opening` tells an auction from an earlier one of the same id. */
+/** Schemas of auction commands and queries. `opening` distinguishes an auction from an earlier one with the same id. */
 import * as v from 'valibot';
 import { bytesOf, node, whole } from '../machine/shapes.ts';
 import { agentSchema, amountSchema, termsSchema } from './terms.ts';
@@ -6,7 +6,7 @@ import { agentSchema, amountSchema, termsSchema } from './terms.ts';
 export const idSchema = agentSchema;
 const countSchema = whole();
 const digestSchema = bytesOf(32);
-/** Initialization vector, opening and tag of AES-GCM: as long for every amount (`sealing.ts`). */
+/** Size of a sealed bid: the AES-GCM IV, the amount and nonce, and the tag. It is the same for every amount. */
 export const sealedBytes = 12 + 40 + 16;
 
 const bidding = { id: idSchema, opening: countSchema, agent: agentSchema };
@@ -17,9 +17,9 @@ export const commandSchema = v.variant('kind', [
     kind: v.literal('auction.commit'),
     ...bidding,
     commitment: digestSchema,
-    /** The opening, for the bidder's own node alone: so a restart loses nothing. */
+    /** The amount and nonce, encrypted for the bidder's own node, so that it can reveal them after a restart. */
     sealed: bytesOf(sealedBytes),
-    /** Rises with each bid of the agent, so that one that comes late does not replace a newer one. */
+    /** Increases with each bid of the agent, so that a delayed bid cannot replace a newer one. */
     number: countSchema,
   }),
   v.strictObject({ kind: v.literal('auction.reveal'), ...bidding, amount: amountSchema, nonce: digestSchema }),
@@ -30,14 +30,14 @@ export type CommandOf<Kind extends AuctionCommand['kind']> = Extract<AuctionComm
 
 export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('auction.inspect'), id: idSchema, opening: v.exactOptional(countSchema) }),
-  /** Commitments of a node that are not revealed yet. */
+  /** Returns a node's commitments that are not revealed yet. */
   v.strictObject({ kind: v.literal('auction.sealed'), id: idSchema, opening: countSchema, node }),
-  /** Auctions that are not over, one page in the order of their openings; with `node` only those it may bid in. */
+  /** Returns one page of unfinished auctions in opening order. With `node`, only those in which that node may bid. */
   v.strictObject({ kind: v.literal('auction.list'), after: countSchema, node: v.exactOptional(node) }),
 ]);
 export type AuctionQuery = v.InferOutput<typeof querySchema>;
 
-/** Topics: what happens in one auction; auctions opened for one node; auctions open to all. */
+/** Event topics: changes in one auction, new auctions that invite a node, and new auctions open to all. */
 export const topics = {
   auction: (id: string): string => `auction/id/${id}`,
   invited: (node: string): string => `auction/invited/${node}`,

@@ -1,4 +1,4 @@
-/** One auction, as a caller uses it. */
+/** The caller's handle for one auction. */
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { duration } from '../../../duration.ts';
@@ -25,10 +25,10 @@ export class AuctionHandle implements Auction {
   readonly terms: AuctionTerms;
   readonly #tools: CoordinationTools;
   readonly #revealer: Revealer;
-  /** Tells it from an earlier one of the same id. */
+  /** `opening` distinguishes the auction from an earlier one with the same id. */
   readonly #auction: { readonly id: string; readonly opening: number };
   readonly #longestMs: number;
-  /** Of the last commitment made here, by agent. */
+  /** The number of each agent's last commitment made through this handle. */
   readonly #numbers = new Map<string, number>();
 
   constructor(tools: CoordinationTools, revealer: Revealer, view: AuctionView) {
@@ -101,10 +101,10 @@ export class AuctionHandle implements Auction {
     return v.parse(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
   }
 
-  /** A new commitment replaces the one before if its number is higher, whichever handle of this node made that. */
+  /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */
   async #commit(agent: string, amount: number, options: OrderingOptions): Promise<number> {
     const { rng, sign, clock, self } = this.#tools;
-    // Before the bid is sent, so that it is revealed even if its reply is lost.
+    // Start watching first, so that the bid is revealed even if the reply is lost.
     this.#revealer.watch(this.#auction);
     const binding = { ...this.#auction, agent, node: self };
     const opened = { amount, nonce: rng.bytes(32) };
@@ -118,7 +118,7 @@ export class AuctionHandle implements Auction {
         accepted(await this.#tools.client.repeat({ ...command, number }, options), sentences);
         return amount;
       } catch (error) {
-        // Another clock of this node was ahead: an earlier life of the process, another handle.
+        // An earlier process or another handle of this node used a higher number. Retry above it.
         const standing = isQuorateError(error, 'CONFLICT') ? error.data['number'] : undefined;
         if (typeof standing !== 'number' || standing < number) throw error;
         this.#numbers.set(agent, Math.max(standing, this.#numbers.get(agent) ?? 0));

@@ -1,24 +1,26 @@
-/** Bounds of auctions; every replica must have the same, so they are constants. Each answer fits `maxAnswerBytes` with room. */
+/**
+ * Limits of auctions. They are constants because all replicas must agree. Every reply fits well into `maxAnswerBytes`.
+ */
 
-/** Auctions that are not over, in all and opened by one node. Guesses: more would weigh on snapshots. */
+/** Maximum number of unfinished auctions, in total and per opening node. Guesses: more would bloat snapshots. */
 export const maxOpen = 1_000;
 export const maxOpenPerNode = 100;
-/** Finished auctions that are kept, in all and of one opener, and for how long, milliseconds. */
+/** Maximum number of finished auctions kept, in total and per opening node, and their retention in milliseconds. */
 export const maxFinished = 1_000;
 export const maxFinishedPerNode = 100;
 export const keepFinishedMs = 3_600_000;
-/** Bidders of one auction. */
+/** Maximum number of bidders in one auction. */
 export const maxBidders = 256;
-/** Agents of one node in an auction that names nobody, so that one node cannot keep the others out. */
+/** Maximum number of bidders per node in an auction open to all, so that one node cannot crowd out the others. */
 export const maxBiddersPerNode = 16;
-/** Names of all bidders of one auction together, bytes. */
+/** Maximum total size of the bidders' names in one auction, in bytes. */
 export const maxNamesBytes = 16_384;
-/** The description of the resource, encoded, bytes. */
+/** Maximum encoded size of the resource description, in bytes. */
 export const maxResourceBytes = 16_384;
-/** Auctions in one page of a list. */
+/** Number of auctions in one page of a list. */
 export const pageSize = 200;
-/** Any duration, milliseconds: 30 days. */
+/** Maximum of every duration, in milliseconds: 30 days. */
 export const maxDurationMs = 30 * 86_400_000;
-/** Steps of a Dutch auction and how short one may be, milliseconds: each costs the group one command. */
+/** Maximum number of steps in a Dutch auction, and their minimum length. Each step costs the validators one command. */
 export const maxSteps = 10_000;
 export const minStepMs = 10;

@@ -1,4 +1,4 @@
-/** `Auctions` over any ordering. */
+/** Implements `Auctions` on top of any ordering. */
 import * as v from 'valibot';
 import { checkCall, checked } from '../../../arguments.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -17,7 +17,7 @@ import { pageSize } from './limits.ts';
 import { Revealer } from './revealer.ts';
 import { agentSchema, mechanismSchema, termNames } from './terms.ts';
 
-/** Options of all mechanisms. The terms refuse an option of another mechanism. */
+/** The options of all mechanisms. `termsFrom` rejects an option that belongs to another mechanism. */
 const auctionNames = { ...namesIn(orderingArguments), id: true, ...termNames } as const;
 
 const bidderArguments = v.object({

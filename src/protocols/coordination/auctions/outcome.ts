@@ -1,13 +1,13 @@
 /**
- * Decides which bid wins a sealed or English auction, and at which price.
+ * Decides which bid wins a sealed or English auction, and at what price.
  *
- * Second price (Vickrey, Journal of Finance 16, 1961): the winner pays max(second highest, reserve), which does not depend on its own bid. So no bidder gains by
- * bidding anything but what the resource is worth to it. Ties go to the bid that stands earlier in the log; that gains nothing, since the winner of a tie pays its own
- * bid.
+ * Second price (Vickrey, Journal of Finance 16, 1961): the winner pays max(second-highest bid, reserve), which does not
+ * depend on its own bid. No bidder can therefore gain by bidding anything but its true value. Ties go to the bid that
+ * is earlier in the log. That is no advantage, because the winner of a tie pays its full bid.
  */
 import type { BidReceipt } from './auctions.ts';
 
-/** A bid whose amount is known; `order` is its place in the log, different for each. */
+/** A bid with a known amount. `order` is its unique position in the log. */
 export interface StandingBid extends BidReceipt {
   readonly order: number;
 }
@@ -17,12 +17,12 @@ export interface Sale {
   readonly price: number;
 }
 
-/** Highest first, earlier first among equals. */
+/** Sorts bids highest first, and equal bids earliest first. */
 export function ranked(bids: readonly StandingBid[]): StandingBid[] {
   return [...bids].sort((a, b) => b.amount - a.amount || a.order - b.order);
 }
 
-/** Undefined: no bid reaches the reserve, nothing is sold. A lone bidder at second price pays the reserve. */
+/** Returns the sale, or undefined if no bid reaches the reserve. At second price, a sole bidder pays the reserve. */
 export function decide(pricing: 'own' | 'second', reserve: number, bids: readonly StandingBid[]): Sale | undefined {
   const [winner, second] = ranked(bids);
   if (winner === undefined || winner.amount < reserve) return undefined;

@@ -1,11 +1,15 @@
 /**
- * Auctions as a reducer: commit and reveal, rising and falling prices, all by agreed time. The primary, which can influence the order of bids, sees sealed ones only as
- * commitments (Blum, "Coin flipping by telephone", 1981).
+ * The auction reducer: commit and reveal, and ascending and descending prices, all driven by agreed time. The primary
+ * can influence the order of bids, but sees sealed bids only as commitments (Blum, "Coin flipping by telephone", 1981).
  *
- * Invariants: a phase only goes forward; an amount of a sealed bid is taken only if it opens the bidder's commitment; a bidder that has not revealed by the end is out;
- * a closed auction never changes; each sale has a fencing token above all before.
+ * Invariants:
+ * - Phases only advance, and a closed auction never changes.
+ * - A revealed amount is accepted only if it matches the bidder's commitment.
+ * - A bidder that has not revealed by the deadline cannot win.
+ * - Each sale has a fencing token higher than all earlier ones.
  *
- * A limit of commit and reveal without deposits: a bidder under two names can withhold the higher bid when it sees the others revealed. It is named in `unrevealed`.
+ * Without deposits, commit and reveal has a weakness: a bidder with two names can withhold its higher bid after seeing
+ * the other bids. The result lists that name in `unrevealed`.
  */
 import * as v from 'valibot';
 import { sameBytes } from '../../../byte-fields.ts';
@@ -52,9 +56,9 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   readonly name = 'auction';
   readonly commands = commandSchema;
   readonly queries = querySchema;
-  /** In the order of their openings. */
+  /** In opening order. */
   readonly #books = new Map<string, Book>();
-  /** Ids of the closed ones, in the order in which they closed. */
+  /** The ids of the closed auctions, in closing order. */
   #finished: string[] = [];
 
   apply(command: AuctionCommand, context: CommandContext): Answer {
@@ -105,7 +109,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       this.#tell(book, context);
     } else if (isSealed(terms) && book.phase === 'bidding' && book.entries.size > 0) {
       book.phase = 'revealing';
-      // From now, not from when it should have begun: a group that stood still must not cost the bidders their time.
+      // Count from now, not from the scheduled time, so that a stalled group does not shorten the reveal phase.
       this.#endAt(book, context.time + terms.revealMs, context);
       this.#tell(book, context);
     } else {
@@ -187,7 +191,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       return refused('INVALID_ARGUMENT', { reason: 'it does not open the commitment', id: book.id, agent });
     }
     if (entry.amount !== undefined) return done();
-    book.entries.set(bidderKey(client, agent), { ...entry, amount }); // Keeps its place.
+    book.entries.set(bidderKey(client, agent), { ...entry, amount }); // The entry keeps its position.
     if (standing(book).length === book.entries.size) this.#close(book, undefined, context);
     else this.#tell(book, context);
     return done();
@@ -202,7 +206,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (barred !== undefined) return barred;
     const key = bidderKey(client, agent);
     const own = book.entries.get(key) ?? book.result?.bids.find((bid) => bidderKey(bid.node, bid.agent) === key);
-    if (own?.amount === amount) return done({ amount }); // The same bid again: it stood, even if others came after.
+    if (own?.amount === amount) return done({ amount }); // A retry of an accepted bid, even if it was outbid since.
     if (book.phase !== 'bidding') return forbidden('bidding-is-over', book.id, agent);
     const minimum = minimumOf(book);
     if (amount < minimum) {
@@ -216,7 +220,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     return done({ amount });
   }
 
-  /** Dutch: the first bidder that takes the price wins. */
+  /** Applies a Dutch bid: the first bidder that accepts the price wins. */
   #onTake(book: Book, command: CommandOf<'auction.bid'>, context: CommandContext): Answer {
     const { client } = context;
     const { agent, amount } = command;
@@ -249,7 +253,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     return names > limits.maxNamesBytes ? tooMany('bytes of names', limits.maxNamesBytes) : undefined;
   }
 
-  /** The bid stands from now, behind all that stand already. */
+  /** Records a bid as the newest one, replacing the bidder's previous bid. */
   #put(book: Book, bid: Omit<Entry, 'order'>): void {
     const key = bidderKey(bid.node, bid.agent);
     book.entries.delete(key);
@@ -291,7 +295,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     context.emit(topics.auction(book.id), { opening, phase, ...(result === undefined ? {} : { result }) });
   }
 
-  /** Forgets the oldest where too many are finished, of this opener and in all. */
+  /** Evicts the oldest finished auctions above the per-node and total limits. */
   #trim(opener: NodeId): void {
     const own = this.#finished.filter((id) => this.#books.get(id)?.opener === opener);
     if (own.length > limits.maxFinishedPerNode) this.#drop(own[0]);
@@ -304,14 +308,14 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     this.#books.delete(id);
   }
 
-  /** Forgets the older half of those that are finished. False when there are none. */
+  /** Evicts the older half of the finished auctions. Returns false if there are none. */
   #makeRoom(): boolean {
     const forgotten = this.#finished.splice(0, Math.ceil(this.#finished.length / 2));
     for (const id of forgotten) this.#books.delete(id);
     return forgotten.length > 0;
   }
 
-  /** Forgets those that closed long ago, and comes back when the next one did. */
+  /** Removes the finished auctions whose retention has expired, and schedules the next removal. */
   #forget(context: Context): void {
     let next: number | undefined;
     for (const id of [...this.#finished]) {

@@ -1,4 +1,7 @@
-/** Reveals the sealed bids of this node when the time for it has come, also those of an earlier life of this process: the openings are in the ordered state. */
+/**
+ * Reveals this node's sealed bids when the reveal phase starts. That includes the bids of an earlier process, because
+ * the encrypted amounts are in the ordered state.
+ */
 import * as v from 'valibot';
 import { accepted, understood } from '../answers.ts';
 import { isRetryable } from '../client.ts';
@@ -14,7 +17,7 @@ const sealedSchema = v.array(
 
 export class Revealer {
   readonly #tools: CoordinationTools;
-  /** By opening: what ends it. */
+  /** For each followed auction, by its `opening`, the function that stops following it. */
   readonly #following = new Map<number, () => void>();
 
   constructor(tools: CoordinationTools) {
@@ -27,7 +30,7 @@ export class Revealer {
     const stop = followAuction(this.#tools, id, opening, {
       onView: (view) => {
         if (view.phase !== 'revealing' || revealing) return;
-        revealing = true; // One at a time; a failure is tried again with the next reading.
+        revealing = true; // One attempt at a time. A failed attempt is retried after the next read.
         void this.#reveal(view).finally(() => {
           revealing = false;
         });
@@ -64,20 +67,22 @@ export class Revealer {
   ): Promise<void> {
     const { client, self, sign } = this.#tools;
     const opened = unsealBid(sign, { id, opening, agent, node: self }, sealed, commitment);
-    // Another program with this node's key sealed it in another way; nothing here can open it.
+    // Another program with this node's key sealed the bid differently, so it cannot be decrypted here.
     if (opened === undefined) return;
     accepted(await client.repeat({ kind: 'auction.reveal', id, opening, agent, ...opened }), sentences);
   }
 }
 
 interface AuctionListener {
-  /** How it stands, after each reading, also when nothing has changed. */
+  /** Called after each read, even if nothing has changed. */
   onView(view: AuctionView): void;
-  /** The auction is closed (`onView` was called before), or `error` says why it can't be followed any more. */
+  /** Called after the view of the closed auction, or with the error that prevents further reads. */
   onEnd(error?: unknown): void;
 }
 
-/** Follows the auction `id`, of this opening if given. The function returned ends it; `onEnd` is then not called. */
+/**
+ * Follows the auction `id`, restricted to `opening` if given. Returns a function that stops without calling `onEnd`.
+ */
 export function followAuction(
   { client }: CoordinationTools,
   id: string,

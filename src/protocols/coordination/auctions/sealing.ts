@@ -1,8 +1,11 @@
 /**
- * A sealed bid: a commitment that hides the amount and binds the bidder, and the opening that reveals it, locked away for its own node.
+ * A sealed bid has two parts. The commitment hides the amount and binds the bidder. The opening (amount and nonce)
+ * reveals it, and is encrypted for the bidder's own node.
  *
- * The commitment is SHA-256 over a domain, the auction, the bidder, the amount and 32 random bytes. The opening travels with it, encrypted under a key that only the
- * node can derive, by signing what it signs for nothing else (Ed25519 signatures are deterministic, RFC 8032). So the log itself keeps the secret through a restart.
+ * The commitment is the SHA-256 hash of a domain tag, the auction, the bidder, the amount and 32 random bytes. The
+ * encrypted opening is stored with it. Only the node can derive the key, by signing a message that it signs for no
+ * other purpose (Ed25519 signatures are deterministic, RFC 8032). The log therefore preserves the secret across a
+ * restart.
  */
 import { createCipheriv, createDecipheriv, createHash } from 'node:crypto';
 import { sameBytes, Writer } from '../../../byte-fields.ts';
@@ -14,7 +17,7 @@ const text = new TextEncoder();
 const commitDomain = text.encode('quorate/auction/commit/1');
 const keyDomain = text.encode('quorate/auction/key/1');
 
-/** What a bid is bound to. */
+/** The auction and bidder that a commitment is bound to. */
 export interface BidBinding {
   readonly id: string;
   readonly opening: number;
@@ -38,7 +41,7 @@ export function commitmentOf(binding: BidBinding, { amount, nonce }: Opening): U
   return new Uint8Array(createHash('sha256').update(bytes).digest());
 }
 
-/** Locks an opening up for the node that `sign` speaks for. Always of one length, so it tells nothing of the amount. */
+/** Encrypts an opening for the node that owns `sign`. The length is constant, so it does not leak the amount. */
 export function sealBid(sign: Sign, rng: Rng, binding: BidBinding, opening: Opening): Uint8Array {
   const iv = rng.bytes(12);
   const cipher = createCipheriv('aes-256-gcm', keyOf(sign, binding), iv);
@@ -48,7 +51,7 @@ export function sealBid(sign: Sign, rng: Rng, binding: BidBinding, opening: Open
   return new Uint8Array(Buffer.concat(parts));
 }
 
-/** The opening again, if this node sealed it for this binding and it belongs to the commitment. */
+/** Decrypts an opening. Returns undefined unless this node sealed it for this binding and it matches the commitment. */
 export function unsealBid(
   sign: Sign,
   binding: BidBinding,
@@ -62,7 +65,7 @@ export function unsealBid(
   try {
     plain = Buffer.concat([decipher.update(sealed.subarray(12, -16)), decipher.final()]);
   } catch {
-    return undefined; // The tag does not fit: sealed by another key, or for another auction.
+    return undefined; // Authentication failed: it was sealed with another key, or for another auction.
   }
   const amount = Number(plain.readBigUInt64BE());
   const opening = { amount, nonce: new Uint8Array(plain.subarray(8)) };

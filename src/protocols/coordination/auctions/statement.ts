@@ -1,4 +1,4 @@
-/** Reads what the certificate of an auction states, for a third party. */
+/** Lets a third party read the result from an auction's certificate. */
 import * as v from 'valibot';
 import { decodeValue } from '../../../codec.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -26,7 +26,7 @@ const statementSchema = v.strictObject({
 });
 
 /**
- * Returns the result of the auction that a certificate proves, if these validators are trusted. Asks no node.
+ * Verifies a certificate against the trusted validators, and returns the auction result that it proves. Works offline.
  * Throws `CERTIFICATE_INVALID` if the signatures are wrong, or if it is not the certificate of an auction.
  *
  * @example
@@ -37,7 +37,7 @@ export function verifyAuction(certificate: Certificate, trust: CertificateTrust)
   return readAuctionCertificate(certificate);
 }
 
-/** Does not check the signatures. */
+/** Returns the result in a certificate without checking the signatures. */
 export function readAuctionCertificate({ statement }: Certificate): AuctionStatement {
   const decoded = decodeValue(statement);
   const checked = v.safeParse(statementSchema, decoded.ok ? decoded.value : undefined);

@@ -1,4 +1,6 @@
-/** Terms as they are ordered, the rules they must keep, and how long an auction under them can last. */
+/**
+ * The terms of an auction as stored in the ordered state, their validation, and the durations and prices they imply.
+ */
 import * as v from 'valibot';
 import { wholeFrom } from '../../../arguments.ts';
 import { namesIn } from '../arguments.ts';
@@ -6,7 +8,7 @@ import { bytes, node } from '../machine/shapes.ts';
 import { maxBidders, maxDurationMs, maxNamesBytes, maxResourceBytes, maxSteps, minStepMs } from './limits.ts';
 
 const amountText = 'must be a whole number of the smallest unit, 0 or more';
-/** −0 is 0. */
+/** An amount. Normalizes −0 to 0. */
 export const amountSchema = v.pipe(
   v.number(amountText),
   v.safeInteger(amountText),
@@ -16,7 +18,7 @@ export const amountSchema = v.pipe(
 const positive = v.pipe(amountSchema, v.minValue(1, 'must be 1 or more'));
 const duration = wholeFrom(1, maxDurationMs);
 const nameText = 'must be text of 1 to 256 bytes';
-/** An agent's id, or an auction's. */
+/** The id of an agent or an auction. */
 export const agentSchema = v.pipe(v.string(nameText), v.minLength(1, nameText), v.maxBytes(256, nameText));
 
 const biddersText = `must name 1 to ${maxBidders} agents`;
@@ -68,7 +70,7 @@ const dutchTerms = v.strictObject({
 export const termNames = namesIn(sealedTerms, englishTerms, dutchTerms);
 
 export type DutchTerms = v.InferOutput<typeof dutchTerms>;
-/** Terms with the resource as encoded bytes: reducers never look into it. */
+/** Terms with the resource as encoded bytes, which the reducer never decodes. */
 export type OrderedTerms = v.InferOutput<typeof sealedTerms> | v.InferOutput<typeof englishTerms> | DutchTerms;
 
 export const termsSchema = v.pipe(
@@ -89,19 +91,19 @@ export const termsSchema = v.pipe(
   v.check((terms) => longestMs(terms) <= 2 * maxDurationMs, 'could last longer than 60 days'),
 );
 
-/** How often the price falls until it is the reserve. */
+/** Returns the number of steps until the price reaches the reserve. */
 function dutchSteps({ startPrice, reserve, stepBy }: Pick<DutchTerms, 'startPrice' | 'reserve' | 'stepBy'>): number {
   return Math.ceil((startPrice - reserve) / stepBy);
 }
 
-/** The price after this much agreed time; never below the reserve. */
+/** Returns the price after `elapsedMs` of agreed time. It is never below the reserve. */
 export function dutchPrice(terms: DutchTerms, elapsedMs: number): number {
   const steps = Math.floor(elapsedMs / terms.stepMs);
   if (steps >= dutchSteps(terms)) return terms.reserve;
   return Math.max(terms.reserve, terms.startPrice - steps * terms.stepBy);
 }
 
-/** The longest an auction can last if agreed time goes as it should, milliseconds. */
+/** Returns the maximum length of an auction in milliseconds, assuming that agreed time advances normally. */
 export function longestMs(terms: OrderedTerms): number {
   if (terms.mechanism === 'english') return terms.hardEndMs;
   if (terms.mechanism === 'dutch') return (dutchSteps(terms) + 1) * terms.stepMs;

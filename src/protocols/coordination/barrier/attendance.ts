@@ -1,6 +1,7 @@
 /**
- * One participant at one barrier, from its arrival to the end of a generation. An arrival is a try with a number, so telling it twice counts once. While
- * it stands it is renewed; if it lapsed, it comes again with a higher number. A participant that gives up takes back every try so far, also those in
+ * One participant at one barrier, from its arrival to the end of the generation. Each arrival carries an attempt
+ * number, so a duplicate counts only once. The participant renews its arrival while it waits. If the lease expires, it
+ * arrives again with a higher number. A participant that gives up withdraws all its attempts, including those in
  * flight.
  */
 import { duration } from '../../../duration.ts';
@@ -15,7 +16,7 @@ import type { ArrivalAnswer, GroupClient, Standing } from './group-client.ts';
 import type { KnownBarrier } from './known-barrier.ts';
 import type { ZoneParticipant } from './zone-participant.ts';
 
-/** How long one that gives up waits for the word that its arrival is taken back, milliseconds. */
+/** How long a participant that gives up waits for its withdrawal to be confirmed, in milliseconds. */
 const withdrawMs = 1_000;
 
 export interface AttendanceParts {
@@ -33,7 +34,7 @@ export class Attendance {
   readonly #parts: AttendanceParts;
   readonly #over = new AbortController();
   readonly #place: { at: GenerationRef; attempt: number };
-  /** The group may hold an arrival of ours. */
+  /** The validators may have recorded an arrival of this participant. */
   #mayStand = false;
 
   constructor(parts: AttendanceParts) {
@@ -41,7 +42,7 @@ export class Attendance {
     this.#place = { at: parts.barrier.at, attempt: parts.nextAttempt(0) };
   }
 
-  /** How the generation ended. */
+  /** Arrives, waits, and returns the outcome of the generation. */
   async run(timeoutMs: number, signal: AbortSignal | undefined): Promise<Outcome> {
     signal?.throwIfAborted();
     const { barrier, as, tools } = this.#parts;
@@ -57,7 +58,7 @@ export class Attendance {
       barrier.after(this.#place.at);
       return outcome;
     } catch (error) {
-      // What fails because the time was over is a consequence of that.
+      // After a timeout or abort, report that reason instead of the error that it caused.
       const reason: unknown = this.#over.signal.aborted ? this.#over.signal.reason : error;
       return await this.#giveUp(reason, reason === timedOut ? timedOut : undefined);
     } finally {
@@ -74,7 +75,9 @@ export class Attendance {
     }
   }
 
-  /** Undefined: the participant has to do it itself. */
+  /**
+   * Arrives through the zone's aggregator. Returns undefined if the participant must contact the validators directly.
+   */
   async #throughZone(): Promise<Outcome | undefined> {
     const { zone, barrier, as } = this.#parts;
     if (zone === undefined) return undefined;
@@ -87,7 +90,7 @@ export class Attendance {
         if (heard === 'alone') return undefined;
         if (typeof heard === 'object') return heard;
         const standing = await this.#renew();
-        // It should have told them long ago, or us.
+        // By now the aggregator should have relayed the arrival, or forwarded the outcome.
         if (standing?.state === 'absent') zone.distrust(relayed.by);
         if (standing?.state === 'over') zone.doubt(relayed.by);
         const outcome = this.#outcomeOf(standing);
@@ -99,11 +102,11 @@ export class Attendance {
     }
   }
 
-  /** Undefined: the arrival lapsed; come again. */
+  /** Arrives directly at the validators. Returns undefined if the arrival expired and must be repeated. */
   async #direct(): Promise<Outcome | undefined> {
     const { group, barrier } = this.#parts;
     const bell = new Bell<Announcement | 'look'>(this.#parts.tools.clock);
-    // Heard before it is told, so that no opening falls between the two.
+    // Subscribe before arriving, so that the outcome cannot be missed.
     const unsubscribe = group.hear(barrier.id, {
       onEnd: (ended) => bell.ring(ended),
       onDoubt: () => bell.ring('look'),
@@ -116,7 +119,7 @@ export class Attendance {
         if (standing?.state === 'absent') return undefined;
         const heard = await bell.next(barrier.renewMs, this.#over.signal);
         if (typeof heard === 'object') {
-          // It may be of the generation before the one that this participant was told to come to.
+          // The event may belong to an earlier generation.
           if (endedOf(heard) === keyOf(this.#place.at)) return heard.outcome;
           continue;
         }
@@ -127,7 +130,7 @@ export class Attendance {
     }
   }
 
-  /** Tells the validators until they have answered. */
+  /** Submits the arrival, and retries until the validators answer. */
   async #tell(): Promise<Standing> {
     const { barrier, tools, counters } = this.#parts;
     const persistence = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
@@ -159,7 +162,7 @@ export class Attendance {
     }
   }
 
-  /** Resolves with undefined when no answer came; the next renewal may get one. */
+  /** Renews the arrival. Resolves with undefined if there was no reply; the next renewal tries again. */
   async #renew(): Promise<Standing | undefined> {
     const { group, barrier, as } = this.#parts;
     const lost = barrier.vanished().slice(0, maxReports);
@@ -184,11 +187,14 @@ export class Attendance {
     );
   }
 
-  /** Takes everything back. If the generation ended before that, its end counts, and not the giving up. */
+  /**
+   * Withdraws the arrival and throws `reason`. After a timeout, returns the outcome instead if the generation had
+   * already ended.
+   */
   async #giveUp(reason: unknown, timedOut: QuorateError | undefined): Promise<Outcome> {
     if (!this.#mayStand) throw reason;
     const withdrawal = this.#withdraw();
-    // A caller that aborts does not wait; the withdrawal goes on in the background.
+    // A caller that aborts does not wait. The withdrawal continues in the background.
     if (timedOut === undefined) throw reason;
     const standing = await withdrawal;
     if (standing?.state === 'over') {
@@ -206,7 +212,7 @@ export class Attendance {
     try {
       return await group.withdraw({ ...this.#place, as }, { timeoutMs: Math.min(withdrawMs, tools.timeoutMs) });
     } catch (error) {
-      // The arrival ends with its lease, which is not renewed any more.
+      // The arrival is no longer renewed, so its lease will expire.
       if (!(error instanceof QuorateError)) tools.onError(error, 'withdrawing from a barrier');
       return undefined;
     }

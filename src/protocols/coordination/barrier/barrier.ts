@@ -1,57 +1,60 @@
-/** The public interface of barriers: no participant goes on before all have come. */
+/** The public interface of barriers: no participant continues until all have arrived. */
 import type { AgentId } from '../../../value.ts';
 import type { InScope, OrderingOptions } from '../ordering.ts';
 
 /**
- * What becomes of a generation when one of its participants is lost.
- * - `wait`: it waits for the lost one to come back, until the deadline, and is broken then.
- * - `break`: it is broken at once, for all participants.
- * - `proceed`: it opens without the lost, if `minimum` have come; a participant that has not come by the deadline counts as lost.
+ * What happens to a generation when a participant is lost.
+ *
+ * - `wait`: it waits for the participant to return, and breaks at the deadline.
+ * - `break`: it breaks immediately, for all participants.
+ * - `proceed`: it opens without the lost participants if at least `minimum` have arrived. A participant that has not
+ *   arrived by the deadline counts as lost.
  */
 export type LossRule = 'wait' | 'break' | 'proceed';
 
 export interface BarrierOptions {
-  /** Unique in the mesh. Callers that give the same id and terms meet at the same barrier. 1 to 256 characters. */
+  /** Unique in the mesh. Callers that give the same id and terms share one barrier. 1 to 256 bytes of UTF-8. */
   readonly id: string;
   /**
-   * The participants: agents by name, or how many. A barrier that only counts cannot know which are missing, nor notice
-   * that one which never came is lost; only names make that possible. Either this or `perZone`.
+   * The participants: a list of agents, or a count. With a count, the barrier cannot name the missing participants, or
+   * detect the loss of one that never arrived. Give either this or `perZone`.
    */
   readonly participants?: readonly AgentId[] | number;
-  /** How many are waited for in each zone. */
+  /** The number of participants expected from each zone. */
   readonly perZone?: Readonly<Record<string, number>>;
   /**
-   * `flat`: each participant tells the validators. `hierarchical`: the nodes of one zone send one message together, and hear of the opening
-   * through one of them; less for the validators to do, one hop more. Default `flat`.
+   * - `flat` (default): each participant contacts the validators.
+   * - `hierarchical`: one node per zone batches the zone's arrivals and forwards the outcome. This reduces the load on
+   *   the validators, and adds one hop.
    */
   readonly strategy?: 'flat' | 'hierarchical';
   /** Default `wait`. */
   readonly onLost?: LossRule;
-  /** How long a generation may take from its first arrival, milliseconds of agreed time. Default: as long as a participant waits. */
+  /** Time limit of a generation from its first arrival, in milliseconds of agreed time. Default: none. */
   readonly deadlineMs?: number;
-  /** With `proceed`: how many must have come at least. Default 1. */
+  /** With `proceed`: the minimum number of participants that must have arrived. Default 1. */
   readonly minimum?: number;
   /**
-   * How long an arrival stands without a sign of life, milliseconds; it is renewed every third of that. Default 10,000.
-   * A participant that is silent for longer is lost.
+   * The lease of an arrival, in milliseconds. It is renewed automatically after each third of this time. A participant
+   * whose lease expires is lost. Default 10,000.
    */
   readonly leaseMs?: number;
 }
 
-/** The generation opened. All that waited get the same. */
+/** The result of a generation that opened. All waiting participants receive the same one. */
 export interface BarrierPassage {
-  /** The first is 1; each opens or breaks once. */
+  /** Generations count from 1. Each opens or breaks once. */
   readonly generation: number;
   /** How many participants had arrived. */
   readonly arrived: number;
   /**
-   * Those that had not, by name. Where the terms only give numbers: those that had come and were lost.
-   * A process that slept past its lease can find itself here.
+   * The names of the participants that had not arrived. If the terms give only counts, these are the participants that
+   * arrived and were then lost. A process that was paused beyond its lease can find its own name here.
    */
   readonly missing: readonly string[];
-  /** How many more are missing, without a known name. */
+  /** The number of additional missing participants whose names are unknown. */
   readonly missingUnnamed: number;
-  /** Fencing token: higher than that of every earlier generation, and of every grant before. */
+  /** A fencing token, higher than that of every earlier generation and grant. */
   readonly token: number;
 }
 
@@ -65,20 +68,20 @@ export interface BarrierStatus {
   readonly arrived: readonly string[];
   readonly missing: readonly string[];
   readonly missingUnnamed: number;
-  /** Those that are lost, by name. */
+  /** The names of the lost participants. */
   readonly lost: readonly string[];
   /** Agreed time of the first arrival, milliseconds since 1970. */
   readonly firstArrivalAt: number | undefined;
   /** Agreed time at which this generation ends at the latest, milliseconds since 1970. */
   readonly deadlineAt: number | undefined;
-  /** How the generation before ended. */
+  /** The outcome of the previous generation. */
   readonly last: (Omit<BarrierPassage, 'token'> & { readonly opened: boolean; readonly reason: string }) | undefined;
 }
 
 export interface ArriveOptions extends OrderingOptions {
   /**
-   * The participant that arrives. Default: where participants are named, the one of them that lives on this node; otherwise the node itself.
-   * Two participants in one process need two names.
+   * The name of the arriving participant. If the terms name the participants, it defaults to the one that lives on this
+   * node; otherwise to the node's id. Two participants in one process need different names.
    */
   readonly as?: string;
 }
@@ -86,12 +89,15 @@ export interface ArriveOptions extends OrderingOptions {
 export interface Barrier {
   readonly id: string;
   /**
-   * Arrives at the barrier and waits for the others; the next call belongs to the next generation.
+   * Arrives at the barrier and waits for the other participants. The next call belongs to the next generation.
    *
-   * Rejects with `BARRIER_BROKEN` (for all of the generation), `TIMED_OUT` (only this caller; its arrival is taken back, and
-   * `data.withdrawn` false says that this could not be confirmed, so it ends with its lease), `NOT_PERMITTED` (no participant, or held by another node),
-   * `LIMIT_EXCEEDED` (the zone's share is complete), or the errors of any command. If the generation opened while
-   * the caller gave up, it resolves.
+   * Rejects with the errors of any command, or with:
+   * - `BARRIER_BROKEN`: all participants of the generation get this error.
+   * - `TIMED_OUT`: only this caller gets it, and its arrival is withdrawn. If `data.withdrawn` is false, the withdrawal
+   *   was not confirmed, and the arrival expires with its lease. If the generation opens before the withdrawal, the
+   *   call resolves instead.
+   * - `NOT_PERMITTED`: the name is not a participant, or another node is using it.
+   * - `LIMIT_EXCEEDED`: all participants expected from this zone have already arrived.
    *
    * @example
    * const barrier = await mesh.coordination.barrier({ id: 'epoch', participants: ['a', 'b', 'c'], onLost: 'break', deadlineMs: 30_000 });
@@ -109,29 +115,31 @@ export interface Barrier {
   status(options?: OrderingOptions): Promise<BarrierStatus>;
 }
 
-/** What a node's barriers cost, since its start. Messages to the validators are what a hierarchy saves. */
+/** The message counts of a node's barriers since it started. The hierarchical strategy reduces `toGroup`. */
 export interface BarrierCounters {
-  /** Commands and queries to the validators, everything included. */
+  /** All commands and queries sent to the validators. */
   readonly toGroup: number;
-  /** Messages to the zone, in either direction. */
+  /** Messages sent to or received from other nodes of the zone. */
   readonly toZone: number;
-  /** Arrivals told to the validators by their own node. */
+  /** Arrivals that this node submitted directly to the validators. */
   readonly arrivedDirectly: number;
-  /** Arrivals of others that this node told the validators, and in how many commands. */
+  /** Arrivals that this node relayed as an aggregator, and the number of commands that it used. */
   readonly relayed: number;
   readonly relayCommands: number;
-  /** What came from the zone and was refused: malformed, forged, too much. */
+  /** Messages from the zone that were rejected as malformed, forged or over a limit. */
   readonly refused: number;
 }
 
-/** The counters as the parts of a node raise them. */
+/** The mutable form of the counters. */
 export type Counting = { -readonly [Name in keyof BarrierCounters]: BarrierCounters[Name] };
 
 export interface Barriers {
   /**
-   * Returns the barrier of that id, and makes it if it does not exist. Rejects with `ALREADY_EXISTS` when it exists with other terms (`data.existing`, `data.wanted`),
-   * `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, or the errors of any command. A barrier without arrivals for an hour is forgotten and
-   * begins again with generation 1; tokens keep rising.
+   * Returns the barrier with this id, and creates it if necessary. A barrier without arrivals for an hour is removed,
+   * and restarts at generation 1; its tokens keep increasing.
+   *
+   * Rejects with `ALREADY_EXISTS` if the barrier exists with other terms (`data.existing`, `data.wanted`),
+   * `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, or the errors of any command.
    *
    * @example
    * const ready = await mesh.coordination.barrier({ id: 'ready', perZone: { north: 4, south: 4 }, strategy: 'hierarchical' });

@@ -1,4 +1,4 @@
-/** Waits for the next thing worth waking up for: something heard, some time gone, or the end of all waiting. */
+/** A mailbox for one value, with a timed wait. A new value replaces an unread one. */
 
 import type { Clock } from '../../../clock.ts';
 import { untilAborted, within } from '../../../waiting.ts';
@@ -17,7 +17,7 @@ export class Bell<T> {
     this.#wake?.();
   }
 
-  /** What was rung, or undefined after `ms`. Rejects with the reason of `signal`. One listener at a time. */
+  /** Returns the next value, or undefined after `ms`. Rejects with the reason of `signal`. One caller at a time. */
   async next(ms: number, signal: AbortSignal): Promise<T | undefined> {
     const woken = Promise.withResolvers<void>();
     this.#wake = woken.resolve;

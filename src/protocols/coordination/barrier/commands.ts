@@ -1,20 +1,20 @@
-/** What the reducer of barriers is told and asked, and the statement by which a node says that its participant has come. */
+/** Commands and queries of the barrier reducer, and the signed statement of an arrival. */
 import * as v from 'valibot';
 import { Writer } from '../../../byte-fields.ts';
 import { bytesOf, node, whole } from '../machine/shapes.ts';
 import { nameSchema, termsSchema } from './terms.ts';
 
-/** Arrivals in one command; each costs every replica the check of a signature. */
+/** Maximum number of arrivals in one command. Each costs every replica one signature check. */
 export const maxRelayedArrivals = 64;
-/** Participants reported lost in one command. */
+/** Maximum number of participants reported lost in one command. */
 export const maxReports = 32;
 
 const positive = whole(1);
-/** Names one generation of one barrier: a barrier that was forgotten and made anew has another epoch. */
+/** Identifies one generation of one barrier. A barrier that was removed and recreated has a new epoch. */
 export const atSchema = v.strictObject({ id: nameSchema, epoch: positive, generation: positive });
 export type GenerationRef = v.InferOutput<typeof atSchema>;
 
-/** The same text for the same generation. */
+/** Returns a string that identifies the generation. */
 export const keyOf = ({ id, epoch, generation }: GenerationRef): string => `${epoch}/${generation}/${id}`;
 
 export const nonceSchema = bytesOf(16);
@@ -22,7 +22,7 @@ export const signatureSchema = bytesOf(64);
 export const attemptSchema = positive;
 const lostSchema = v.pipe(v.array(nameSchema), v.maxLength(maxReports));
 
-/** One try of a participant. */
+/** The fields that identify one attempt of a participant. */
 export const tryEntries = { at: atSchema, as: nameSchema, attempt: attemptSchema };
 
 export const commandSchema = v.variant('kind', [
@@ -51,11 +51,11 @@ export const querySchema = v.variant('kind', [
 ]);
 export type BarrierQuery = v.InferOutput<typeof querySchema>;
 
-/** How a generation ended, as it travels. */
+/** The outcome of a generation, in its wire format. */
 export const outcomeSchema = v.strictObject({
   generation: positive,
   opened: v.boolean(),
-  /** Why it is broken; empty when it opened. */
+  /** The reason why the generation broke; empty if it opened. */
   reason: v.picklist(['', 'lost', 'deadline', 'below-minimum']),
   arrived: whole(),
   missing: v.array(nameSchema),
@@ -65,30 +65,32 @@ export const outcomeSchema = v.strictObject({
 });
 export type Outcome = v.InferOutput<typeof outcomeSchema>;
 
-/** An outcome with the barrier it is of: what events and certificates say. */
+/** An outcome together with its barrier, as stated by events and certificates. */
 export const announcementSchema = v.strictObject({ id: nameSchema, epoch: positive, outcome: outcomeSchema });
 export type Announcement = v.InferOutput<typeof announcementSchema>;
 
 export const endedOf = ({ id, epoch, outcome: { generation } }: Announcement): string =>
   keyOf({ id, epoch, generation });
 
-/** Topics of events: the outcome of each generation. */
+/** Returns the topic that reports the outcome of each generation. */
 export const topicOf = (id: string): string => `barrier/${id}`;
 
 export interface ArrivalStatement {
   readonly at: GenerationRef;
-  /** Of the barrier, drawn by the node that made it: keeps the statement out of other meshes. */
+  /** A random value chosen when the barrier was created. It prevents replay of the statement in another mesh. */
   readonly nonce: Uint8Array;
   readonly zone: string;
   readonly as: string;
-  /** Rises with every try of this participant; one that was withdrawn is void, also where another node still holds it. */
+  /**
+   * Increases with each attempt of the participant. A withdrawn attempt is void, even if another node relays it later.
+   */
   readonly attempt: number;
 }
 
 const text = new TextEncoder();
 const domain = text.encode('quorate/barrier-arrival/1');
 
-/** What a node signs so that another can tell the validators for it. */
+/** Returns the bytes that a node signs so that another node can relay its arrival. */
 export function arrivalBytes({ at, nonce, zone, as, attempt }: ArrivalStatement): Uint8Array {
   return new Writer()
     .bytes(domain)

@@ -1,12 +1,16 @@
 /**
- * One barrier and its generations. A generation is a set of arrivals. After every change the terms are asked (`verdict`) whether it opens, breaks, or goes on; it ends
- * exactly once, and what is asked about it later is answered from its record, so trying again is harmless.
+ * One barrier and its generations. A generation is a set of arrivals. After every change, `verdict` decides whether it
+ * opens, breaks or continues. It ends exactly once. Later requests are answered from its record, so retries are safe.
  *
- * Invariants: an arrival counts once per participant, however often and by whichever way it is told. A try that was withdrawn never counts afterwards. A node moves
- * only its own participants. A participant that renews is not lost, even if others say so; one that never came is lost when two nodes say so, so one liar cannot break
- * a barrier.
+ * Invariants:
+ * - An arrival counts once per participant, however often and by whichever route it is submitted.
+ * - A withdrawn attempt never counts afterwards.
+ * - A node can act only for its own participants.
+ * - A participant that renews its lease is not lost, even if other nodes report it.
+ * - A participant that never arrived is lost once two nodes report it, so one malicious node cannot break a barrier.
  *
- * Source: the cyclic barrier of shared memory (Hensgen, Finkel, Manber, 1988), with leases in place of threads that cannot vanish.
+ * Source: the cyclic barrier for shared memory (Hensgen, Finkel, Manber, 1988), with leases added because participants
+ * can fail.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -17,7 +21,7 @@ import { type GenerationRef, nonceSchema, type Outcome, outcomeSchema } from './
 import { type BarrierTerms, expectedOf, nameSchema, shareOf, termsSchema } from './terms.ts';
 
 const maxEnded = 4;
-/** Names that are listed of participants that the terms do not name. */
+/** Maximum number of names listed when the terms do not name the participants. */
 const maxNamesGiven = 64;
 
 export interface Arrival {
@@ -25,13 +29,13 @@ export interface Arrival {
   readonly as: string;
   readonly zone: string;
   readonly attempt: number;
-  /** Agreed time until which it stands without renewal. */
+  /** The agreed time at which the arrival expires unless it is renewed. */
   until: number;
 }
 
 export interface Ended {
   readonly outcome: Outcome;
-  /** Whose arrival was part of it, and by which try. */
+  /** The attempt number of each participant that had arrived. */
   readonly attended: ReadonlyMap<string, number>;
 }
 
@@ -40,21 +44,21 @@ const participantOf = (node: string, as: string): string => `${node}/${as}`;
 export class Generations {
   readonly id: string;
   readonly terms: BarrierTerms;
-  /** A fencing token: of two barriers that had this id, the later has the higher. */
+  /** A fencing token. A recreated barrier has a higher epoch than its predecessor. */
   readonly epoch: number;
   readonly nonce: Uint8Array;
   readonly expected: number;
   generation = 1;
   firstArrivalAt: number | undefined;
-  /** By agent where agents are named, by node and name otherwise; in the order of arrival. */
+  /** Keyed by agent if the terms name the participants, otherwise by node and name. In order of arrival. */
   readonly arrivals = new Map<string, Arrival>();
-  /** Came, and fell silent. */
+  /** Participants that arrived and whose lease then expired. */
   readonly lapsed = new Map<string, { readonly as: string; readonly zone: string }>();
-  /** Never came, and are reported lost. */
+  /** Participants that never arrived and that two nodes reported lost. */
   readonly reported = new Set<string>();
-  /** Named → the first node that reported it lost. */
+  /** For each named participant with a single loss report, the reporting node. */
   readonly reports = new Map<string, string>();
-  /** Participant → the highest try of this generation that it took back. */
+  /** The highest attempt that each participant withdrew in this generation. */
   readonly withdrawn = new Map<string, number>();
   /** Oldest first. */
   ended: readonly Ended[] = [];
@@ -78,7 +82,7 @@ export class Generations {
     return this.firstArrivalAt === undefined || deadlineMs === null ? undefined : this.firstArrivalAt + deadlineMs;
   }
 
-  /** The arrival of this participant as this node told it, if it stands. */
+  /** Returns the participant's current arrival, if it came from this node. */
   arrivalOf(node: string, as: string): Arrival | undefined {
     const arrival = this.arrivals.get(this.#keyOf(node, as));
     return arrival?.node === node ? arrival : undefined;
@@ -92,7 +96,7 @@ export class Generations {
     return this.endedOf(generation)?.attended.get(participantOf(node, as)) === attempt;
   }
 
-  /** Takes the arrival, or returns why not. */
+  /** Records an arrival, or returns the refusal. */
   admit(came: Omit<Arrival, 'until'>, time: number): Answer | undefined {
     const { node, as, zone, attempt } = came;
     const about = { id: this.id, agent: as };
@@ -115,7 +119,7 @@ export class Generations {
     if (present === undefined && this.#arrivedOf(zone) >= (share ?? 0)) {
       return refused('LIMIT_EXCEEDED', { ...about, zone, reason: 'everybody who is waited for here has come' });
     }
-    // A message that came twice, or a process that came back: in its place, in the zone it was counted in.
+    // A duplicate, or a restarted process, keeps its position and the zone in which it was counted.
     this.place({ ...came, zone: present?.zone ?? zone, until: time + this.terms.leaseMs });
     this.firstArrivalAt ??= time;
     this.lapsed.delete(key);
@@ -128,13 +132,16 @@ export class Generations {
     this.arrivals.set(this.#keyOf(arrival.node, arrival.as), arrival);
   }
 
-  /** Takes back all tries up to `attempt`, also those in flight. Returns false for one that is not a participant. `replacing`: the oldest withdrawal is forgotten for it. */
+  /**
+   * Withdraws all attempts up to `attempt`, including those in flight. Returns false if `as` is not a participant. With
+   * `replacing`, the oldest withdrawal is evicted to make space.
+   */
   withdraw(node: string, as: string, attempt: number, replacing: boolean): boolean {
     if (this.#named !== undefined && !this.#named.has(as)) return false;
     const participant = participantOf(node, as);
     const floor = Math.max(attempt, this.withdrawn.get(participant) ?? 0);
     this.withdrawn.delete(participant);
-    // Only one that signed for a relay and never waits again could still be counted once forgotten here, for the time of a lease.
+    // Eviction is safe enough: at worst, a signed arrival that is relayed late counts until its lease expires.
     if (replacing || this.withdrawn.size >= 2 * this.expected + maxNamesGiven) dropOldest(this.withdrawn);
     this.withdrawn.set(participant, floor);
     const present = this.arrivalOf(node, as);
@@ -151,7 +158,7 @@ export class Generations {
     }
   }
 
-  /** Marks the participants whose lease is over as lost, and returns their names. */
+  /** Marks the participants whose lease has expired as lost, and returns their names. */
   lapse(time: number): string[] {
     const lost: string[] = [];
     for (const [key, arrival] of [...this.arrivals]) {
@@ -170,7 +177,7 @@ export class Generations {
     return first;
   }
 
-  /** How the generation ends as it stands: empty when it opens, undefined when it goes on. */
+  /** Returns '' if the generation opens now, the reason if it breaks, or undefined if it continues. */
   verdict(): Outcome['reason'] | undefined {
     const { onLost, minimum } = this.terms;
     const arrived = this.arrivals.size;
@@ -188,7 +195,7 @@ export class Generations {
     return onLost === 'proceed' && this.arrivals.size >= minimum ? '' : 'deadline';
   }
 
-  /** No participant waits any more: the next arrival begins afresh. */
+  /** Resets the deadline and the losses. Called when no participant is waiting. */
   forgetLosses(): void {
     this.firstArrivalAt = undefined;
     this.lapsed.clear();
@@ -196,7 +203,7 @@ export class Generations {
     this.reports.clear();
   }
 
-  /** `token`: 0 when it is broken. */
+  /** Ends the generation and starts the next one. `token` is 0 if the generation broke. */
   end(reason: Outcome['reason'], token: number): Outcome {
     const { generation } = this;
     const counts = { arrived: this.arrivals.size, ...this.missing() };
@@ -234,7 +241,9 @@ export class Generations {
     return this.#named === undefined ? maxNamesGiven : this.expected;
   }
 
-  /** How many places need not be filled, because their participants are lost. Others may have taken the places of some. */
+  /**
+   * Returns how many places may stay empty because their participants are lost. Others may have filled some of them.
+   */
   #excused(): number {
     const { who } = this.terms;
     if (who.kind === 'list') return this.lapsed.size + this.reported.size;
@@ -246,7 +255,10 @@ export class Generations {
     }, 0);
   }
 
-  /** How many are waited for together with those of this zone; undefined where none is. */
+  /**
+   * Returns the number of participants expected from this zone, or undefined if none are. Without per-zone terms it
+   * returns the total.
+   */
   #shareOf(zone: string): number | undefined {
     return this.terms.who.kind === 'zones' ? shareOf(this.terms.who, zone) : this.expected;
   }
@@ -258,7 +270,7 @@ export class Generations {
 
   #lose(agent: string): void {
     this.reports.delete(agent);
-    // One that came and fell silent is lost already.
+    // A participant whose lease expired already counts as lost.
     if (!this.lapsed.has(agent)) this.reported.add(agent);
   }
 
@@ -272,7 +284,7 @@ function dropOldest(map: Map<string, unknown>): void {
   if (oldest !== undefined) map.delete(oldest);
 }
 
-/** Lists whose order is part of the state stay in that order. */
+/** Serializes a barrier. Lists keep their order, because it is part of the state. */
 export function snapshotOfBarrier(barrier: Generations): Value {
   return {
     id: barrier.id,
@@ -309,7 +321,7 @@ const schema = v.array(
   }),
 );
 
-/** Throws for what `snapshotOfBarrier` has not made. */
+/** Restores barriers. Throws if the snapshot was not made by `snapshotOfBarrier`. */
 export function barriersFromSnapshot(snapshot: Value): Generations[] {
   return v.parse(schema, snapshot).map((saved) => {
     const barrier = new Generations(saved.id, saved.terms, saved.epoch, saved.nonce);

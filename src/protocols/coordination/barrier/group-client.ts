@@ -1,4 +1,4 @@
-/** The validators as barriers speak to them, with typed answers. */
+/** A typed client for the barrier commands and queries of the validators. */
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../errors.ts';
 import { accepted, understood } from '../answers.ts';
@@ -24,22 +24,22 @@ import type { BarrierTerms } from './terms.ts';
 const standingSchema = v.variant('state', [
   v.object({ state: v.literal('gathering') }),
   v.object({ state: v.literal('over'), outcome: outcomeSchema }),
-  /** It ended so long ago that its outcome is forgotten. */
+  /** The generation ended so long ago that its outcome is no longer stored. */
   v.object({ state: v.literal('forgotten') }),
-  /** The generation goes on, and this participant has no place in it. */
+  /** The generation is still open, and has no arrival of this participant. */
   v.object({ state: v.literal('absent') }),
   v.object({ state: v.literal('withdrawn') }),
 ]);
 export type Standing = v.InferOutput<typeof standingSchema>;
 
-/** One try of a participant. */
+/** One attempt of a participant. */
 export interface Try {
   readonly at: GenerationRef;
   readonly as: string;
   readonly attempt: number;
 }
 
-/** What became of an arrival: a place, or what to correct before another try. */
+/** The reply to an arrival: its status, or what to correct before the next attempt. */
 export type ArrivalAnswer =
   | Standing
   | { readonly state: 'other-generation'; readonly generation: number }
@@ -98,7 +98,7 @@ export class GroupClient {
     return understood(standingSchema, accepted(answer, sentences));
   }
 
-  /** Tells of several arrivals at once; `refused` are the indexes of those that did not count. */
+  /** Submits several arrivals at once. `refused` holds the indexes of those that were not counted. */
   async relay(told: {
     readonly at: GenerationRef;
     readonly zone: string;
@@ -120,7 +120,10 @@ export class GroupClient {
     return this.#standing({ kind: 'barrier.withdraw', ...place }, options);
   }
 
-  /** Asks how a generation ended. Undefined: it goes on, or no answer came; participants find out by their renewals. */
+  /**
+   * Returns the outcome of a generation, or undefined if it is still open or the query failed. Participants then learn
+   * the outcome from their renewals.
+   */
   async outcome(at: GenerationRef): Promise<Outcome | undefined> {
     this.#counters.toGroup += 1;
     try {
@@ -144,7 +147,7 @@ export class GroupClient {
     return this.#tools.client.certify({ kind: 'barrier.outcome', at });
   }
 
-  /** Hears how generations of this barrier end; `onDoubt` when something may have been missed. */
+  /** Subscribes to the outcomes of a barrier. Calls `onDoubt` when an event may have been missed. */
   hear(id: string, { onEnd, onDoubt }: { onEnd(ended: Announcement): void; onDoubt(): void }): () => void {
     return this.#tools.client.subscribe(topicOf(id), {
       onEvent: (payload) => {
@@ -167,5 +170,5 @@ export class GroupClient {
   }
 }
 
-/** A barrier is forgotten only when no participant waits there. */
+/** Returns whether the barrier was removed. That happens only while no participant is waiting. */
 const isGone = (answer: Answer): boolean => !answer.ok && answer.code === 'NOT_FOUND';

@@ -1,4 +1,4 @@
-/** What this node knows of a barrier: its terms, and which generation is next. Old knowledge costs a round trip and nothing else. */
+/** This node's view of a barrier: its terms and its next generation. A stale view only costs a round trip. */
 import type { NodeId } from '../../../node-id.ts';
 import type { OrderingOptions } from '../ordering.ts';
 import type { CoordinationTools } from '../tools.ts';
@@ -9,7 +9,7 @@ import { type BarrierTerms, shareOf } from './terms.ts';
 export class KnownBarrier {
   readonly id: string;
   readonly terms: BarrierTerms;
-  /** An arrival is renewed this often, milliseconds: two may be lost without harm. */
+  /** The renewal interval of an arrival, in milliseconds. It is a third of the lease, to tolerate lost renewals. */
   readonly renewMs: number;
   readonly #group: GroupClient;
   readonly #tools: CoordinationTools;
@@ -34,7 +34,7 @@ export class KnownBarrier {
     return this.#nonce;
   }
 
-  /** Makes it where it is not, or not any more. */
+  /** Creates the barrier unless it exists, and refreshes this view. */
   async reopen(options: OrderingOptions): Promise<void> {
     const { epoch, nonce, generation } = await this.#group.open(this.id, this.terms, options);
     if (epoch < this.#epoch) return;
@@ -52,7 +52,7 @@ export class KnownBarrier {
     if (at.epoch === this.#epoch) this.begin(at.generation + 1);
   }
 
-  /** Named participants that were in the registry, and are not. */
+  /** Returns the named participants that have disappeared from the registry. */
   vanished(): string[] {
     const { who } = this.terms;
     if (who.kind !== 'list') return [];
@@ -68,7 +68,7 @@ export class KnownBarrier {
     return who.kind === 'list' ? who.agents.filter((agent) => this.#tools.locate(agent)?.node === self) : [];
   }
 
-  /** How many are expected from a zone; 0: nobody can know. */
+  /** Returns the number of participants expected from a zone, or 0 if that is unknown. */
   shareOf(zone: string): number {
     const { who } = this.terms;
     if (who.kind === 'list') return who.agents.filter((agent) => this.#tools.locate(agent)?.zone === zone).length;

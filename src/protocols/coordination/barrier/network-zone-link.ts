@@ -8,16 +8,19 @@ import { maxZoneMessageBytes } from './zone-frames.ts';
 
 export const zoneProtocol = '/quorate/barrier/1';
 
-/** Messages a peer may send at once, and per second in the long run: a thousand participants on one node come together. */
+/** Rate limit per peer. The burst allows a thousand participants on one node to arrive together. */
 const burstMessages = 2_000;
 const messagesPerSecond = 500;
-/** Kept while a channel is being opened, and while the peer does not read; participants ask the group when theirs is refused. */
+/**
+ * Bytes buffered while a channel opens or the peer is slow. If a message is dropped, its participant contacts the
+ * validators directly.
+ */
 const maxQueuedBytes = 1 << 20;
 
 export interface ZoneReceiver {
-  /** `from` is authenticated. The bytes are not: judge them. */
+  /** `from` is authenticated, but the bytes must still be validated. */
   onMessage(from: NodeId, bytes: Uint8Array): void;
-  /** What was sent to this node may be lost, and it will say nothing for now. */
+  /** The node is unreachable. Messages sent to it may be lost. */
   onGone(node: NodeId): void;
 }
 
@@ -27,7 +30,10 @@ export class NetworkZoneLink {
   readonly #channels: PeerChannels;
   #receiver: ZoneReceiver | undefined;
 
-  /** To be made before the network starts. `zonePeers`: the live nodes of this node's zone. `ensureConnected`: without it only connected nodes are spoken to. */
+  /**
+   * Must be called before the network starts. `zonePeers` returns the live nodes of this node's zone. Without
+   * `ensureConnected`, only nodes that are already connected can be reached.
+   */
   constructor(
     network: Network,
     clock: Clock,
@@ -53,12 +59,15 @@ export class NetworkZoneLink {
     return this.#channels.counters;
   }
 
-  /** Returns the live node that speaks for this zone at that barrier. Nodes with another view may choose another one for a while. */
+  /**
+   * Returns the live node that aggregates this zone's arrivals at the barrier. Nodes with different membership views
+   * may briefly disagree.
+   */
   aggregator(barrier: string): NodeId {
     return ownerOf(barrier, new Set([this.self, ...this.#zonePeers()])) ?? this.self;
   }
 
-  /** Best effort; false when it is certain already that nothing will arrive. */
+  /** Sends on a best-effort basis. Returns false if the message certainly will not arrive. */
   send(to: NodeId, bytes: Uint8Array): boolean {
     return this.#channels.send(to, bytes);
   }

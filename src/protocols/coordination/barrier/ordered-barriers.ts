@@ -1,4 +1,6 @@
-/** Barriers over any ordering of commands. Without a zone, as in a mesh of one process, hierarchical ones are flat. */
+/**
+ * Implements `Barriers` on top of any ordering. In a single-process mesh, hierarchical barriers behave as flat ones.
+ */
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { neverUnhandled } from '../../../emitter.ts';
@@ -47,7 +49,7 @@ export class OrderedBarriers implements Barriers {
   readonly #tools: CoordinationTools;
   readonly #group: GroupClient;
   readonly #relay: ZoneRelay | undefined;
-  /** Barrier and name of each participant that waits in this process. */
+  /** The name and barrier of each participant that is waiting in this process. */
   readonly #waiting = new Set<string>();
   #attempt = 0;
 
@@ -63,7 +65,7 @@ export class OrderedBarriers implements Barriers {
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
     const known = new KnownBarrier(options.id, termsFromOptions(options), this.#group, this.#tools);
-    known.vanished(); // Remembers the agents that are there now.
+    known.vanished(); // Records which agents are registered now.
     await known.reopen(how);
     return {
       id: known.id,
@@ -125,7 +127,10 @@ export class OrderedBarriers implements Barriers {
     );
   }
 
-  /** Rises in this process, and by the wall clock across restarts; where that fails, the group names a higher one. */
+  /**
+   * Returns an increasing attempt number. The wall clock keeps it increasing across restarts. If the clock was set
+   * back, the validators reply with the number to exceed.
+   */
   #nextAttempt(above: number): number {
     this.#attempt = Math.max(this.#attempt + 1, above + 1, Math.floor(this.#tools.clock.wallNow()));
     return this.#attempt;

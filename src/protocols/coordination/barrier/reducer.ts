@@ -1,7 +1,7 @@
 /**
- * Barriers as a part of the coordination machine. What a generation is, and when it ends, is in `generations.ts`. A command for a generation that has ended changes
- * nothing, and is answered with how it ended where that is still known. An aggregator (`barrier.relay`) adds nothing that a participant's node has not signed for this
- * very generation.
+ * The barrier reducer. The rules for generations are in `generations.ts`. A command for an ended generation changes
+ * nothing, and returns the outcome if that is still stored. An aggregator (`barrier.relay`) can only add arrivals that
+ * the participant's node has signed for this exact generation.
  */
 import { encodeValue } from '../../../codec.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -23,12 +23,12 @@ import { type Arrival, barriersFromSnapshot, Generations, snapshotOfBarrier } fr
 import type { BarrierTerms } from './terms.ts';
 
 const maxBarriers = 10_000;
-/** Participants of all barriers together; each costs up to about a kilobyte. */
+/** Maximum number of participants across all barriers. Each takes up to about a kilobyte. */
 const maxPlaces = 50_000;
-/** A barrier where no participant waits is forgotten after this time. */
+/** A barrier without waiting participants is removed after this time. */
 const forgetAfterMs = 3_600_000;
 
-/** True when `signature` is the node's on `bytes`. Must be the same at every replica. */
+/** Returns whether `signature` is the node's signature of `bytes`. Must give the same result on every replica. */
 export type VerifySignature = (node: NodeId, bytes: Uint8Array, signature: Uint8Array) => boolean;
 
 type CommandOf<Kind extends BarrierCommand['kind']> = Extract<BarrierCommand, { kind: Kind }>;
@@ -89,7 +89,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     else if (key.startsWith('d/')) {
       this.#end(barrier, barrier.verdictAtDeadline(), context);
     } else {
-      // More is kept of a lost participant than of one that waits.
+      // A lost participant takes more space than a waiting one.
       context.grew(namesBytes(barrier.lapse(context.time)));
       this.#settle(barrier, context);
     }
@@ -137,7 +137,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     const { at, as, zone, attempt } = command;
     const { client } = context;
     if (at.generation < barrier.generation) {
-      // It may be the second message of one whose first was counted.
+      // This may be a retry of an arrival that was already counted.
       if (barrier.attended(at.generation, client, as, attempt)) return stateOf(barrier, at.generation);
       return refused('CONFLICT', { reason: 'generation', generation: barrier.generation });
     }
@@ -155,7 +155,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     }
     const turnedAway: number[] = [];
     for (const [index, arrival] of arrivals.entries()) {
-      // What the client says of itself it has signed with the command.
+      // The command's own signature covers the client's arrivals.
       const signed = arrival.node === client || this.#isSigned(barrier, zone, arrival);
       const { node, as, attempt } = arrival;
       if (!signed || this.#admit(barrier, { node, as, zone, attempt }, context) !== undefined) turnedAway.push(index);
@@ -173,10 +173,10 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     return barrier.admit(came, context.time);
   }
 
-  /** Forgets the older half of the barriers where no participant waits. Returns false when there are none. */
+  /** Evicts the older half of the barriers without waiting participants. Returns false if there are none. */
   #makeRoom(context: Context, except?: Generations): boolean {
     const resting = [...this.#barriers.values()].filter((one) => one.arrivals.size === 0 && one !== except);
-    // By their tokens: the order of the table is another one after a snapshot.
+    // Sort by epoch, because the map has a different order after a restore.
     resting.sort((a, b) => a.epoch - b.epoch);
     for (const barrier of resting.slice(0, Math.ceil(resting.length / 2))) {
       this.#forget(barrier);
@@ -207,7 +207,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
   }
 
   #report(barrier: Generations, { at, lost }: CommandOf<'barrier.report'>, context: CommandContext): Answer {
-    // Before a participant waits there is nothing to be lost from.
+    // Ignore reports until a participant is waiting.
     if (at.generation === barrier.generation && barrier.arrivals.size > 0) {
       barrier.report(context.client, lost);
       this.#settle(barrier, context);

@@ -1,4 +1,4 @@
-/** The terms of a barrier in the one form in which they are compared: equal terms have equal bytes. */
+/** The terms of a barrier in canonical form, so that equal terms have equal bytes. */
 import * as v from 'valibot';
 import { checked } from '../../../arguments.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -8,15 +8,17 @@ import { byKey } from '../machine/sorted.ts';
 import type { BarrierOptions } from './barrier.ts';
 
 export const maxParticipants = 1_024;
-/** Names of all participants together, UTF-8 bytes; what lists them must fit an answer. */
+/** Maximum total size of the participants' names, in UTF-8 bytes. The list must fit into one reply. */
 const maxNamesBytes = 24 * 1024;
 const maxZones = 128;
-/** From the shortest that a few lost messages do not end, to a day. */
+/**
+ * A lease ranges from the shortest time that survives a few lost messages to a week. A deadline has the same maximum.
+ */
 const minLeaseMs = 500;
 const maxSpanMs = 7 * 24 * 3_600_000;
 const defaultLeaseMs = 10_000;
 
-/** In bytes as well: a group remembers up to two names for each place at a barrier. */
+/** A name, also limited in bytes, because the validators store up to two names per participant. */
 export const nameSchema = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength), v.maxBytes(maxNameLength));
 const countSchema = whole(1, maxParticipants);
 
@@ -70,7 +72,7 @@ export function expectedOf(who: WhoIsAwaited): number {
   return who.zones.reduce((sum, [, count]) => sum + count, 0);
 }
 
-/** How many are waited for in a zone; undefined where the terms do not say. */
+/** Returns the number of participants expected from a zone, or undefined if the terms do not specify it. */
 export function shareOf(who: WhoIsAwaited, zone: string): number | undefined {
   return who.kind === 'zones' ? who.zones.find(([name]) => name === zone)?.[1] : undefined;
 }

@@ -1,6 +1,7 @@
 /**
- * Speaks for a zone: gathers the arrivals of one generation, tells the validators in one command, and passes on how the generation ended. It decides
- * nothing: arrivals are signed by their nodes, and on any error participants tell the validators themselves.
+ * The aggregator of a zone. It collects the arrivals of one generation, submits them in one command, and forwards the
+ * outcome. It makes no decisions: each arrival is signed by its node, and after any error the participants contact the
+ * validators directly.
  */
 import type { Timer } from '../../../clock.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -19,16 +20,18 @@ import {
 import type { GroupClient } from './group-client.ts';
 import { type ArriveFrame, maxZoneMessageBytes, type ZoneFrame } from './zone-frames.ts';
 
-/** Generations gathered for at once; one more is refused. */
+/** Maximum number of generations aggregated at once. Further arrivals are refused. */
 const maxGatherings = 1_000;
-/** Participants of one node in one generation. */
+/** Maximum number of participants per node in one generation. */
 const maxPerNode = 256;
-/** A participant that waits for longer hears from the group by its own renewals, milliseconds. */
+/**
+ * A generation is dropped after this time, in milliseconds. Participants then learn the outcome from their renewals.
+ */
 const forgetMs = 600_000;
 
 interface Gathering {
   readonly at: GenerationRef;
-  /** By node and name; the latest try. */
+  /** The latest attempt of each participant, by node and name. */
   readonly entries: Map<string, RelayedArrival>;
   readonly untold: Set<string>;
   share: number;
@@ -37,7 +40,7 @@ interface Gathering {
   readonly unsubscribe: () => void;
 }
 
-/** The most bytes of a certificate; what names the missing participants has room beside it. */
+/** Maximum size of a certificate. It leaves room in the message for the names of the missing participants. */
 const maxCertificateBytes = maxZoneMessageBytes - 64 * 1024;
 
 export interface AggregatorParts {
@@ -84,7 +87,7 @@ export class ZoneAggregator {
       const ofNode = [...known.entries.values()].filter(({ node }) => node === from).length;
       if (ofNode >= maxPerNode) return undefined;
     }
-    // The channel authenticates the node. The group checks the signature, and a bad one costs no other participant its place.
+    // The channel authenticates the node. The validators check the signature; a bad one does not affect other arrivals.
     return known ?? this.#begin(frame.at);
   }
 
@@ -155,14 +158,16 @@ export class ZoneAggregator {
     const { tools, send } = this.#parts;
     const nodes = new Set([...gathering.entries.values()].map(({ node }) => node));
     const frame = { t: 'over', at: gathering.at, outcome } as const;
-    // What this node has heard from the group needs no proof to itself.
+    // This node received the outcome from the validators, so it needs no certificate for itself.
     if (nodes.delete(tools.self)) send(tools.self, { ...frame, certificate: null });
     if (nodes.size === 0) return;
     const certificate = await this.#certificate(gathering.at);
     for (const node of nodes) send(node, { ...frame, certificate });
   }
 
-  /** Null where there is none, or one too large to send: participants ask for themselves then. */
+  /**
+   * Returns the encoded certificate, or null if it is unavailable or too large. Participants then query the validators.
+   */
   async #certificate(at: GenerationRef): Promise<Uint8Array | null> {
     try {
       const certificate = encodeCertificate(await this.#parts.group.certify(at));

@@ -1,31 +1,31 @@
-/** What the nodes of a zone say to each other about a barrier. Bytes from others never throw. */
+/** The barrier messages between the nodes of a zone. Decoding never throws. */
 import * as v from 'valibot';
 import { encodePayload } from '../../../payload.ts';
 import { bytes, decodedAs, whole } from '../machine/shapes.ts';
 import { atSchema, nonceSchema, outcomeSchema, signatureSchema, tryEntries } from './commands.ts';
 import { maxParticipants, nameSchema } from './terms.ts';
 
-/** A longer message is refused, in either direction, bytes. */
+/** Maximum size of a sent or received message, in bytes. */
 export const maxZoneMessageBytes = 256 * 1024;
 
 const frameSchema = v.variant('t', [
-  /** To the aggregator: tell the validators that this participant has come. */
+  /** Asks the aggregator to relay this participant's arrival to the validators. */
   v.strictObject({
     t: v.literal('arrive'),
     ...tryEntries,
     nonce: nonceSchema,
     zone: nameSchema,
     signature: signatureSchema,
-    /** How many the sender expects from the zone; 0: it cannot know. */
+    /** The number of participants that the sender expects from the zone, or 0 if that is unknown. */
     share: whole(0, maxParticipants),
     /** How long the aggregator may wait for the rest of the zone, milliseconds. */
     patienceMs: whole(0, 60_000),
   }),
-  /** Back: it will be told. */
+  /** Reply: the aggregator will relay the arrival. */
   v.strictObject({ t: v.literal('taken'), ...tryEntries }),
-  /** Back: it will not, or could not; do it yourself. */
+  /** Reply: the arrival was not relayed. The participant must contact the validators directly. */
   v.strictObject({ t: v.literal('refused'), ...tryEntries }),
-  /** Back: how the generation ended, with a certificate where one could be had. Without, it is only a hint to ask. */
+  /** Reply: the outcome of the generation. Without a certificate it is only a hint to query the validators. */
   v.strictObject({
     t: v.literal('over'),
     at: atSchema,

@@ -1,6 +1,6 @@
 /**
- * A participant's side of its zone: hands arrivals to the aggregator, and believes of an outcome only what is certified, or what the group
- * says when it is asked.
+ * The participant's side of the zone protocol. It sends arrivals to the aggregator, and trusts an outcome only if it is
+ * certified or comes directly from the validators.
  */
 
 import * as v from 'valibot';
@@ -18,22 +18,24 @@ import type { GroupClient, Try } from './group-client.ts';
 import type { KnownBarrier } from './known-barrier.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
 
-/** An aggregator that has not answered by then is passed by, milliseconds. A few round trips within a zone. */
+/**
+ * An aggregator that has not replied within this time is bypassed. A few round trips within a zone, in milliseconds.
+ */
 const answerMs = 250;
-/** An aggregator that took an arrival and did nothing is passed by for this time, milliseconds. */
+/** An aggregator that accepted an arrival and did not relay it is bypassed for this long, in milliseconds. */
 const distrustMs = 60_000;
-/** How long the rest of a zone of unknown size is waited for, milliseconds. */
+/** How long the aggregator waits for more arrivals if the expected number is unknown, in milliseconds. */
 const unknownShareMs = 5;
 const maxPatienceMs = 1_000;
 const maxRemembered = 64;
 
-/** What a certificate proves; throws `CERTIFICATE_INVALID`. `verifyCertificate` with the trust of the mesh. */
+/** `verifyCertificate` with the mesh's trust. Returns what a certificate proves, or throws `CERTIFICATE_INVALID`. */
 export type CheckCertificate = (certificate: Certificate) => { readonly query: Value; readonly statement: Value };
 
-/** How the generation ended; or the aggregator took the arrival, or will not: tell the validators yourself. */
+/** The outcome, `taken` (the aggregator accepted the arrival), or `alone` (contact the validators directly). */
 export type ZoneNews = Outcome | 'taken' | 'alone';
 
-/** A try that was handed to an aggregator. */
+/** An attempt that was sent to an aggregator. */
 export interface RelayedTry extends Try {
   readonly by: NodeId;
   readonly bell: Bell<ZoneNews>;
@@ -65,19 +67,19 @@ export class ZoneParticipant {
     return this.#parts.aggregator(barrier) === node;
   }
 
-  /** It did not pass on what had happened. Once may be chance: the news and the question crossed. */
+  /** Notes that an aggregator did not forward an outcome. The first time is tolerated: it may have been in flight. */
   doubt(node: NodeId): void {
     if (this.#doubted.delete(node)) this.distrust(node);
     else if (this.#doubted.size < maxRemembered) this.#doubted.add(node);
   }
 
   distrust(node: NodeId): void {
-    // There is one aggregator at a time; the list is as long as the zone is unsteady.
+    // There is one aggregator at a time, so the table only fills up if the zone's membership keeps changing.
     if (this.#distrusted.size >= maxRemembered) this.#distrusted.clear();
     this.#distrusted.set(node, this.#clock.now() + distrustMs);
   }
 
-  /** Hands the arrival to the aggregator; undefined when that one does not take it promptly. */
+  /** Sends the arrival to the aggregator. Returns undefined if the aggregator does not accept it promptly. */
   async arrive(arrival: Try, barrier: KnownBarrier, signal: AbortSignal): Promise<RelayedTry | undefined> {
     const by = this.#parts.aggregator(arrival.at.id);
     if ((this.#distrusted.get(by) ?? 0) > this.#clock.now()) return undefined;
@@ -110,7 +112,7 @@ export class ZoneParticipant {
   onOver(from: NodeId, frame: OverFrame): void {
     const concerned = [...this.#waiting].some(({ at, by }) => by === from && keyOf(at) === keyOf(frame.at));
     if (!concerned) return;
-    // What this node heard itself as the aggregator it heard from the group.
+    // If this node is the aggregator, the outcome came directly from the validators.
     const outcome = from === this.#parts.tools.self ? frame.outcome : this.#certified(frame);
     if (outcome === undefined) {
       void this.#ask(frame.at);
@@ -129,7 +131,7 @@ export class ZoneParticipant {
     const { nonce } = barrier;
     const signature = tools.sign(arrivalBytes({ ...arrival, nonce, zone: tools.zone }));
     const share = barrier.shareOf(tools.zone);
-    // Early enough that the first renewal finds the arrival told.
+    // Short enough that the arrival is relayed before its first renewal.
     const patienceMs = share === 0 ? unknownShareMs : Math.min(maxPatienceMs, Math.floor(barrier.renewMs / 4));
     return { t: 'arrive', ...arrival, nonce, zone: tools.zone, signature, share, patienceMs };
   }

@@ -1,4 +1,4 @@
-/** A node's part in its zone, both as participant and as aggregator, on one link. */
+/** Connects a node's participant and aggregator roles to the link of its zone. */
 import type { NodeId } from '../../../node-id.ts';
 import type { CoordinationTools } from '../tools.ts';
 import type { Counting } from './barrier.ts';

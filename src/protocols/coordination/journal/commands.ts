@@ -160,7 +160,7 @@ export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optiona
 /** `next` is the cursor for the next page. */
 export const entriesSchema = v.strictObject({ entries: v.array(entryRow.schema), next: v.optional(integer) });
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
-/** Workflows that live nodes define. */
+/** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
 export const ownedSchema = v.strictObject({
   /** [id, workflow, version, token, entries]. */

@@ -1,4 +1,4 @@
-/** What handles and reducer of proposals say to each other, with every bound. */
+/** Commands, queries, records and limits of proposals. */
 import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
@@ -11,18 +11,21 @@ export const maxWeight = 1_000_000;
 /** Seven days: longer than a caller should wait for agents. */
 export const maxDeadlineMs = 604_800_000;
 export const maxReasonLength = 128;
-/** What the votes of one proposal may add to it, bytes, each participant an equal part. With the largest command and this, a decision still fits into one answer. */
+/**
+ * Bytes that votes may add to one proposal, split equally among the participants. With this limit, the decision on the
+ * largest proposal still fits into one reply.
+ */
 const votesBytes = 32 * 1024;
 export const voteBytes = (participants: number): number => Math.floor(votesBytes / participants);
-/** Open proposals, of all and of one node. */
+/** Maximum number of open proposals, in total and per node. */
 export const maxOpen = 10_000;
 export const maxOpenPerNode = 1_000;
-/** Decisions that are kept, and for how long in agreed time. */
+/** Maximum number of decisions kept, and their retention in agreed time. */
 export const maxDecided = 10_000;
 export const keepDecidedMs = 600_000;
-/** Memory of one node's open proposals, bytes: a third of that of all. Decisions make room for what is open. */
+/** Maximum size of one node's open proposals, in bytes: a third of the total. Decisions are evicted to make space. */
 export const maxBytesPerNode = 8 << 20;
-/** Ids in one answer to `list`. */
+/** Number of ids in one reply to `list`. */
 export const pageSize = 100;
 
 const node = v.pipe(
@@ -67,11 +70,11 @@ export type OpenCommand = Extract<Command, { kind: 'proposals.open' }>;
 export type VoteCommand = Extract<Command, { kind: 'proposals.vote' }>;
 
 export const queries = v.variant('kind', [
-  /** The record of a proposal, open or decided. */
+  /** Returns the record of an open or decided proposal. */
   v.strictObject({ kind: v.literal('proposals.get'), id: name }),
-  /** The same, and what a certificate states once it is decided. */
+  /** Returns the same record. This is the query that a certificate of the decision refers to. */
   v.strictObject({ kind: v.literal('proposals.decision'), id: name }),
-  /** Open proposals, of one agent or of the agents of one node, after a number of an earlier page. */
+  /** Lists the open proposals for one agent, or for the agents of one node. `after` is the last number already seen. */
   v.strictObject({
     kind: v.literal('proposals.list'),
     agent: v.optional(name),
@@ -87,7 +90,10 @@ const vote = v.strictObject({
   value: v.optional(bytes()),
   reason: v.optional(v.string()),
 });
-/** A proposal as it is answered, told and certified. Values are encoded; a value that is missing is the proposal as it is. */
+/**
+ * A proposal as it appears in replies, events and certificates. Values are encoded. An absent `value` stands for the
+ * unchanged proposal.
+ */
 export const recordSchema = v.strictObject({
   id: v.string(),
   proposer: node,
@@ -111,12 +117,12 @@ export const pageSchema = v.strictObject({
   more: v.boolean(),
 });
 
-/** The record in an answer, event or certificate; undefined for anything else. */
+/** Parses the record in a reply, event or certificate. Returns undefined for any other value. */
 export function readRecord(value: Value): ProposalRecord | undefined {
   const parsed = v.safeParse(recordSchema, value);
   return parsed.success ? parsed.output : undefined;
 }
 
 export const decisionTopic = (id: string): string => `proposals/decision/${id}`;
-/** Tells a node of proposals for its agents: `{ kind: 'opened' | 'closed', id }`. */
+/** Returns the topic that notifies a node of proposals for its agents: `{ kind: 'opened' | 'closed', id }`. */
 export const nodeTopic = (id: NodeId): string => `proposals/node/${id}`;

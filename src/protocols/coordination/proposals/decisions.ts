@@ -1,4 +1,4 @@
-/** Records as applications see them: values decoded, votes added up. And decisions read from certificates. */
+/** Converts records to the public types, with decoded values and tallied votes. Also verifies decision certificates. */
 import * as v from 'valibot';
 import { decodeValue } from '../../../codec.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -10,7 +10,7 @@ import { type ProposalRecord, readRecord } from './commands.ts';
 import type { Decision, DecisionOutcome, Proposal, Tally, Vote } from './proposals.ts';
 import { count } from './tally.ts';
 
-/** @internal The published types name no record. */
+/** @internal Keeps `ProposalRecord` out of the published types. */
 export function toProposal(record: ProposalRecord): Proposal {
   const { id, proposer, rule, zones, openedAt, deadlineAt } = record;
   const participants = record.participants.map(({ vote: _, ...participant }) => participant);
@@ -18,10 +18,10 @@ export function toProposal(record: ProposalRecord): Proposal {
   return { id, proposer, proposal, participants, rule, zones, openedAt, deadlineAt, votes: votesOf(record) };
 }
 
-/** What a decision says without being able to prove it. */
+/** A decision without its `certificate` method. */
 export type Decided<Chosen = Value> = Omit<Decision<Chosen>, 'certificate'>;
 
-/** @internal Undefined while the proposal is open. */
+/** @internal Returns undefined while the proposal is open. */
 export function toDecided(record: ProposalRecord): Decided | undefined {
   const { id, state, decidedAt } = record;
   if (state === 'open' || decidedAt === undefined) return undefined;
@@ -69,10 +69,10 @@ function decode(bytes: Uint8Array): Value {
   throw new QuorateError('WRONG_VERSION', 'The validators took a value that this version does not understand.');
 }
 
-/** A decision as its certificate proves it. */
+/** A decision read from a verified certificate. */
 export interface CertifiedDecision<Chosen = Value> extends Decided<Chosen> {
   readonly proposal: Proposal<Chosen>;
-  /** The validators that stand for it, and the number of changes of validators since the founders. */
+  /** The validators that signed it. `epoch` counts the changes of validators since the founders. */
   readonly signers: readonly NodeId[];
   readonly epoch: number;
 }
@@ -80,10 +80,10 @@ export interface CertifiedDecision<Chosen = Value> extends Decided<Chosen> {
 const querySchema = v.strictObject({ kind: v.literal('proposals.decision'), id: v.string() });
 
 /**
- * Returns the decision that a certificate proves, if these validators are trusted. Asks no node.
+ * Verifies a certificate against the trusted validators, and returns the decision that it proves. Works offline.
  *
- * Throws `CERTIFICATE_INVALID` when it proves nothing (`data.reason` as for `verifyCertificate`), or something else than a decision
- * (`not-a-decision`).
+ * Throws `CERTIFICATE_INVALID` if the certificate is invalid (`data.reason` as for `verifyCertificate`), or if it is
+ * not the certificate of a decision (`not-a-decision`).
  *
  * @example
  * const { id, accepted, value } = verifyDecision(certificate, { mesh: 'prod', validators: founders, f: 1 });
@@ -104,6 +104,6 @@ export function verifyDecision<Chosen = Value>(
     );
   }
   const proposal = toProposal(record);
-  // What a program expects of the values is its own to check, as with every value from elsewhere.
+  // The application must validate the type of the values, as with any remote value.
   return { ...decided, proposal, signers, epoch } as CertifiedDecision<Chosen>;
 }

@@ -1,4 +1,4 @@
-/** `Proposals` over any ordering: the same in one process and under validators. */
+/** Implements `Proposals` on top of any ordering, in a single process or with validators. */
 import * as v from 'valibot';
 import { checkCall, checked, wholeFrom } from '../../../arguments.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
@@ -37,7 +37,7 @@ import { castBallot, checkBallot, Voters } from './voters.ts';
 
 const voteNames = { as: true, accept: true, value: true, reason: true, signal: true } as const;
 
-/** Zone of a participant that the registry does not know. */
+/** The zone of a participant that is not in the registry. */
 const unknownZone = 'default';
 
 export class OrderedProposals implements Proposals {
@@ -84,7 +84,7 @@ export class OrderedProposals implements Proposals {
   voter<Proposed = Value>(agent: AgentId, vote: Voter<Proposed>): () => void {
     checkNames({ agent });
     checked(v.object({ vote: v.function('must be a function') }), { vote });
-    // What a program expects of the values is its own to check, as with every message.
+    // The application must validate the type of the values, as with any message.
     return this.#voters.add(agent, vote as Voter);
   }
 
@@ -102,7 +102,7 @@ export class OrderedProposals implements Proposals {
     const proposals: Proposal[] = [];
     for (const id of await listOpen(this.#tools, { agent }, limit, { signal })) {
       const record = await fetchRecord(this.#tools, id, { signal });
-      if (record?.state === 'open') proposals.push(toProposal(record)); // Or decided since the list was made.
+      if (record?.state === 'open') proposals.push(toProposal(record)); // It may have been decided since the listing.
     }
     return proposals;
   }
@@ -120,7 +120,7 @@ export class OrderedProposals implements Proposals {
     return decision;
   }
 
-  /** Ends all voters. What is open stays open. */
+  /** Stops all voters. Open proposals stay open. */
   stop(): void {
     this.#voters.stop();
   }
@@ -157,7 +157,7 @@ export class OrderedProposals implements Proposals {
     return { ...(decided as Decided<Chosen>), certificate };
   }
 
-  /** The caller does not wait for it any more. Where this fails, the deadline ends the proposal. */
+  /** Withdraws a proposal whose caller has aborted. If that fails, the proposal expires at its deadline. */
   #withdraw(id: string): void {
     this.#tools.client.submit({ kind: 'proposals.withdraw', id }).catch((error: unknown) => {
       this.#tools.onError(error, `withdrawing proposal '${id}'`);

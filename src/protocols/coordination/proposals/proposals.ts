@@ -1,19 +1,21 @@
-/** Decisions by vote: what an application sees. */
+/** The public interface of decisions by vote. */
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId, Value } from '../../../value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { InScope } from '../ordering.ts';
 
 /**
- * When a proposal is accepted. All of a proposal's votes for one value count together; the first value that gets there wins.
+ * The rule for accepting a proposal. Votes are counted per value, and the first value to meet the rule wins.
  *
  * | rule | accepted with |
  * | --- | --- |
- * | `'majority'` | more than half of all weight |
+ * | `'majority'` | more than half of the total weight |
  * | `'unanimous'` | all participants |
  * | `{ quorum: n }` | n participants, of any weight |
  * | `{ weighted: w }` | weight w or more |
- * | `{ byzantine: f }` | ⌊(n + f) / 2⌋ + 1 of the n participants, of which f may lie: two values can never both get there. Needs n ≥ 3f + 1 |
+ * | `{ byzantine: f }` | ⌊(n + f) / 2⌋ + 1 of the n participants, where n ≥ 3f + 1 |
+ *
+ * With `byzantine`, two values can never both meet the rule, even if f participants are malicious.
  */
 export type DecisionRule =
   | 'majority'
@@ -22,35 +24,37 @@ export type DecisionRule =
   | { readonly weighted: number }
   | { readonly byzantine: number };
 
-/** An agent that may vote, from which node, and with which weight. */
+/** An agent that may vote, with its node and weight. */
 export interface ParticipantSpec {
   readonly agent: AgentId;
   /** A whole number from 1 to 1,000,000. Default 1. */
   readonly weight?: number | undefined;
-  /** The one node from which its vote counts. Default: where the registry has the agent now. */
+  /** The only node from which its vote counts. Default: the agent's current node in the registry. */
   readonly node?: NodeId | undefined;
-  /** Default: the zone the registry has for the agent, or `default` for one it does not know. */
+  /** Default: the agent's zone in the registry, or `default` if the agent is not registered. */
   readonly zone?: string | undefined;
 }
 
 export interface ProposeOptions {
-  /** Names the proposal; the same id with the same terms is the same proposal, so asking again is safe. Default: random. */
+  /** Identifies the proposal. Proposing again with the same id and terms is idempotent. Default: random. */
   readonly id?: string | undefined;
   /** 1 to 256. The node of each agent is looked up when you propose. Only a vote from that node counts, even if the agent moves. */
   readonly participants: readonly (AgentId | ParticipantSpec)[];
-  /** What is proposed; at most 32 KiB, encoded. */
+  /** The proposed value. At most 32 KiB, encoded. */
   readonly proposal: Value;
   /** Default `'majority'`. */
   readonly rule?: DecisionRule | undefined;
-  /** In each of these zones, besides the rule, more than half of the weight of its participants must accept the same value. */
+  /** In addition to the rule, the value needs more than half of the participants' weight in each of these zones. */
   readonly zones?: readonly string[] | undefined;
   /** How long the vote may last, milliseconds, up to seven days. Default `coordination.timeoutMs`. */
   readonly deadlineMs?: number | undefined;
-  /** Aborting it withdraws the proposal: it ends at once, not accepted (outcome `withdrawn`), unless it is decided already. */
+  /**
+   * Aborting withdraws the proposal. Unless it is already decided, it ends immediately with the outcome `withdrawn`.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** How a proposal ended. `rejected`: no value could be accepted any more. `expired`: its deadline passed. */
+/** How a proposal ended. `rejected`: no value could meet the rule any more. `expired`: the deadline passed. */
 export type DecisionOutcome = 'accepted' | 'rejected' | 'expired' | 'withdrawn';
 
 export interface Participant {
@@ -79,26 +83,26 @@ export interface Vote<Chosen = Value> {
   readonly agent: AgentId;
   readonly node: NodeId;
   readonly accept: boolean;
-  /** What it voted for: its own value, or the proposal as it is; undefined for a rejection. */
+  /** The value voted for: the voter's own, or the unchanged proposal. Undefined for a rejection. */
   readonly value: Chosen | undefined;
   readonly reason: string | undefined;
   /** Agreed time, milliseconds since 1970. */
   readonly at: number;
 }
 
-/** How the votes add up. */
+/** The vote counts of a proposal. */
 export interface Tally<Chosen = Value> {
-  /** What `needed` and the counts are: weight for `majority`, `unanimous` and `weighted`, heads for the others. */
+  /** The unit of the numbers below: weight for `majority`, `unanimous` and `weighted`, otherwise participants. */
   readonly counts: 'weight' | 'participants';
   readonly needed: number;
   readonly total: number;
-  /** Each value that was voted for, the strongest first. */
+  /** Each value that received votes, highest count first. */
   readonly choices: readonly { readonly value: Chosen; readonly count: number; readonly agents: readonly AgentId[] }[];
   readonly rejected: number;
   readonly missing: number;
 }
 
-/** The end of a proposal: the same at every node, and it never changes. */
+/** The final result of a proposal. It is the same on every node, and never changes. */
 export interface Decision<Chosen = Value> {
   readonly id: string;
   readonly accepted: boolean;
@@ -111,32 +115,42 @@ export interface Decision<Chosen = Value> {
   readonly tally: Tally<Chosen>;
   /** Agreed time, milliseconds since 1970. */
   readonly decidedAt: number;
-  /** Proves the decision to a third party, offline: see `verifyDecision` of `quorate/certificates`. Rejects with `NO_QUORUM`, or `NOT_FOUND` once the decision is forgotten. */
+  /**
+   * Returns a certificate that a third party can verify offline with `verifyDecision` of `quorate/certificates`.
+   * Rejects with `NO_QUORUM`, or with `NOT_FOUND` once the decision is no longer stored.
+   */
   certificate(): Promise<Certificate>;
 }
 
-/** A vote. `value`: accept this instead of the proposal as it is (32 KiB divided by the number of participants, encoded). */
+/**
+ * A vote. With `value`, it accepts that value instead of the proposed one. The encoded value is limited to 32 KiB
+ * divided by the number of participants.
+ */
 export interface Ballot {
   readonly accept: boolean;
   readonly value?: Value;
-  /** For people; cut to 128 characters, and left out where the value leaves no room. */
+  /** An explanation for people. It is truncated to 128 characters, and omitted if the value leaves no space. */
   readonly reason?: string | undefined;
 }
 
-/** Answers proposals in the name of an agent: a ballot, or just whether it accepts. */
+/** Votes on behalf of an agent. Returns a ballot, or a boolean for accept or reject. */
 export type Voter<Proposed = Value> = (
   proposal: Proposal<Proposed>,
-  context: { /** Aborts when the answer is not wanted any more. */ readonly signal: AbortSignal },
+  context: { /** Aborts when the answer is no longer needed. */ readonly signal: AbortSignal },
 ) => Ballot | boolean | Promise<Ballot | boolean>;
 
 export interface Proposals {
   /**
-   * Has the participants vote, and resolves with the decision: accepted as soon as the rule is met, not accepted as soon as it cannot be
-   * met any more, by an agreed deadline at the latest. Silent participants are not an error; the decision names them.
+   * Opens a vote and resolves with the decision. The proposal is accepted as soon as the rule is met, and rejected as
+   * soon as the rule can no longer be met. Otherwise it expires at the deadline. Participants that do not vote are not
+   * an error; the decision lists them.
    *
-   * Throws `INVALID_ARGUMENT`, `NOT_FOUND` (an agent that the registry does not know), `TOO_FEW_PARTICIPANTS` (the rule needs `minimum`),
-   * `ALREADY_EXISTS` (the id, with other terms), `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`; `NO_VALIDATORS` and `NO_QUORUM` (nothing was proposed);
-   * `UNKNOWN_OUTCOME` when the validators fell silent: ask `decision(data.id)` later; or the reason of `signal`.
+   * Throws the reason of `signal`, `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`, or:
+   * - `NOT_FOUND`: an agent is not registered.
+   * - `TOO_FEW_PARTICIPANTS`: the rule needs `data.minimum` participants.
+   * - `ALREADY_EXISTS`: the id exists with other terms.
+   * - `NO_VALIDATORS`, `NO_QUORUM`: nothing was proposed.
+   * - `UNKNOWN_OUTCOME`: the validators stopped responding. Call `decision(data.id)` later.
    *
    * @example
    * const { accepted, value, missing } = await mesh.coordination.propose({
@@ -148,20 +162,23 @@ export interface Proposals {
    */
   propose<Chosen = Value>(options: ProposeOptions & InScope): Promise<Decision<Chosen>>;
   /**
-   * Lets `vote` answer every proposal for this agent on this node, including those that are already open, until the returned function is called.
-   * A voter that throws is reported to the log and counts as silent. Throws `ALREADY_EXISTS` when the agent has a voter here.
+   * Calls `vote` for every proposal that this agent may vote on from this node, including those already open. Returns a
+   * function that removes the voter. If `vote` throws, the error is logged and no vote is cast. Throws `ALREADY_EXISTS`
+   * if the agent already has a voter on this node.
    *
    * @example
    * mesh.coordination.voter<Task>('reviewer', ({ proposal }) => ({ accept: proposal.owner !== 'reviewer', reason: 'I am busy' }));
    */
   voter<Proposed = Value>(agent: AgentId, vote: Voter<Proposed>): () => void;
   /**
-   * Votes by hand, from the node where the agent lived when it was proposed. Voting the same again changes nothing.
-   * Throws `NOT_FOUND`, and `NOT_PERMITTED` with `data.reason` `not-a-participant`, `lives-elsewhere`, `voted-already` or `decided`;
-   * `PAYLOAD_TOO_LARGE`, `NO_QUORUM`, `UNKNOWN_OUTCOME` (safe to repeat).
+   * Casts one vote. Call it on the node where the agent lived when the proposal was opened. Repeating the same vote has
+   * no effect.
+   *
+   * Throws `NOT_FOUND`, `PAYLOAD_TOO_LARGE`, `NO_QUORUM`, `UNKNOWN_OUTCOME` (safe to repeat), or `NOT_PERMITTED` with
+   * the `data.reason` `not-a-participant`, `lives-elsewhere`, `voted-already` or `decided`.
    */
   vote(id: string, ballot: Ballot & { readonly as: AgentId; readonly signal?: AbortSignal | undefined }): Promise<void>;
-  /** Proposals that are open, oldest first; `agent`: those that it may vote on. At most `limit`, default 100. */
+  /** Lists up to `limit` (default 100) open proposals, oldest first. With `agent`, only those that it may vote on. */
   openProposals(
     options?: InScope & {
       readonly agent?: AgentId | undefined;
@@ -170,8 +187,10 @@ export interface Proposals {
     },
   ): Promise<readonly Proposal[]>;
   /**
-   * Waits for the decision on a proposal, from whichever node it came. With `wait: false`, it does not wait. Decisions are kept for ten minutes, fewer when there are very many.
-   * Throws `NOT_FOUND` (unknown or forgotten), `NOT_SETTLED` (still open after `timeoutMs`), `NO_QUORUM`.
+   * Waits for the decision on a proposal from any node. With `wait: false` it returns or throws immediately. Decisions
+   * are kept for ten minutes, or less if there are very many.
+   *
+   * Throws `NOT_FOUND` (unknown or no longer stored), `NOT_SETTLED` (still open after `timeoutMs`), or `NO_QUORUM`.
    */
   decision<Chosen = Value>(
     id: string,

@@ -1,4 +1,4 @@
-/** Reads of proposals, and what refusals mean. All reject as `Ordering.query`. */
+/** Queries for proposals, and the error messages for refusals. All functions reject like `Ordering.query`. */
 import type * as v from 'valibot';
 import type { ErrorData } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -8,7 +8,7 @@ import type { OrderingOptions } from '../ordering.ts';
 import type { CoordinationTools } from '../tools.ts';
 import { maxOpen, type ProposalRecord, pageSchema, recordSchema } from './commands.ts';
 
-/** Resolves with undefined when the proposal does not exist, or was forgotten. */
+/** Resolves with the record, or with undefined if the proposal does not exist or is no longer stored. */
 export async function fetchRecord(
   tools: CoordinationTools,
   id: string,
@@ -19,7 +19,7 @@ export async function fetchRecord(
   return understood(recordSchema, accepted(answer, sentences));
 }
 
-/** Ids of open proposals, oldest first, at most `limit`. */
+/** Returns the ids of up to `limit` open proposals, oldest first. */
 export async function listOpen(
   tools: CoordinationTools,
   filter: { readonly agent?: AgentId | undefined; readonly node?: NodeId | undefined },

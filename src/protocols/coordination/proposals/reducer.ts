@@ -1,9 +1,12 @@
 /**
- * Proposals as a deterministic state machine. A proposal fixes at its opening who may vote, from which node, and when it ends. After each vote the rule is asked
- * whether the matter is decided; the first answer is final.
+ * The proposals reducer. Opening a proposal fixes who may vote, from which node, and until when. The rule is evaluated
+ * after each vote, and the first decision is final.
  *
- * Invariants: a vote counts for one participant, from its node, once; with `byzantine: f`, no second value could have been accepted; open proposals are bounded by
- * refusing more, decided ones by forgetting the oldest; a plain vote never lacks room.
+ * Invariants:
+ * - Each participant votes once, and only from its node.
+ * - With `byzantine: f`, no second value could have been accepted.
+ * - Open proposals are bounded by refusing new ones, and decisions by evicting the oldest.
+ * - There is always space for a vote without a value.
  */
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../codec.ts';
@@ -35,18 +38,18 @@ import {
 import type { DecisionOutcome } from './proposals.ts';
 import { judge, ruleProblem } from './tally.ts';
 
-/** One proposal: its record, shown and stored as it is, and what follows from that. */
+/** One proposal: the record that is stored and returned, and the data derived from it. */
 interface Entry {
-  /** In the order of opening. */
+  /** Increases in opening order. */
   readonly number: number;
   readonly record: ProposalRecord;
   /** By agent. */
   readonly seats: ReadonlyMap<string, SeatRecord>;
-  /** What it is charged with, bytes: a function of the record. */
+  /** The bytes charged for the proposal. It can be recomputed from the record. */
   size: number;
 }
 
-/** In a snapshot. */
+/** The form of an entry in a snapshot. */
 const entrySchema = v.strictTuple([v.number(), recordSchema]);
 
 function makeEntry([number, record]: v.InferOutput<typeof entrySchema>): Entry {
@@ -62,11 +65,11 @@ export class ProposalsReducer implements Reducer<Command, Query> {
   readonly commands = commands;
   readonly queries = queries;
   readonly countsBytes = true;
-  /** In the order of opening. */
+  /** In opening order. */
   readonly #open = new Map<string, Entry>();
-  /** In the order of decision. */
+  /** In decision order. */
   readonly #decided = new Map<string, Entry>();
-  /** Of both. */
+  /** The total size of open and decided proposals. */
   #bytes = 0;
   #opened = 0;
 
@@ -159,7 +162,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     return [...this.#open.values()].filter(({ record }) => record.proposer === proposer);
   }
 
-  /** Forgets decisions until there is room for what is open; refuses when that is not enough. */
+  /** Evicts decisions until `bytes` more fit. Returns a refusal if that is not enough. */
   #makeRoom(proposer: NodeId, bytes: number, { maxBytes }: Context): Answer | undefined {
     if (sizeOfAll(this.#openOf(proposer)) + bytes > maxBytesPerNode) {
       return tooMany('bytes of open proposals of one node', maxBytesPerNode);
@@ -185,7 +188,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     if (seat.node !== context.client) {
       return refused('NOT_PERMITTED', { id, agent, reason: 'lives-elsewhere', node: seat.node });
     }
-    // To accept the proposal's own value is to accept the proposal as it is.
+    // A vote for the proposed value is the same as a vote without a value.
     const asItIs = command.value === undefined || equal(command.value, record.proposal);
     const value = asItIs ? undefined : command.value;
     if (seat.vote !== undefined) {
@@ -201,7 +204,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     if (value !== undefined && !decodeValue(value).ok) return refused('INVALID_ARGUMENT', { reason: 'no value' });
     const full = this.#admitExtra(entry, value?.length ?? 0, 0, context);
     if (full !== undefined) return full;
-    // A reason is for people: one that there is no room for is left out, the vote counts all the same.
+    // The reason is only informational. Without space for it, it is dropped and the vote still counts.
     const reasonBytes = Buffer.byteLength(command.reason ?? '');
     const hasRoom = this.#admitExtra(entry, reasonBytes, value?.length ?? 0, context) === undefined;
     const reason = hasRoom ? command.reason : undefined;
@@ -217,7 +220,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     return done({ state: record.state });
   }
 
-  /** Charges what a vote adds beyond its seat, `before` of which is charged already; or says why it cannot be. */
+  /** Charges the extra bytes of a vote, or returns a refusal. `before` is the part already charged for this vote. */
   #admitExtra(entry: Entry, bytes: number, before: number, context: Context): Answer | undefined {
     if (bytes === 0) return undefined;
     const { id, proposer, participants } = entry.record;
@@ -256,7 +259,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     this.#forget(context);
   }
 
-  /** Drops decisions that are too old or too many. */
+  /** Removes the decisions that are past their retention or over the limits. */
   #forget(context: Context): void {
     let next: number | undefined;
     for (const entry of this.#decided.values()) {
@@ -313,7 +316,7 @@ function unsound({ participants, zones, rule, proposal }: OpenCommand): Answer |
   return problem === undefined ? undefined : refused('TOO_FEW_PARTICIPANTS', { ...problem });
 }
 
-/** True when everything that was asked for at the opening is the same, from whichever node. */
+/** Returns whether the command has the same terms as the record. The proposing node may differ. */
 function sameTerms(record: ProposalRecord, command: OpenCommand): boolean {
   const { proposal, rule, zones, openedAt, deadlineAt } = record;
   const participants = record.participants.map(({ vote: _, ...seat }) => seat);
@@ -331,12 +334,14 @@ const sizeOfAll = (entries: Iterable<Entry>): number => {
   return sum;
 };
 
-/** A vote without a value of its own is paid for when the proposal is opened: it must never be refused for want of room. */
+/**
+ * The space for a vote without a value is charged at opening, so that such a vote is never refused for lack of space.
+ */
 const seatBytes = 160;
 const entryBytes = 512;
 
 function sizeOf({ id, proposal, zones, participants, value, trace }: ProposalRecord): number {
-  // The id stands in the deadline as well.
+  // The id counts twice: it is also in the deadline key.
   let size = entryBytes + 2 * Buffer.byteLength(id) + proposal.length + (value?.length ?? 0) + (trace?.length ?? 0);
   for (const zone of zones) size += Buffer.byteLength(zone);
   for (const { agent, zone, vote } of participants) {
@@ -345,7 +350,7 @@ function sizeOf({ id, proposal, zones, participants, value, trace }: ProposalRec
   return size;
 }
 
-/** What a vote adds beyond its seat. */
+/** Returns the size of a vote beyond `seatBytes`. */
 function extraBytes(vote: Pick<VoteRecord, 'value' | 'reason'> | undefined): number {
   return (vote?.value?.length ?? 0) + Buffer.byteLength(vote?.reason ?? '');
 }

@@ -1,8 +1,8 @@
 /**
- * Counting votes: the only place that knows what a rule needs.
+ * Counts votes. This is the only file that interprets the decision rules.
  *
- * Accepted is a value once its votes reach the rule and, in every named zone, more than half of that zone's weight. Rejected is a proposal once that cannot happen any
- * more, for any value.
+ * A value is accepted once its votes meet the rule and exceed half of the weight in every named zone. A proposal is
+ * rejected once no value can achieve that any more.
  */
 import { quorum } from '../../pbft/quorum.ts';
 import type { SeatRecord } from './commands.ts';
@@ -30,7 +30,7 @@ export function needOf(rule: DecisionRule, participants: readonly { readonly wei
   return { counts: 'participants', needed: quorum(heads, rule.byzantine), total: heads };
 }
 
-/** Why this rule can never be met by so many participants: what to refuse the proposal with. */
+/** Returns the reason why these participants can never meet the rule, or undefined if they can. */
 export function ruleProblem(
   rule: DecisionRule,
   participants: readonly { readonly weight: number }[],
@@ -44,7 +44,7 @@ export function ruleProblem(
 }
 
 export interface ChoiceCount {
-  /** Encoded; undefined: the proposal as it is. */
+  /** The encoded value, or undefined for the unchanged proposal. */
   readonly value: Uint8Array | undefined;
   count: number;
   readonly seats: SeatRecord[];
@@ -91,7 +91,7 @@ export function judge(proposal: Countable): Verdict {
       choice.count >= counted.needed && zones.every((zone) => weightIn(zone.name, choice.seats) >= zone.needed),
   );
   if (winner !== undefined) return { kind: 'accepted', value: winner.value };
-  // The empty choice stands for a value that nobody has named yet; it matters only while there is no other.
+  // The empty choice stands for a value without votes so far. It matters only while there is no other choice.
   const reachable = [...counted.choices, { count: 0, seats: [] }].some(
     (choice) =>
       choice.count + counted.missing >= counted.needed &&

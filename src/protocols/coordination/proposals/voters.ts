@@ -1,6 +1,7 @@
 /**
- * The voters of one node: asks each about every open proposal for its agent, once in the life of this process, and brings its vote to the validators. Events say what
- * opened or closed; the list of what is open is read when a voter comes, after a gap, and now and then.
+ * The voters of one node. Each voter is asked once per process about every open proposal for its agent, and its vote is
+ * submitted to the validators. Events report opened and closed proposals. The full list is read when a voter is added,
+ * after a gap in the events, and periodically.
  */
 import * as v from 'valibot';
 import { checked } from '../../../arguments.ts';
@@ -17,9 +18,9 @@ import { toProposal } from './decisions.ts';
 import type { Ballot, Voter } from './proposals.ts';
 import { fetchRecord, listOpen, sentences } from './reading.ts';
 
-/** How often the list is read although nothing was heard, milliseconds. A guess. */
+/** Polling interval for the list, in case events were lost. A guess, in milliseconds. */
 const rereadMs = 30_000;
-/** Voters that may be thinking at once on this node; the others are asked when one of them is done. */
+/** Maximum number of concurrent voter calls on this node. Further calls wait until one finishes. */
 const maxAsking = 256;
 
 const eventSchema = v.object({ kind: v.string(), id: v.string() });
@@ -27,10 +28,10 @@ const eventSchema = v.object({ kind: v.string(), id: v.string() });
 export class Voters {
   readonly #tools: CoordinationTools;
   readonly #voters = new Map<AgentId, Voter>();
-  /** By proposal: the agents that were asked, and what ends the question. */
+  /** For each proposal, the agents that were asked, and the controller that aborts each call. */
   readonly #asked = new Map<string, Map<AgentId, AbortController>>();
   #asking = 0;
-  /** Keeps up with what is open for this node. Undefined while it has no voter. */
+  /** Follows the open proposals for this node. Undefined while there are no voters. */
   #following: Following | undefined;
 
   constructor(tools: CoordinationTools) {
@@ -99,7 +100,7 @@ export class Voters {
     try {
       await this.#look(id);
     } catch {
-      this.#following?.read(); // That says what is wrong, if something still is.
+      this.#following?.read(); // The full read reports the error if it persists.
     }
   }
 
@@ -125,7 +126,7 @@ export class Voters {
   async #ask(record: ProposalRecord, agent: AgentId, voter: Voter, signal: AbortSignal): Promise<void> {
     this.#asking += 1;
     try {
-      // A voter need not listen to the signal.
+      // The voter may ignore the signal.
       const { telemetry } = this.#tools;
       const asked = during(
         telemetry,
@@ -134,7 +135,7 @@ export class Voters {
       );
       const ballot = await untilAborted(asked, signal);
       await castBallot(this.#tools, record.id, agent, checkBallot(ballot), {
-        // By then the proposal has ended: its deadline is counted from before it was read.
+        // The proposal will have expired by then, because it was opened before it was read.
         withinMs: record.deadlineAt - record.openedAt,
         signal,
         isPatient: true,
@@ -161,7 +162,7 @@ const votingOn = ({ id, trace }: ProposalRecord, agent: AgentId): Work => ({
   details: { 'quorate.proposal': id },
 });
 
-/** Brings a ballot to the validators. Rejects as `Proposals.vote`. */
+/** Submits a ballot to the validators. Rejects like `Proposals.vote`. */
 export async function castBallot(
   tools: CoordinationTools,
   id: string,
@@ -180,7 +181,7 @@ export async function castBallot(
   accepted(await tools.client.repeat(command, options), sentences);
 }
 
-/** Throws `INVALID_ARGUMENT` for what isn't a valid ballot. It may come from plain JavaScript. */
+/** Returns the ballot, or throws `INVALID_ARGUMENT` if it is invalid. It may come from plain JavaScript. */
 export function checkBallot(ballot: Ballot | boolean): Ballot {
   const given = typeof ballot === 'boolean' ? { accept: ballot } : ballot;
   checked(ballotSchema, given, 'A vote is true, false, or { accept, value?, reason? }');
