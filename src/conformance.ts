@@ -1,5 +1,6 @@
 /**
- * `quorate/conformance`: what any implementation of the protocols must do, for any test runner.
+ * `quorate/conformance`: test suites that any implementation of the protocols must pass. They work with any test
+ * runner.
  *
  * @example
  * import { test } from 'node:test';

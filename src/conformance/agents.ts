@@ -1,4 +1,4 @@
-/** What every `Agents` must do. */
+/** Conformance suite for `Agents`. */
 import assert from 'node:assert/strict';
 import type { AgentContext, AgentFactory, AgentKindOptions, AgentStatus, Agents } from '../protocols/agents/agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
@@ -19,7 +19,7 @@ export interface AgentsNode extends AgentNode {
 }
 type Subject = MeshSubject<AgentsNode>;
 
-/** Says that all nodes host a kind. Resolves when all of them know. */
+/** Defines a kind on all nodes, and resolves when every node sees all hosts. */
 async function define<Api extends AgentHandler, State>(
   { nodes }: Subject,
   kind: string,
@@ -32,7 +32,7 @@ async function define<Api extends AgentHandler, State>(
   );
 }
 
-/** Counts, and saves each number. It ends as it is told. */
+/** An agent that counts and saves each total. `end` makes it finish or fail. */
 class Counter {
   #count: number;
   readonly #context: AgentContext<number, unknown>;
@@ -62,7 +62,7 @@ const becomes = (node: AgentsNode, id: string, state: AgentStatus['state']): Pro
   eventually(`${id} is ${state}`, () => statusOf(node, id)?.state === state);
 
 export const agentsConformance = suite<Subject>({
-  'an agent that was started can be called, and knows its id, its kind and what it was given': async (subject) => {
+  'a started agent can be called, and receives its id, kind and input': async (subject) => {
     const [one, two, other] = three(subject);
     await define(subject, 'poet', ({ id, kind, input, state, token }) => ({
       about: () => [id, kind, input, state === undefined, token === undefined],
@@ -83,7 +83,7 @@ export const agentsConformance = suite<Subject>({
     );
   },
 
-  'an id belongs to one agent: to start it again gives the same one, and another kind is refused': async (subject) => {
+  'starting an existing id returns the same agent, and is rejected for another kind': async (subject) => {
     const [one, two] = three(subject);
     await define(subject, 'counter', (context: AgentContext<number, unknown>) => new Counter(context));
     await define(subject, 'poet', () => () => 'a poem');
@@ -96,7 +96,7 @@ export const agentsConformance = suite<Subject>({
     await failure('ALREADY_REGISTERED', two.agents.start('poet', { id: 'bob' }));
   },
 
-  'one agent for each key starts with its first call from any node': async (subject) => {
+  'a keyed agent starts once, on its first call from any node': async (subject) => {
     await define(subject, 'counter', (context: AgentContext<number, unknown>) => new Counter(context));
     const callers = three(subject);
     const calls = callers.flatMap(({ agents }) => ['x', 'y'].map((key) => agents.get<Counter>('counter', key).add(1)));
@@ -104,7 +104,7 @@ export const agentsConformance = suite<Subject>({
     assert.equal(nodeAt(subject, 0).agents.get('counter', 'x').id, 'counter/x');
   },
 
-  'an agent that failed starts again with what it saved': async (subject) => {
+  'a failed agent restarts with its saved state': async (subject) => {
     const [one] = three(subject);
     let runs = 0;
     await define(subject, 'counter', (context: AgentContext<number, unknown>) => {
@@ -119,7 +119,7 @@ export const agentsConformance = suite<Subject>({
     assert.equal(statusOf(one, 'ada')?.error, 'Error: no more paper');
   },
 
-  'an agent starts again after its end as its kind says': async (subject) => {
+  'an agent restarts according to the restart policy of its kind': async (subject) => {
     const [one] = three(subject);
     const runs = new Map<string, number>();
     const expected = {
@@ -144,7 +144,7 @@ export const agentsConformance = suite<Subject>({
     }
   },
 
-  'an agent that fails each time is given up, and the caller learns why': async (subject) => {
+  'an agent that keeps failing is no longer restarted, and the caller gets the error': async (subject) => {
     const [one] = three(subject);
     let runs = 0;
     const factory = (): never => {
@@ -161,7 +161,7 @@ export const agentsConformance = suite<Subject>({
     assert.equal(statusOf(one, 'ada')?.state, 'failed');
   },
 
-  'an agent that was stopped is gone everywhere, and can be started again': async (subject) => {
+  'a stopped agent ends on every node, and can be started again': async (subject) => {
     const [one, two] = three(subject);
     await define(subject, 'counter', (context: AgentContext<number, unknown>) => new Counter(context));
     const ada = await one.agents.start<Counter>('counter', { id: 'ada' });
@@ -188,7 +188,7 @@ export const agentsConformance = suite<Subject>({
     for (const node of subject.nodes) await becomes(node, 'child', 'ended');
   },
 
-  'as many run as their kind asks for': async (subject) => {
+  'a kind with a count runs that many agents': async (subject) => {
     await define(subject, 'worker', () => () => 'done', { count: 3 });
     for (const node of subject.nodes) {
       for (const id of ['worker-1', 'worker-2', 'worker-3']) await becomes(node, id, 'running');
@@ -211,7 +211,7 @@ export const agentsConformance = suite<Subject>({
     assert.ok(first < second, `${first} and then ${second}`);
   },
 
-  'a kind that no node hosts is named, and its agent can be started when one does': async (subject) => {
+  'starting a kind that no node hosts times out, and succeeds once a node hosts it': async (subject) => {
     const [one] = three(subject);
     const late = await failure('TIMED_OUT', one.agents.start('poet', { id: 'ada', timeoutMs: 50 }), { hosts: 0 });
     assert.match(late.message, /no live node hosts the kind 'poet'/);
@@ -222,7 +222,7 @@ export const agentsConformance = suite<Subject>({
     await becomes(one, 'ada', 'waiting');
   },
 
-  'what is too large or cannot be sent is refused, and said by whom': async (subject) => {
+  'oversized or unsupported input and state are rejected': async (subject) => {
     const [one] = three(subject);
     await define(subject, 'store', ({ save }: AgentContext<string, unknown>) => ({
       save: async (length: number) => {
@@ -239,7 +239,7 @@ export const agentsConformance = suite<Subject>({
     assert.equal(await store.save(16_384), 'PAYLOAD_TOO_LARGE');
   },
 
-  'what is misspelt or makes no sense is named': async (subject) => {
+  'errors name misspelt and invalid options': async (subject) => {
     const [{ agents }] = three(subject);
     const poet = () => () => 'a poem';
     const wrong = async (options: object): Promise<string[]> =>

@@ -1,4 +1,4 @@
-/** What every `Atoms` must do. */
+/** Conformance suite for `Atoms`. */
 import assert from 'node:assert/strict';
 import type { Atoms, MapChange } from '../protocols/coordination/atoms/atoms.ts';
 import { failure, type MeshSubject, nodeAt, numbers, suite, three } from './suite.ts';
@@ -10,7 +10,7 @@ async function take(changes: AsyncIterator<MapChange<number>>): Promise<string> 
 }
 
 export const atomsConformance = suite<MeshSubject<Atoms>>({
-  'no number of a sequence is given twice, and none is left out': async (subject) => {
+  'a sequence has no duplicates and no gaps': async (subject) => {
     const ranges = await Promise.all(
       numbers(40).map(async (index) => {
         const count = (index % 3) + 1;
@@ -25,7 +25,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     await failure('INVALID_ARGUMENT', () => one.sequence('ids').next({ count: 0 }));
   },
 
-  'a counter is the sum of what was added, and every sum is seen once': async (subject) => {
+  'a counter holds the sum of all additions, and returns each intermediate sum once': async (subject) => {
     const sums = await Promise.all(numbers(30).map((index) => nodeAt(subject, index).counter('n').add(2)));
     const expected = numbers(30).map((index) => 2 * index + 2);
     assert.deepEqual(new Set(sums), new Set(expected));
@@ -35,7 +35,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.equal(await two.counter('n').get(), 60);
   },
 
-  'what was written is read everywhere, with its version': async (subject) => {
+  'a written value is readable on every node, with its version': async (subject) => {
     const [one, two] = three(subject);
     const written = { text: 'x', big: 12n, bytes: Uint8Array.of(1), when: new Date(0), none: undefined };
     const { version } = await one.map('m').set('key', written);
@@ -45,7 +45,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.equal(await one.map('m').get('key'), undefined);
   },
 
-  'a conditional write takes place only at the version it names': async (subject) => {
+  'a conditional write succeeds only at the expected version': async (subject) => {
     const [one, two] = [nodeAt(subject, 0).map<number>('m'), nodeAt(subject, 1).map<number>('m')];
     const { version } = await one.set('k', 1, { ifVersion: 0 });
     await failure('CONFLICT', () => two.set('k', 2, { ifVersion: 0 }), { key: 'k', expected: 0, actual: version });
@@ -54,11 +54,11 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.deepEqual(await one.compareAndSet('k', version, 3), { ok: false, version: swap.version, value: 2 });
     await failure('CONFLICT', () => one.delete('k', { ifVersion: version }));
     assert.equal(await one.delete('k', { ifVersion: swap.version }), true);
-    // Not even a key made anew gets an old version.
+    // A recreated key never reuses an old version.
     assert.ok((await two.set('k', 4)).version > swap.version);
   },
 
-  'increments by compare and set are never lost': async (subject) => {
+  'compare-and-set increments are never lost': async (subject) => {
     const increment = async (index: number): Promise<void> => {
       const map = nodeAt(subject, index).map<number>('m');
       for (let done = 0; done < 5; ) {
@@ -70,7 +70,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.equal((await subject.nodes[0].map('m').get('n'))?.value, 20);
   },
 
-  'entries come all, in the order of their keys': async (subject) => {
+  'entries lists all matching keys in order': async (subject) => {
     const [one, two] = three(subject);
     for (const key of ['b/2', 'a', 'b/3', 'b/1', 'c']) await one.map('m').set(key, 0);
     const read = await Array.fromAsync(two.map('m').entries({ prefix: 'b/' }));
@@ -80,7 +80,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     );
   },
 
-  'a watch begins with what is there and follows in order': async (subject) => {
+  'a watch yields the existing entries, then each change in order': async (subject) => {
     const [one, two] = three(subject);
     const map = one.map<number>('m');
     await map.set('x/a', 1);
@@ -95,7 +95,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.deepEqual(await watch.next(), { done: true, value: undefined });
   },
 
-  'values that cannot be stored are refused, and names that are not valid': async ({ nodes: [node] }) => {
+  'unsupported values, oversized values and invalid names are rejected': async ({ nodes: [node] }) => {
     const map = node.map<unknown>('m');
     await failure('UNSUPPORTED_VALUE', () => map.set('k', () => 1));
     await failure('PAYLOAD_TOO_LARGE', () => map.set('k', 'x'.repeat(40_000)));

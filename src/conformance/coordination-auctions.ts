@@ -1,4 +1,4 @@
-/** What every implementation of auctions must do. */
+/** Conformance suite for auctions. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../node-id.ts';
 import type { Auction, AuctionOptions, AuctionState, Auctions } from '../protocols/coordination/auctions/auctions.ts';
@@ -10,12 +10,12 @@ export interface AuctionNode extends AgentNode {
   readonly coordination: Auctions;
 }
 
-/** Long enough for some bids on a machine that is busy with others. */
+/** Long enough for several bids on a busy machine. */
 const bidMs = 3_000;
 const patient = { timeoutMs: generousMs };
 const sealed = { resource: { gpu: 7 }, mechanism: 'sealedBidSecondPrice', reserve: 100, bidMs, ...patient } as const;
 const english = { resource: 'gpu', mechanism: 'english', reserve: 100, increment: 10, bidMs, ...patient } as const;
-/** Its price falls to the reserve only after an hour: nothing in a case waits for it. */
+/** The price first falls after an hour, so it stays constant during a case. */
 const falling = { startPrice: 500, reserve: 0, stepBy: 500, stepMs: 3_600_000 };
 const dutch = { resource: 'gpu', mechanism: 'dutch', ...falling, ...patient } as const;
 
@@ -32,7 +32,10 @@ async function bidders(subject: MeshSubject<AuctionNode>): Promise<[AuctionNode,
 const join = (nodes: readonly AuctionNode[], id: string): Promise<Auction[]> =>
   Promise.all(nodes.map(({ coordination }) => coordination.joinAuction(id, patient)));
 
-/** Opens at the first node and bids each amount from the next one. Returns the index of the winner and the price, or 'unsold'. */
+/**
+ * Opens an auction on the first node, and bids `amounts[n]` from node n. Returns the winner's index and the price, or
+ * 'unsold'.
+ */
 async function run(
   nodes: readonly [AuctionNode, ...AuctionNode[]],
   options: AuctionOptions,
@@ -40,7 +43,7 @@ async function run(
 ): Promise<readonly [number, number] | 'unsold'> {
   const { id } = await nodes[0].coordination.auction(options);
   const auctions = await join(nodes, id);
-  // One after the other: of equal bids the earlier wins.
+  // Bid sequentially, because the earlier of two equal bids wins.
   for (const [n, amount] of amounts.entries()) {
     const receipt = await auctions[n]?.bid(amount, { as: names[n] as string, ...patient });
     assert.deepEqual([receipt?.agent, receipt?.node], [names[n], nodes[n]?.id]);
@@ -72,7 +75,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     assert.deepEqual(outcomes, [[1, 450], [1, 700], [0, 100], 'unsold', 'unsold', [1, 450]]);
   },
 
-  'English: the last bid stands; a bid must exceed it by the increment': async (subject) => {
+  'English: a bid must exceed the leader by the increment, and the last bid wins': async (subject) => {
     const nodes = await bidders(subject);
     const { id } = await nodes[0].coordination.auction(english);
     const [first, second] = (await join(nodes, id)) as [Auction, Auction];
@@ -85,7 +88,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     await failure('NOT_PERMITTED', late, { reason: 'bidding-is-over' });
   },
 
-  'Dutch: the first bidder to take the price wins': async (subject) => {
+  'Dutch: the first bidder to accept the price wins': async (subject) => {
     const nodes = await bidders(subject);
     const { id } = await nodes[0].coordination.auction(dutch);
     const auctions = await join(nodes, id);
@@ -100,7 +103,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     }
   },
 
-  'fencing tokens rise from sale to sale': async (subject) => {
+  'fencing tokens increase with each sale': async (subject) => {
     let last = 0;
     for (const [n, { coordination }] of (await bidders(subject)).entries()) {
       const auction = await coordination.auction(dutch);
@@ -111,7 +114,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     }
   },
 
-  'only those who are named bid, from the nodes they lived on at the opening': async (subject) => {
+  'only invited agents can bid, from the nodes they lived on at the opening': async (subject) => {
     const [a, b] = await bidders(subject);
     const auction = await a.coordination.auction({ ...dutch, bidders: ['bidder-1'] });
     assert.deepEqual(auction.terms.bidders, [{ agent: 'bidder-1', node: b.id }]);
@@ -121,7 +124,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     await there.bid(500, { as: 'bidder-1', ...patient });
   },
 
-  'an id is one auction: the same terms join it, others are refused': async (subject) => {
+  'reusing an id joins the auction if the terms match, and is rejected otherwise': async (subject) => {
     const [a, b] = three(subject).map(({ coordination }) => coordination) as [Auctions, Auctions];
     const named = { ...dutch, id: 'gpu' };
     const [one, other] = await Promise.all([a.auction(named), b.auction(named)]);
@@ -134,7 +137,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     assert.deepEqual([open.length, id, mechanism, phase, isNamed], [1, 'gpu', 'dutch', 'bidding', false]);
   },
 
-  'terms and bids that are not valid are refused before anything happens': async ({ nodes: [node] }) => {
+  'invalid terms and bids are rejected without side effects': async ({ nodes: [node] }) => {
     const { coordination } = node;
     const wrong = await failure('INVALID_ARGUMENT', coordination.auction({ ...sealed, bidMs: 0, reserve: 0.5 }));
     assert.deepEqual(wrongFields(wrong), ['bidMs', 'reserve']);
@@ -147,7 +150,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     }
   },
 
-  'bidders bid by themselves, wherever they live': async (subject) => {
+  'automatic bidders bid from any node': async (subject) => {
     const nodes = await bidders(subject);
     const stops = nodes.map(({ coordination }, n) =>
       coordination.bidder(names[n] as string, (_, { minimum }) => Math.max(minimum, 100 * (n + 1)), { open: n === 0 }),
@@ -166,7 +169,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     for (const stop of stops) stop();
   },
 
-  'watching tells how it stands, from now to the end': async (subject) => {
+  'a watch yields each state until the auction closes': async (subject) => {
     const [a, b] = await bidders(subject);
     const auction = await a.coordination.auction(english);
     const seen: AuctionState[] = [];
@@ -179,7 +182,7 @@ export const auctionConformance = suite<MeshSubject<AuctionNode>>({
     assert.deepEqual(await a.coordination.inspectAuction(auction.id, patient), last);
   },
 
-  'the certificate states the result, once there is one': async (subject) => {
+  'the certificate is available after closing, and states the result': async (subject) => {
     const [a, b] = await bidders(subject);
     const auction = await a.coordination.auction(dutch);
     await failure('NOT_SETTLED', auction.certificate(patient));

@@ -1,9 +1,9 @@
-/** What every `Barriers` must do. */
+/** Conformance suite for `Barriers`. */
 import assert from 'node:assert/strict';
 import type { Barrier, BarrierOptions, Barriers } from '../protocols/coordination/barrier/barrier.ts';
 import { eventually, failure, generousMs, type MeshSubject, suite, three } from './suite.ts';
 
-/** No agent is registered on it. */
+/** A node under test. It must have no registered agents. */
 export interface BarrierNode {
   readonly coordination: Barriers;
   readonly zone: string;
@@ -25,7 +25,7 @@ const haveCome = (barrier: Barrier, count: number): Promise<void> =>
   eventually(`${count} have come`, async () => (await barrier.status()).arrivedCount === count);
 
 export const barrierConformance = suite<MeshSubject<BarrierNode>>({
-  'nobody passes before everybody has come, and all get the same': async (subject) => {
+  'no participant passes before all have arrived, and all get the same result': async (subject) => {
     const [a, b, c] = await meet(subject, { participants: ['a', 'b', 'c'] });
     let token = 0;
     for (let generation = 1; generation <= 3; generation++) {
@@ -45,7 +45,7 @@ export const barrierConformance = suite<MeshSubject<BarrierNode>>({
     }
   },
 
-  'a barrier that counts takes any participant, and cannot name those that are missing': async (subject) => {
+  'a counting barrier accepts any name, and cannot name missing participants': async (subject) => {
     const [a, b, c] = await meet(subject, { participants: 3 });
     const early = come(a, 'x');
     await haveCome(a, 1);
@@ -54,7 +54,7 @@ export const barrierConformance = suite<MeshSubject<BarrierNode>>({
     for (const passage of await Promise.all([come(b, 'y'), come(c, 'z')])) assert.deepEqual(passage, await early);
   },
 
-  'flat or hierarchical, the zones meet': async ({ nodes }) => {
+  'a per-zone barrier opens with both the flat and the hierarchical strategy': async ({ nodes }) => {
     const perZone: Record<string, number> = {};
     for (const { zone } of nodes) perZone[zone] = (perZone[zone] ?? 0) + 2;
     for (const strategy of ['flat', 'hierarchical'] as const) {
@@ -69,7 +69,7 @@ export const barrierConformance = suite<MeshSubject<BarrierNode>>({
     }
   },
 
-  'a deadline breaks it for everybody alike, and the next generation is whole': async (subject) => {
+  'a deadline breaks the generation for all, and the next generation is unaffected': async (subject) => {
     const [a, b, c] = await meet(subject, { participants: ['a', 'b', 'c'], deadlineMs: 1_500 });
     const broken = { reason: 'deadline', missing: ['c'] };
     const early = [come(a, 'a'), come(b, 'b')].map((each) => failure('BARRIER_BROKEN', each, broken));
@@ -79,14 +79,14 @@ export const barrierConformance = suite<MeshSubject<BarrierNode>>({
     for (const { generation } of all) assert.equal(generation, 2);
   },
 
-  'with proceed, those who have come by the deadline go on': async (subject) => {
+  "with onLost 'proceed', participants that arrived by the deadline pass": async (subject) => {
     const [a, b] = await meet(subject, { participants: 3, onLost: 'proceed', minimum: 2, deadlineMs: 1_500 });
     const [first, second] = await Promise.all([come(a, 'a'), come(b, 'b')]);
     assert.deepEqual(first, second);
     assert.deepEqual([first.arrived, first.missingUnnamed], [2, 1]);
   },
 
-  'a participant that times out or aborts is taken back, and can come again': async (subject) => {
+  'a timeout or abort withdraws the arrival, and the participant can arrive again': async (subject) => {
     const [a, b, c] = await meet(subject, { participants: 2 });
     await failure('TIMED_OUT', () => a.arrive({ as: 'a', timeoutMs: 200 }));
     const abort = new AbortController();
@@ -100,7 +100,7 @@ export const barrierConformance = suite<MeshSubject<BarrierNode>>({
     assert.equal(first.generation, 1);
   },
 
-  'strangers, repeated names, other terms and senseless terms are refused': async (subject) => {
+  'unknown or duplicate participants, and conflicting or invalid terms, are rejected': async (subject) => {
     const [a] = await meet(subject, { participants: ['a', 'b'] });
     await failure('NOT_PERMITTED', () => a.arrive({ as: 'stranger' }));
     await failure('INVALID_ARGUMENT', () => a.arrive());

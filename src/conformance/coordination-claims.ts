@@ -1,4 +1,4 @@
-/** What every implementation of claims must do. */
+/** Conformance suite for claims. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../node-id.ts';
 import type { ClaimStatus, Claims } from '../protocols/coordination/claims/claims.ts';
@@ -15,7 +15,7 @@ const patient = { timeoutMs: generousMs };
 const list = ({ coordination }: ClaimsNode, overlapping?: string): Promise<readonly ClaimStatus[]> =>
   coordination.claims({ ...patient, ...(overlapping === undefined ? {} : { overlapping }) });
 
-/** Resolves when that many stand in line. */
+/** Resolves when `count` claims are waiting. */
 const inLine = (node: ClaimsNode, count: number): Promise<void> =>
   eventually(
     `${count} wait`,
@@ -23,7 +23,7 @@ const inLine = (node: ClaimsNode, count: number): Promise<void> =>
   );
 
 export const claimsConformance = suite<Subject>({
-  'claims exclude each other where a path fits both, and a refusal names holder and purpose': async (subject) => {
+  'overlapping claims exclude each other, and the error names holder and purpose': async (subject) => {
     const [one, two] = three(subject);
     const terms = { purpose: 'rewrite the login', agent: 'ada', ...patient };
     await using held = await one.coordination.claim(['src/auth', 'port:3000'], terms);
@@ -33,12 +33,12 @@ export const claimsConformance = suite<Subject>({
       const error = await failure('TIMED_OUT', refused, { holder: one.id, agent: 'ada', purpose: terms.purpose });
       assert.match(error.message, /ada.*rewrite the login/);
     }
-    // All or nothing: what was free of those is free still.
+    // Claims are all-or-nothing, so the rejected ones left 'README.md' free.
     await using other = await two.coordination.claim(['README.md', 'port:300', 'src/*.ts'], { ...terms, wait: false });
     assert.ok(other.token > held.token);
   },
 
-  'a claim waits for all it wants, and none passes it that wants some of that': async (subject) => {
+  'a claim waits for all its paths, and overlapping later claims cannot overtake it': async (subject) => {
     const [one, two, other] = three(subject);
     const held = await one.coordination.claim(['a'], { purpose: 'first', ...patient });
     const both = two.coordination.claim(['a', 'b'], { purpose: 'second', ...patient });
@@ -64,7 +64,7 @@ export const claimsConformance = suite<Subject>({
     assert.deepEqual(await list(two), []);
   },
 
-  'claims of one owner do not exclude each other, and do not wait for those that wait for them': async (subject) => {
+  'claims of one owner do not conflict, and skip waiters that this owner blocks': async (subject) => {
     const [one, two, other] = three(subject);
     const mine = { owner: 'session 1', purpose: 'mine', ...patient };
     await one.coordination.claim(['a'], mine);
@@ -77,7 +77,7 @@ export const claimsConformance = suite<Subject>({
     for (const waiting of [behind, further]) waiting.catch(() => undefined);
   },
 
-  'a claim can be extended, and is given back as a whole': async (subject) => {
+  'a claim can be extended, and is released as a whole': async (subject) => {
     const [one, two] = three(subject);
     const claim = await one.coordination.claim(['a'], { purpose: 'grow', agent: 'ada', ...patient });
     const { token } = claim;
@@ -95,7 +95,7 @@ export const claimsConformance = suite<Subject>({
     await two.coordination.claim(['a', 'b/x', 'c'], { purpose: 'next', wait: false });
   },
 
-  'a path shows which agent works on it': async (subject) => {
+  'claims can be listed by overlapping path': async (subject) => {
     const [one, two] = three(subject);
     await one.coordination.claim(['src/**'], { purpose: 'sources', owner: 's1', ...patient });
     await two.coordination.claim(['docs/'], { purpose: 'documents', ...patient });
@@ -108,7 +108,7 @@ export const claimsConformance = suite<Subject>({
     assert.deepEqual(await list(one, 'README.md'), []);
   },
 
-  'one that gives up waiting leaves the line': async (subject) => {
+  'an aborted claim leaves the queue': async (subject) => {
     const [one, two] = three(subject);
     await one.coordination.claim(['a'], { purpose: 'first', ...patient });
     const stop = new AbortController();
@@ -119,7 +119,7 @@ export const claimsConformance = suite<Subject>({
     await inLine(one, 0);
   },
 
-  'wrong arguments are named': async ({ nodes: [{ coordination }] }) => {
+  'errors name the invalid arguments': async ({ nodes: [{ coordination }] }) => {
     const wrong = coordination.claim(['../secrets'], { purpose: '', timeoutMs: -1 });
     assert.deepEqual(wrongFields(await failure('INVALID_ARGUMENT', wrong)), ['paths', 'purpose', 'timeoutMs']);
     await failure('INVALID_ARGUMENT', coordination.claim([], { purpose: 'none' }));

@@ -1,4 +1,4 @@
-/** What every implementation of locks, semaphores and elections must do. */
+/** Conformance suite for locks, semaphores and elections. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../errors.ts';
@@ -28,12 +28,12 @@ const patient = { timeoutMs: generousMs };
 const inspect = ({ coordination }: GrantNode, name: string): ReturnType<Grants['inspect']> =>
   coordination.inspect(name, patient);
 
-/** Resolves when that many stand in line. */
+/** Resolves when `count` requests are waiting. */
 const inLine = (node: GrantNode, name: string, count: number): Promise<void> =>
   eventually(`${count} wait for ${name}`, async () => ((await inspect(node, name))?.waiting ?? 0) === count);
 
 const lockCases: Cases<Subject> = {
-  'a lock goes from one to the next in the order of asking, with rising tokens': async (subject) => {
+  'a lock is granted in request order, with increasing tokens': async (subject) => {
     const [one, two, other] = three(subject);
     const first = await one.coordination.lock('door', patient);
     assert.deepEqual([first.held, first.name], [true, 'door']);
@@ -49,7 +49,7 @@ const lockCases: Cases<Subject> = {
     assert.ok((await third).token > heldSecond.token);
   },
 
-  'a waiter that timed out is never granted: the next one gets the lock': async (subject) => {
+  'a waiter that timed out is skipped, and the next one gets the lock': async (subject) => {
     const [one, two, other] = three(subject);
     const held = await one.coordination.lock('door', patient);
     const next = inLine(one, 'door', 1).then(() => other.coordination.lock('door', patient));
@@ -60,7 +60,7 @@ const lockCases: Cases<Subject> = {
     assert.equal((await inspect(one, 'door'))?.waiting, 0);
   },
 
-  'a waiter whose signal aborts leaves the line': async (subject) => {
+  'a waiter whose signal aborts leaves the queue': async (subject) => {
     const [one, two] = three(subject);
     await one.coordination.lock('door', patient);
     const stop = new AbortController();
@@ -71,13 +71,13 @@ const lockCases: Cases<Subject> = {
     await inLine(one, 'door', 0);
   },
 
-  'a caller that does not want to wait is told at once which node holds it': async (subject) => {
+  'with wait: false, the error immediately names the holder': async (subject) => {
     const [one, two] = three(subject);
     await one.coordination.lock('door', patient);
     await failure('TIMED_OUT', two.coordination.lock('door', { wait: false, ...patient }), { holder: one.id });
   },
 
-  'a lock is kept beyond its first lease for as long as its holder lives': async (subject) => {
+  'a lock is renewed for as long as its holder is alive': async (subject) => {
     const [one, two] = three(subject);
     const leaseMs = 2_000;
     const held = await one.coordination.lock('door', { leaseMs, ...patient });
@@ -90,7 +90,7 @@ const lockCases: Cases<Subject> = {
     await failure('TIMED_OUT', two.coordination.lock('door', { wait: false, ...patient }));
   },
 
-  'a released lock says so everywhere it can be asked, and releasing again does nothing': async (subject) => {
+  'a released lock reports that it is lost, and releasing it again has no effect': async (subject) => {
     const [one, two] = three(subject);
     const held = await one.coordination.lock('door', patient);
     held.assertHeld();
@@ -113,7 +113,7 @@ const lockCases: Cases<Subject> = {
     assert.equal((await two.coordination.lock('door', { wait: false, ...patient })).held, true);
   },
 
-  'of many nodes that want it at once, each holds it once and alone': async (subject) => {
+  'under contention, every caller holds the lock once and exclusively': async (subject) => {
     let inside = 0;
     const tokens: number[] = [];
     const visit = async ({ coordination }: GrantNode): Promise<void> => {
@@ -129,7 +129,7 @@ const lockCases: Cases<Subject> = {
     assert.equal(tokens.length, 30);
   },
 
-  'all that is held is listed by name, in as many pages as it takes': async (subject) => {
+  'held lists all locks by name, across several pages': async (subject) => {
     const [one, two] = three(subject);
     const names = numbers(60).map((number) => `held/${String(number).padStart(2, '0')}`);
     await Promise.all(names.map((name) => one.coordination.lock(name, patient)));
@@ -147,7 +147,7 @@ const lockCases: Cases<Subject> = {
     await waits;
   },
 
-  'wrong arguments are named, and change nothing': async ({ nodes: [node] }) => {
+  'errors name the invalid arguments, and nothing changes': async ({ nodes: [node] }) => {
     const error = await failure('INVALID_ARGUMENT', node.coordination.lock('', { leaseMs: 1, timeoutMs: -1 }));
     assert.deepEqual(wrongFields(error), ['leaseMs', 'name', 'timeoutMs']);
     await failure('INVALID_ARGUMENT', node.coordination.semaphore('gpu', { permits: 2, count: 3 }));
@@ -156,7 +156,7 @@ const lockCases: Cases<Subject> = {
 };
 
 const semaphoreCases: Cases<Subject> = {
-  'a semaphore has as many holders as permits, and nobody passes a waiter that wants more': async (subject) => {
+  'a semaphore grants at most its permits, and small requests do not overtake': async (subject) => {
     const [one, two, other] = three(subject);
     const terms = { permits: 3, ...patient };
     const large = await one.coordination.semaphore('gpu', { ...terms, count: 2 });
@@ -172,7 +172,7 @@ const semaphoreCases: Cases<Subject> = {
     assert.equal((await waiting).count, 2);
   },
 
-  'two nodes that disagree on the permits are told both numbers': async (subject) => {
+  'conflicting permit counts are rejected, and the error reports both': async (subject) => {
     const [one, two] = three(subject);
     await one.coordination.semaphore('gpu', { permits: 3, ...patient });
     const other = two.coordination.semaphore('gpu', { permits: 4, ...patient });
@@ -182,7 +182,7 @@ const semaphoreCases: Cases<Subject> = {
 };
 
 const electionCases: Cases<Subject> = {
-  'an election has one leader, whom all see, and another when that one resigns': async (subject) => {
+  'all nodes see the same leader, and a new one after it resigns': async (subject) => {
     const [one, two, other] = three(subject);
     const leader = () => other.coordination.election('scheduler').leader(patient);
     assert.equal(await leader(), undefined);
@@ -197,7 +197,7 @@ const electionCases: Cases<Subject> = {
     assert.deepEqual(await leader(), { node: two.id, token, value: 'two' });
   },
 
-  'an election can be observed': async (subject) => {
+  'an election can be watched': async (subject) => {
     const [one, two] = three(subject);
     const stop = new AbortController();
     const terms = two.coordination.election('scheduler').watch({ signal: stop.signal })[Symbol.asyncIterator]();
@@ -212,7 +212,7 @@ const electionCases: Cases<Subject> = {
     assert.equal((await end).done, true);
   },
 
-  'a leader says only little': async ({ nodes: [{ coordination }] }) => {
+  'an oversized leader value is rejected': async ({ nodes: [{ coordination }] }) => {
     const campaign = coordination.election('scheduler').campaign({ value: 'x'.repeat(3_000), ...patient });
     await failure('PAYLOAD_TOO_LARGE', campaign);
   },

@@ -1,10 +1,10 @@
-/** What every `StateMachines` must do. */
+/** Conformance suite for `StateMachines`. */
 import assert from 'node:assert/strict';
 import { defineStateMachine } from '../protocols/coordination/state-machines/define.ts';
 import type { AnyStateMachine, StateMachines } from '../protocols/coordination/state-machines/state-machines.ts';
 import { failure, generousMs, type MeshSubject, nodeAt, numbers, suite } from './suite.ts';
 
-/** Adds up, never below zero. Replies with the sum and with what it was given to know. */
+/** Keeps a sum that must not fall below zero. Replies with the sum and the command's context. */
 const purse = defineStateMachine({
   name: 'conformance-purse',
   version: 1,
@@ -17,7 +17,7 @@ const purse = defineStateMachine({
   query: (state, of: 'sum' | 'commands') => state[of],
 });
 
-/** No validator has it. */
+/** A machine that no validator has. */
 const unknown = defineStateMachine({
   name: 'conformance-unknown',
   version: 1,
@@ -25,7 +25,7 @@ const unknown = defineStateMachine({
   apply: (state, _command: undefined) => ({ state, result: 0 }),
 });
 
-/** Every validator of a subject needs them as `coordination.machines`. */
+/** The machines that every validator under test must have in `coordination.machines`. */
 export const conformanceMachines: readonly AnyStateMachine[] = [purse];
 
 async function purses(subject: MeshSubject<StateMachines>) {
@@ -34,7 +34,7 @@ async function purses(subject: MeshSubject<StateMachines>) {
 }
 
 export const stateMachinesConformance = suite<MeshSubject<StateMachines>>({
-  'every command runs once, in one order for all': async (subject) => {
+  'every command runs once, in the same order for all nodes': async (subject) => {
     const at = await purses(subject);
     const results = await Promise.all(numbers(30).map((index) => at(index).submit(1)));
     assert.equal(await at(1).query('commands'), 30);
@@ -46,7 +46,7 @@ export const stateMachinesConformance = suite<MeshSubject<StateMachines>>({
     }
   },
 
-  'a command that is refused changes nothing': async (subject) => {
+  'a rejected command changes nothing': async (subject) => {
     const at = await purses(subject);
     await at(0).submit(3);
     await failure('HANDLER_FAILED', () => at(1).submit(-4), { machine: 'conformance-purse' });
@@ -55,7 +55,7 @@ export const stateMachinesConformance = suite<MeshSubject<StateMachines>>({
     assert.equal((await at(1).submit(-3)).sum, 0);
   },
 
-  'a machine that not all validators have does not run': async ({ nodes: [node] }) => {
+  'a machine does not run until all validators have it': async ({ nodes: [node] }) => {
     const machine = node.stateMachine(unknown);
     const missing = { name: 'conformance-unknown' };
     const { data } = await failure('STATE_MACHINE_MISSING', () => machine.submit(undefined), missing);

@@ -1,4 +1,4 @@
-/** What names with one owner must do. */
+/** Conformance suite for names with one owner. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../node-id.ts';
 import { failure, type MeshSubject, nodeAt, numbers, suite, three } from './suite.ts';
@@ -18,7 +18,7 @@ export interface NamesNode {
 }
 
 export const namesConformance = suite<MeshSubject<NamesNode>>({
-  'of many who claim a name at once, one has it': async (subject) => {
+  'exactly one of several concurrent claims on a name succeeds': async (subject) => {
     const claims = await Promise.allSettled(numbers(6).map((index) => nodeAt(subject, index).names.claim('x')));
     const winner = claims.findIndex(({ status }) => status === 'fulfilled');
     for (const [index, claim] of claims.entries()) {
@@ -30,7 +30,7 @@ export const namesConformance = suite<MeshSubject<NamesNode>>({
     assert.deepEqual([owner?.node, owner?.token], [nodeAt(subject, winner).id, won.value.token]);
   },
 
-  'a released name goes to the next with a higher token': async (subject) => {
+  'a released name can be claimed again, with a higher token': async (subject) => {
     const [{ names, id }, { names: others }] = three(subject);
     const first = await names.claim('x');
     await failure('ALREADY_REGISTERED', () => others.claim('x'), { node: id });
@@ -50,7 +50,7 @@ export const namesConformance = suite<MeshSubject<NamesNode>>({
     await failure('NOT_SETTLED', () => others.certify('y', token));
   },
 
-  'a node that stops gives back what it has': async (subject) => {
+  'a node releases its names when it stops': async (subject) => {
     const [{ names }] = subject.nodes;
     const claims = [await names.claim('x'), await names.claim('y')];
     await names.stop();

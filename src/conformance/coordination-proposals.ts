@@ -1,4 +1,4 @@
-/** What every implementation of `Proposals` must do. */
+/** Conformance suite for `Proposals`. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../node-id.ts';
 import {
@@ -18,7 +18,7 @@ export interface ProposalNode extends AgentNode {
 }
 
 export interface ProposalSubject extends MeshSubject<ProposalNode> {
-  /** What somebody outside has to know to check certificates. */
+  /** Returns what a third party needs to verify certificates. */
   trust(): CertificateTrust;
 }
 
@@ -26,7 +26,7 @@ const deadlineMs = 30_000;
 const agents = ['ann', 'bob', 'cem', 'dan'];
 const asked = { participants: agents, proposal: 'plan', deadlineMs };
 
-/** Registers the agents, spread over the nodes. Returns the `Proposals` of the node of each. */
+/** Registers the agents, spread over the nodes. Returns the `Proposals` of each agent's node. */
 async function registerAll(subject: ProposalSubject): Promise<[Proposals, Proposals, Proposals, Proposals]> {
   for (const [index, agent] of agents.entries()) await nodeAt(subject, index).register(agent);
   return agents.map((_, index) => nodeAt(subject, index).coordination) as [Proposals, Proposals, Proposals, Proposals];
@@ -36,19 +36,19 @@ function letVote(all: readonly Proposals[], vote: (index: number) => Voter): voi
   for (const [index, agent] of agents.entries()) all[index]?.voter(agent, vote(index));
 }
 
-/** The decision without what cannot be compared. */
+/** Returns the decision without its `certificate` method, for comparison. */
 function told({ certificate: _, ...rest }: Decision): Omit<Decision, 'certificate'> {
   return rest;
 }
 
-/** Resolves when the node knows of an open proposal. Time passes only by asking: it may be virtual. */
+/** Resolves when the node lists an open proposal. It polls without sleeping, because time may be virtual. */
 async function untilOpen(node: Proposals, agent?: string): Promise<void> {
   while ((await node.openProposals({ agent })).length === 0)
     await failure('NOT_FOUND', () => node.decision('none', { wait: false }));
 }
 
 export const proposalConformance = suite<ProposalSubject>({
-  'voters on all nodes make a decision, and every node says the same': async (subject) => {
+  'voters on all nodes reach a decision, and every node reports the same one': async (subject) => {
     const all = await registerAll(subject);
     letVote(all, (index) => ({ proposal }) => ({ accept: index > 0, reason: String(proposal) }));
     const last = subject.nodes.at(-1)?.coordination as Proposals;
@@ -61,7 +61,7 @@ export const proposalConformance = suite<ProposalSubject>({
     }
   },
 
-  'a value that enough voters name is the decision': async (subject) => {
+  'an alternative value with enough votes becomes the decision': async (subject) => {
     const all = await registerAll(subject);
     const better = { who: 'bob', tags: ['a', 1n, new Uint8Array([7])] };
     letVote(all, (index) => () => (index === 0 ? true : { accept: true, value: better }));
@@ -70,7 +70,7 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.equal(decision.tally.needed, 3);
   },
 
-  'silent participants are named at the deadline': async (subject) => {
+  'an expired proposal lists the participants that did not vote': async (subject) => {
     const [node] = await registerAll(subject);
     node.voter('ann', () => true);
     const decision = await node.propose({ ...asked, rule: 'unanimous', deadlineMs: 1_500 });
@@ -80,13 +80,13 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.deepEqual(votes, [['ann', subject.nodes[0].id, 'plan']]);
   },
 
-  'a rejection comes as soon as nothing can be accepted': async (subject) => {
+  'a proposal is rejected as soon as no value can be accepted': async (subject) => {
     const [node, other] = await registerAll(subject);
     other.voter('bob', () => false);
     assert.equal((await node.propose({ ...asked, rule: 'unanimous' })).outcome, 'rejected');
   },
 
-  'a voter that comes late is asked about what is open': async (subject) => {
+  'a voter added later is asked about the open proposals': async (subject) => {
     const [node, other] = await registerAll(subject);
     const deciding = node.propose({ id: 'd', ...asked, participants: ['bob'] });
     await untilOpen(other, 'bob');
@@ -98,7 +98,7 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.deepEqual(await other.openProposals(), []);
   },
 
-  'a vote counts from the node of its agent, once, and is final': async (subject) => {
+  'a vote counts once, only from the node of its agent, and is final': async (subject) => {
     const [node] = await registerAll(subject);
     const { id: home } = subject.nodes[0];
     const participants = ['ann', { agent: 'robot', node: home }];
@@ -121,7 +121,7 @@ export const proposalConformance = suite<ProposalSubject>({
     await failure('NOT_FOUND', () => node.vote('e', { as: 'ann', accept: true }), { id: 'e' });
   },
 
-  'an id belongs to its terms': async (subject) => {
+  'reusing an id returns the same decision, and is rejected for other terms': async (subject) => {
     const [node, second, third] = await registerAll(subject);
     second.voter('bob', () => true);
     const terms = { id: 'd', ...asked, participants: ['bob'] };
@@ -130,7 +130,7 @@ export const proposalConformance = suite<ProposalSubject>({
     await failure('ALREADY_EXISTS', () => node.propose({ ...terms, proposal: 2 }));
   },
 
-  'a proposal that cannot be decided is not made': async (subject) => {
+  'a proposal that could never be decided is not opened': async (subject) => {
     const [node] = await registerAll(subject);
     const unknown = { ...asked, participants: ['ann', 'zoe'] };
     await failure('NOT_FOUND', () => node.propose(unknown), { agents: ['zoe'] });
@@ -141,7 +141,7 @@ export const proposalConformance = suite<ProposalSubject>({
     assert.deepEqual(await node.openProposals(), []);
   },
 
-  'a proposer that aborts withdraws the proposal for all': async (subject) => {
+  'aborting a proposal withdraws it on all nodes': async (subject) => {
     const [node, other] = await registerAll(subject);
     const asking = Promise.withResolvers<void>();
     const left = Promise.withResolvers<void>();
@@ -159,7 +159,7 @@ export const proposalConformance = suite<ProposalSubject>({
     await left.promise;
   },
 
-  'a certificate proves the decision to somebody outside, also as bytes and as JSON': async (subject) => {
+  'a third party can verify a certificate, in binary and in JSON form': async (subject) => {
     const all = await registerAll(subject);
     letVote(all, () => () => ({ accept: true, value: 'better' }));
     const decision = await all[1].propose(asked);

@@ -1,4 +1,4 @@
-/** What every `Coordination` must do with what belongs to a zone. All nodes of the subject are in one zone. */
+/** Conformance suite for zone-scoped coordination. All nodes of the subject must be in one zone. */
 import assert from 'node:assert/strict';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import { type AgentNode, failure, type MeshSubject, suite, three } from './suite.ts';
@@ -11,7 +11,7 @@ export interface ScopeNode extends AgentNode {
 const here = { scope: 'zone' } as const;
 
 export const scopeConformance = suite<MeshSubject<ScopeNode>>({
-  'what belongs to the zone is another thing than what has the same name in the whole mesh': async (subject) => {
+  'a zone-scoped object is distinct from the mesh-wide one with the same name': async (subject) => {
     const [one, two] = three(subject);
     assert.equal(await one.coordination.counter('runs').add(1), 1);
     assert.equal(await one.coordination.counter('runs', here).add(5), 5);
@@ -22,7 +22,7 @@ export const scopeConformance = suite<MeshSubject<ScopeNode>>({
     assert.equal(held.name, `zone/${one.zone}/door`);
   },
 
-  'its full name finds it as well': async (subject) => {
+  'a zone-scoped object can be reached by its full name': async (subject) => {
     const [one, two] = three(subject);
     await one.coordination.map('stock', here).set('apples', 3);
     const found = await two.coordination.map(`zone/${one.zone}/stock`).get('apples');
@@ -33,7 +33,7 @@ export const scopeConformance = suite<MeshSubject<ScopeNode>>({
     await task?.finish();
   },
 
-  'elections, barriers, decisions and auctions can belong to it': async (subject) => {
+  'elections, barriers, proposals and auctions can be zone-scoped': async (subject) => {
     const [one, two] = three(subject);
     await using _ = await one.coordination.election('leader', here).campaign({ value: 'one' });
     assert.equal((await two.coordination.election('leader', here).leader())?.value, 'one');
@@ -58,7 +58,7 @@ export const scopeConformance = suite<MeshSubject<ScopeNode>>({
     );
   },
 
-  'a scope that there is not is refused': async (subject) => {
+  'an unknown scope is rejected': async (subject) => {
     const [{ coordination }] = subject.nodes;
     const wrong = { scope: 'planet' } as unknown as typeof here;
     await failure('INVALID_ARGUMENT', () => coordination.lock('x', wrong));

@@ -1,4 +1,4 @@
-/** What every implementation of task queues must do. */
+/** Conformance suite for task queues. */
 import assert from 'node:assert/strict';
 import { QuorateError } from '../errors.ts';
 import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/tasks/tasks.ts';
@@ -32,7 +32,7 @@ const keysOf = async (tasks: AsyncIterable<TaskInfo<unknown, unknown>>): Promise
   (await Array.fromAsync(tasks)).map(({ key }) => key);
 
 const takingCases: Cases<Subject> = {
-  'each task is done once, and its result is known everywhere': async (subject) => {
+  'each task runs once, and its result can be awaited': async (subject) => {
     const all = queues<number>(subject);
     const [first] = all as [Tasks<unknown, number>];
     const keys = await first.add(numbers(30).map((input) => ({ key: `n${input}`, input })));
@@ -56,7 +56,7 @@ const takingCases: Cases<Subject> = {
     assert.deepEqual((await keysOf(first.list({ state: 'done' }))).sort(), [...keys].sort());
   },
 
-  'a key is added once, and not with another input': async (subject) => {
+  'adding a key again has no effect, and is rejected with another input': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     assert.equal(await one.add({ key: 'a', input: 1 }), 'a');
     assert.deepEqual(await two.add([{ key: 'a', input: 1 }, { input: 3 }]).then(({ length }) => length), 2);
@@ -74,7 +74,7 @@ const takingCases: Cases<Subject> = {
     assert.equal(await two.add({ key: 'c', input: { y: 2, x: 1 } }), 'c');
   },
 
-  'tasks come by priority, then in the order of adding, and after those that they wait for': async (subject) => {
+  'tasks run after their dependencies, by priority and then in insertion order': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add([
       { key: 'a', input: 0 },
@@ -93,7 +93,7 @@ const takingCases: Cases<Subject> = {
     await failure('NOT_FOUND', one.add({ input: 0, after: ['unheard of'] }), { key: 'unheard of' });
   },
 
-  'a task that a rate limit refuses is tried again when the limit allows it, and no attempt counts': async (
+  'a rate-limited task is retried later without using up an attempt': async (
     subject,
   ) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
@@ -109,9 +109,9 @@ const takingCases: Cases<Subject> = {
     assert.equal((await one.get('a'))?.state, 'failed');
   },
 
-  'a worker waits in line until there is a task': async (subject) => {
+  'a worker waits until a task is available': async (subject) => {
     const [one, two, other] = queues(subject) as [Tasks<unknown>, Tasks<unknown>, Tasks<unknown>];
-    // Long enough for validators on a busy machine to say that there is none.
+    // Long enough for the validators to reply on a busy machine.
     assert.equal(await one.take({ timeoutMs: 1_000 }), undefined);
     const waiting = [taken(two), taken(other)];
     await one.add([
@@ -145,7 +145,7 @@ const takingCases: Cases<Subject> = {
 };
 
 const holdingCases: Cases<Subject> = {
-  'a task that fails is tried again, then given up, and can be retried by hand': async (subject) => {
+  'a failing task is retried until its attempts run out, and can be retried manually': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add({ key: 'a', input: 0, attempts: 2, backoffMs: 10 });
     const first = await taken(two);
@@ -165,7 +165,7 @@ const holdingCases: Cases<Subject> = {
     assert.equal((await two.get('a'))?.state, 'failed');
   },
 
-  'a task can be taken from a worker that keeps it for too long': async (subject) => {
+  'retry takes a task away from a slow worker': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add({ key: 'a', input: 0 });
     const slow = await taken(one, { leaseMs: 3_600_000 });
@@ -177,7 +177,7 @@ const holdingCases: Cases<Subject> = {
     assert.equal(await two.retry('a'), false);
   },
 
-  'what a worker noted goes to the next one': async (subject) => {
+  'the next worker receives the progress note': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add({ key: 'a', input: 0 });
     const first = await taken(one);
@@ -188,7 +188,7 @@ const holdingCases: Cases<Subject> = {
     assert.deepEqual([second.note, second.failures], [{ page: 7 }, 0]);
   },
 
-  'a human is asked, and the answer reaches the worker or the next one': async (subject) => {
+  "a human's answer reaches the worker that asked, or its successor": async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add({ key: 'a', input: 0 });
     const first = await taken(one);
@@ -207,7 +207,7 @@ const holdingCases: Cases<Subject> = {
     assert.deepEqual([await second.askHuman('Deploy?'), await second.askHuman('Now?')], [{ yes: true }, 'now']);
   },
 
-  'questions of all queues are found, also when nobody waits for the answer any more': async (subject) => {
+  'openQuestions lists a question even after its worker has stopped waiting': async (subject) => {
     const [{ coordination }] = three(subject);
     const others = coordination.tasks('other work');
     await others.add({ key: 'b', input: 0 });
@@ -227,7 +227,7 @@ const holdingCases: Cases<Subject> = {
     assert.equal(await task.askHuman('Deploy?'), 'yes');
   },
 
-  'a cancelled task is taken from its worker, and those that wait for it are cancelled': async (subject) => {
+  'cancelling a task aborts its worker and cancels its dependents': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add([
       { key: 'a', input: 0 },
@@ -243,7 +243,7 @@ const holdingCases: Cases<Subject> = {
 };
 
 const loopCases: Cases<Subject> = {
-  'the end of the body of a loop finishes its task, and an error that leaves it fails the task': async (subject) => {
+  'the end of the loop body finishes a task, and an error fails it': async (subject) => {
     const [tasks] = queues(subject) as [Tasks<unknown>];
     await tasks.add(['a', 'b', 'c'].map((key) => ({ key, input: 0, attempts: 1 })));
     const loop = async (): Promise<void> => {
@@ -254,7 +254,7 @@ const loopCases: Cases<Subject> = {
     assert.deepEqual(states, ['done', 'failed', 'ready']);
   },
 
-  'a loop works on several when it does not wait for them': async (subject) => {
+  'a loop processes several tasks at once if it does not await them': async (subject) => {
     const [tasks] = queues<string>(subject) as [Tasks<unknown, string>];
     const keys = await tasks.add(numbers(4).map((input) => ({ input })));
     const stop = new AbortController();
@@ -272,7 +272,7 @@ const loopCases: Cases<Subject> = {
     await ended;
   },
 
-  'a watch tells every task, and then each change': async (subject) => {
+  'a watch yields every task, and then each change': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add({ key: 'a', input: 0 });
     const stop = new AbortController();
@@ -291,7 +291,7 @@ const loopCases: Cases<Subject> = {
     assert.equal(await end, undefined);
   },
 
-  'wrong arguments are named, and change nothing': async (subject) => {
+  'errors name the invalid arguments, and nothing changes': async (subject) => {
     const [tasks] = queues(subject) as [Tasks<unknown>];
     const wrong = await failure('INVALID_ARGUMENT', tasks.add({ input: 0, key: '', attempts: 0 }));
     assert.deepEqual(wrongFields(wrong), ['attempts', 'key']);

@@ -1,8 +1,9 @@
 /**
- * Whether a state machine of yours is deterministic enough to be replicated: the same commands on three replicas, one of which never stops, one
- * of which is restored from a snapshot now and then, and one before every command. Clocks, randomness and timers are out of reach meanwhile.
+ * Checks that a state machine is deterministic enough to be replicated. It applies the same commands to three replicas:
+ * one runs continuously, one is sometimes restored from a snapshot, and one is restored before every command. Clocks,
+ * randomness and timers throw while the machine runs.
  *
- * It finds what the commands show, so give it commands that reach every branch, refused ones too.
+ * The check covers only the code that the commands reach. Include commands for every branch, including rejected ones.
  */
 import assert from 'node:assert/strict';
 import { type Rng, seededRng } from '../clock.ts';
@@ -17,15 +18,15 @@ import type {
 import type { Value } from '../value.ts';
 
 export interface DeterminismOptions<QueryInput> {
-  /** Chooses times, clients and where replicas are restored; equal seeds give equal runs. Default 1. */
+  /** Seeds the choice of times, clients and restore points. The same seed repeats a run. Default 1. */
   readonly seed?: number;
-  /** Asked of all replicas after each command. Default none. */
+  /** Queries to run on all replicas after each command. Default: none. */
   readonly queries?: readonly QueryInput[];
 }
 
 /**
- * Throws an `AssertionError` that names the first command whose answer or state differs between replicas, that reached for something
- * outside, or that was refused after it had changed the state.
+ * Throws an `AssertionError` that names the first faulty command. A command is faulty if its reply or state differs
+ * between replicas, if it uses a clock, randomness or a timer, or if it changes the state and then throws.
  *
  * @example
  * test('accounts are deterministic', () => checkDeterminism(accounts, commands, { seed: 7 }));
@@ -99,7 +100,7 @@ function applyToAll(
     let token = world.token;
     const context = { time: world.time, client, nextToken: () => ++token };
     const input = decoded(command);
-    // Only for one of them: a machine that changes what it is given differs from then on.
+    // Freeze the input for one replica only, so that a machine that mutates its input diverges.
     if (which === 0) freezeAll(input);
     const reaction = fenced(() => running.apply(input, context), where);
     tokens.push(token);
@@ -136,7 +137,7 @@ function show(value: unknown): string {
   return text.length > 200 ? `${text.slice(0, 200)}…` : text;
 }
 
-/** Runs with everything that differs between processes replaced by something that throws, and is noticed even if that is caught. */
+/** Calls `run` with all non-deterministic globals replaced by traps. A trap is detected even if its error is caught. */
 function fenced<T>(run: () => T, where: string): T {
   const reached: string[] = [];
   const trap =
@@ -157,7 +158,7 @@ function fenced<T>(run: () => T, where: string): T {
   }
 }
 
-/** Whatever differs between processes. */
+/** The non-deterministic functions to trap. */
 const outside: readonly (readonly [owner: object, name: string])[] = [
   [Math, 'Math.random'],
   [performance, 'performance.now'],
@@ -169,7 +170,7 @@ const outside: readonly (readonly [owner: object, name: string])[] = [
   ),
 ];
 
-/** Dates of given times are values like others; only the present is out of reach. */
+/** Returns a `Date` constructor that accepts explicit times, and traps reads of the current time. */
 function fencedDate(trap: (name: string) => () => never): DateConstructor {
   const now = trap('Date.now');
   return new Proxy(Date, {

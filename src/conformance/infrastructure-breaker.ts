@@ -1,4 +1,4 @@
-/** What every circuit breaker must do. */
+/** Conformance suite for circuit breakers. */
 import assert from 'node:assert/strict';
 import { isQuorateError } from '../errors.ts';
 import type { BreakerOptions, CircuitBreaker } from '../protocols/infrastructure/breaker/breaker.ts';
@@ -7,16 +7,19 @@ import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';
 import type { Messaging } from '../protocols/messaging/messaging.ts';
 import { type AgentNode, eventually, failure, type MeshSubject, numbers, suite } from './suite.ts';
 
-/** Of those of one mesh, up to one may lie. */
+/** A node under test. Its mesh must tolerate one malicious node. */
 export interface BreakerNode extends AgentNode, Pick<Messaging, 'call' | 'cast' | 'stream'> {
   readonly infrastructure: Pick<Infrastructure, 'circuitBreaker'>;
 }
 
 const agent = 'worker';
-/** Nothing opens or closes by itself during a case unless it says so. */
+/** Times so long that no breaker changes state by itself, unless a case overrides them. */
 const slowly = { failureThreshold: 3, windowMs: 3_600_000, recoveryTimeMs: 3_600_000 } as const;
 
-/** Breakers on all nodes for one agent on the first. It fails, but for its method `fine`, until it is told otherwise. */
+/**
+ * Registers an agent on the first node, and creates a breaker for it on every node. The method `work` fails while
+ * `worker.fails` is true. The method `fine` always succeeds.
+ */
 async function setUp({ nodes }: MeshSubject<BreakerNode>, options: Partial<BreakerOptions> = {}) {
   const worker = { fails: true, runs: 0 };
   const run = (fails: boolean): string => {
@@ -45,7 +48,7 @@ const is = (breaker: CircuitBreaker, state: ReturnType<CircuitBreaker['state']>)
   eventually(`it is ${state}`, () => breaker.state() === state);
 
 export const breakerConformance = suite<MeshSubject<BreakerNode>>({
-  'failures that reach the threshold open it: all sent to the agent is refused and reaches nobody': async (subject) => {
+  'the breaker opens at the failure threshold, and then rejects all messages': async (subject) => {
     const { worker, breaker, fail } = await setUp(subject);
     const [node] = subject.nodes;
     await fail(0, 2);
@@ -60,7 +63,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.equal(breaker.status().refused, 3);
   },
 
-  'successes keep it closed while most calls succeed': async (subject) => {
+  'the breaker stays closed while most calls succeed': async (subject) => {
     const { breaker, fail } = await setUp(subject);
     for (const _ of numbers(10)) assert.equal(await outcome(subject.nodes[0], 'fine'), 'done');
     await fail(0, 9);
@@ -69,7 +72,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.equal(breaker.state(), 'open');
   },
 
-  'mistakes of the caller, and ignored failures, change nothing': async (subject) => {
+  'caller errors and ignored failures do not count': async (subject) => {
     const { breaker } = await setUp(subject, { failureThreshold: 1, classify: () => 'ignore' });
     await outcome(subject.nodes[0]);
     assert.equal(breaker.state(), 'closed');
@@ -83,7 +86,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.deepEqual([counts.failures, counts.successes, more.length], [0, 0, 0]);
   },
 
-  'after the recovery time a probe that succeeds closes it': async (subject) => {
+  'after the recovery time, a successful probe closes the breaker': async (subject) => {
     const { worker, breaker, fail } = await setUp(subject, { recoveryTimeMs: 50 });
     const states: string[] = [];
     breaker.onChange(({ state, previous }) => states.push(`${previous} → ${state}`));
@@ -99,7 +102,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.equal(await outcome(subject.nodes[0]), 'done');
   },
 
-  'a probe that fails opens it again, for longer': async (subject) => {
+  'a failed probe reopens the breaker for a longer time': async (subject) => {
     const { breaker, fail } = await setUp(subject, { recoveryTimeMs: 1_000 });
     await fail(0, 3);
     await is(breaker, 'halfOpen');
@@ -109,7 +112,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.ok(retryAfterMs > 1_000 && retryAfterMs <= 2_000, String(retryAfterMs));
   },
 
-  'while it is open fallbacks are called in order, and the answer says so': async (subject) => {
+  'an open breaker calls the fallbacks in order, and reports which one answered': async (subject) => {
     const { breaker, fail } = await setUp(subject, { fallbackAgents: ['missing', 'spare'] });
     await subject.nodes.at(-1)?.register('spare', () => 'spare');
     await fail(0, 3);
@@ -120,7 +123,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.equal(breaker.status().fallbacks, 1);
   },
 
-  'opened by hand until it is reset, or for a time': async (subject) => {
+  'a manually tripped breaker stays open until it is reset or its time ends': async (subject) => {
     const { worker, breaker } = await setUp(subject);
     const [node] = subject.nodes;
     worker.fails = false;
@@ -133,7 +136,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     await is(breaker, 'closed');
   },
 
-  'one caller whose calls fail by its own fault leaves the others calling': async (subject) => {
+  'the failures of a single caller do not open the breaker for the others': async (subject) => {
     const classify = (error: unknown) => (error === undefined ? 'success' : 'failure');
     const { breaker, breakers, fail } = await setUp(subject, { classify });
     const [, ...others] = subject.nodes;
@@ -147,7 +150,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     }
   },
 
-  'failures at several nodes open it for all; one probe, in the whole mesh, closes it for all': async (subject) => {
+  'failures on several nodes open the breaker everywhere, and one probe closes it': async (subject) => {
     const { worker, breakers, fail } = await setUp(subject, { failureThreshold: 4, recoveryTimeMs: 1_000 });
     if (subject.nodes.length < 3) return;
     await fail(1, 2);

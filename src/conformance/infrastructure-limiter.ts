@@ -1,4 +1,4 @@
-/** What every rate limiter must do. */
+/** Conformance suite for rate limiters. */
 import assert from 'node:assert/strict';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { RateLimiter } from '../protocols/infrastructure/limiter/limiter.ts';
@@ -13,22 +13,22 @@ import {
   wrongFields,
 } from './suite.ts';
 
-/** Those of one mesh share their limits. */
+/** A node under test. The nodes of one mesh share their limits. */
 export interface LimitedNode extends AgentNode {
   readonly infrastructure: Pick<Infrastructure, 'rateLimiter'>;
   call(agent: string, message: string): Promise<unknown>;
 }
 
-/** Returns how many of so many requests pass. */
+/** Makes `requests` requests, and returns how many are admitted. */
 const count = (limiter: RateLimiter, requests: number, key?: string): number =>
   numbers(requests).filter(() => limiter.tryAcquire({ key }).allowed).length;
 
-/** No token comes during a test: one in more than a quarter of an hour. */
+/** A rate so low that no token is refilled during a test: one in more than 15 minutes. */
 const slowly = 0.001;
 const here = { id: 'l', scope: 'node' } as const;
 
 export const limiterConformance = suite<MeshSubject<LimitedNode>>({
-  'of 200 requests at once against a limit of 100 exactly 100 pass': async ({ nodes: [{ infrastructure }] }) => {
+  'a burst of 100 admits exactly 100 of 200 requests': async ({ nodes: [{ infrastructure }] }) => {
     const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: slowly, burst: 100 });
     assert.equal(count(limiter, 200), 100);
     const { admitted, refused } = limiter.status();
@@ -41,7 +41,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.equal(limiter.status().keys, 2);
   },
 
-  'what was used comes back with time, and no sooner than it says': async ({ nodes: [{ infrastructure }] }) => {
+  'tokens refill over time, and a refusal reports the wait': async ({ nodes: [{ infrastructure }] }) => {
     const slow = infrastructure.rateLimiter({ ...here, id: 's', requestsPerSecond: 0.01, burst: 2 });
     assert.equal(count(slow, 2), 2);
     const refused = slow.tryAcquire();
@@ -52,14 +52,14 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await limiter.acquire({ tokens: 2 });
   },
 
-  'those who wait pass in the order of their coming': async ({ nodes: [{ infrastructure }] }) => {
+  'waiting requests pass in order of arrival': async ({ nodes: [{ infrastructure }] }) => {
     const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: 200, burst: 1 });
     const order: number[] = [];
     await Promise.all(numbers(20).map((at) => limiter.acquire().then(() => order.push(at))));
     assert.deepEqual(order, numbers(20));
   },
 
-  'nobody waits for ever': async ({ nodes: [{ infrastructure }] }) => {
+  'a wait ends on timeout, full queue, abort or disposal': async ({ nodes: [{ infrastructure }] }) => {
     const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: 0.1, burst: 1, maxQueue: 1 });
     const patient = { timeoutMs: 60_000 };
     await limiter.acquire();
@@ -77,7 +77,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await failure('STOPPED', () => limiter.tryAcquire());
   },
 
-  'what a request really cost is settled afterwards: less, more, or nothing': async ({
+  'a reservation can be settled for less, more or nothing': async ({
     nodes: [{ infrastructure }],
   }) => {
     const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: slowly, burst: 100 });
@@ -97,7 +97,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.equal(count(limiter, 50, 'a'), 0);
   },
 
-  'when one caller is told to wait, all do': async ({ nodes }) => {
+  'a pause on one node applies to all nodes': async ({ nodes }) => {
     const limiters = nodes.map(({ infrastructure }) => infrastructure.rateLimiter({ id: 'l', requestsPerSecond: 100 }));
     const strict = { id: 's', requestsPerSecond: 100, burst: 20, strict: true };
     limiters.push(...nodes.map(({ infrastructure }) => infrastructure.rateLimiter(strict)));
@@ -122,7 +122,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await eventually('all wait again', () => ofFirst.every((limiter) => limiter.status().pausedMs > 0));
   },
 
-  'a strict total is reserved first and spent later, and never exceeded': async ({ nodes }) => {
+  'a strict total is reserved before it is spent, and is never exceeded': async ({ nodes }) => {
     const options = { id: 'l', total: 100, per: 'month', strict: true } as const;
     const limiters = nodes.map(({ infrastructure }) => infrastructure.rateLimiter(options));
     const requests = limiters.flatMap((limiter) => numbers(12).map(() => limiter.reserve({ tokens: 10, wait: false })));
@@ -146,7 +146,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await failure('INVALID_ARGUMENT', limiter.acquire({ tokens: 101 }));
   },
 
-  'a total that is not strict is exceeded by a twentieth at most': async ({ nodes }) => {
+  'a non-strict total is exceeded by at most 5%': async ({ nodes }) => {
     const limiters = nodes.map(({ infrastructure }) =>
       infrastructure.rateLimiter({ id: 'l', total: 200, per: 'month' }),
     );
@@ -162,14 +162,14 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.ok(passed >= 200 && passed <= 210, `${passed} passed`);
   },
 
-  'calls pass the total of their agent': async ({ nodes: [node] }) => {
+  'calls to an agent count against its total': async ({ nodes: [node] }) => {
     await node.register('limited', async () => 'done');
     node.infrastructure.rateLimiter({ id: 'l', total: 2, per: 'month', strict: true, agent: 'limited' });
     for (const _ of numbers(2)) assert.equal(await node.call('limited', ''), 'done');
     await failure('REJECTED', node.call('limited', ''), { reason: 'rate-limited', limit: 'l' });
   },
 
-  'the same options give the same limiter, others are refused': async ({ nodes: [{ infrastructure }] }) => {
+  'equal options return the same limiter, and others are rejected': async ({ nodes: [{ infrastructure }] }) => {
     const options = { id: 'l', requestsPerSecond: 10 };
     const limiter = infrastructure.rateLimiter(options);
     assert.equal(infrastructure.rateLimiter({ ...options }), limiter);
@@ -181,7 +181,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await failure('INVALID_ARGUMENT', () => limiter.tryAcquire({ tokens: Number.NaN }));
   },
 
-  'calls pass the limit of their agent, and no others': async ({ nodes: [node] }) => {
+  'a limit applies only to calls to its agent': async ({ nodes: [node] }) => {
     for (const agent of ['limited', 'free']) await node.register(agent, async () => 'done');
     node.infrastructure.rateLimiter({ ...here, requestsPerSecond: slowly, burst: 2, agent: 'limited' });
     for (const agent of ['limited', 'limited', 'free', 'free', 'free'])
@@ -191,7 +191,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.equal(await node.call('free', ''), 'done');
   },
 
-  'calls wait for their turn where that is wanted': async ({ nodes: [node] }) => {
+  "with whenExceeded 'wait', calls wait for their turn": async ({ nodes: [node] }) => {
     await node.register('limited', async () => 'done');
     const options = { ...here, requestsPerSecond: 100, burst: 1, whenExceeded: 'wait' } as const;
     const limiter = node.infrastructure.rateLimiter({ ...options, agent: { id: 'limited' } });
@@ -200,7 +200,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.equal(limiter.status().admitted, 10);
   },
 
-  'a strict limit gives all nodes together what it has, and no more': async ({ nodes }) => {
+  'a strict limit is never exceeded by all nodes together': async ({ nodes }) => {
     const options = { id: 'l', requestsPerSecond: slowly, burst: 10, strict: true } as const;
     const limiters = nodes.map(({ infrastructure }) => infrastructure.rateLimiter(options));
     const requests = limiters.flatMap((limiter) => numbers(10).map(() => limiter.acquire({ timeoutMs: 1_000 })));
@@ -208,7 +208,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     const passed = results.filter(({ status }) => status === 'fulfilled').length;
     assert.ok(passed <= 10, `${passed} passed`);
     const [limiter] = limiters as [RateLimiter];
-    // A quota that comes too late is lost, so not every one can be counted on; but not all are.
+    // A quota that arrives too late is lost, so any single request may fail. At least one must succeed.
     let served = false;
     for (let key = 0; !served && key < 100; key++) {
       const [first] = await Promise.allSettled([limiter.acquire({ key: `${key}`, timeoutMs: 1_000 })]);
@@ -219,14 +219,14 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.ok((refused.data['retryAfterMs'] as number) > 0);
   },
 
-  'all nodes together have the rate and no more': async ({ nodes }) => {
+  'the shares of all nodes add up to the rate': async ({ nodes }) => {
     const limiters = nodes.map(({ infrastructure }) => infrastructure.rateLimiter({ id: 'l', requestsPerSecond: 100 }));
     const sum = (): number => limiters.reduce((total, limiter) => total + limiter.status().share, 0);
     await eventually('the whole rate is given out', () => sum() >= 98);
     assert.ok(sum() <= 100.001, `${sum()} were given out`);
   },
 
-  'a share that one node does not need is lent to another, within a second or so': async ({ nodes }) => {
+  'unused shares are lent to the node that needs them': async ({ nodes }) => {
     const [limiter] = nodes.map(({ infrastructure }) =>
       infrastructure.rateLimiter({ id: 'l', requestsPerSecond: 100 }),
     );

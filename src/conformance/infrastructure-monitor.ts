@@ -1,4 +1,4 @@
-/** What every implementation of monitors must do. */
+/** Conformance suite for monitors. */
 import assert from 'node:assert/strict';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import {
@@ -14,17 +14,17 @@ export interface MonitorNode extends AgentNode {
   call(agent: string, message: string, options: { readonly method: string }): Promise<unknown>;
 }
 
-/** Returns the monitor as each of three nodes has it. */
+/** Creates the monitor on three nodes. */
 const made = (subject: MeshSubject<MonitorNode>, options: MonitorOptions): readonly [Monitor, Monitor, Monitor] =>
   three(subject).map(({ infrastructure }) => infrastructure.monitor(options)) as [Monitor, Monitor, Monitor];
 
-/** Records 1 to `most`, spread over the monitors, and waits until all of them know of all. */
+/** Records the values 1 to `most`, spread over the monitors, and waits until every monitor has them all. */
 async function measure(monitors: readonly Monitor[], most: number): Promise<void> {
   for (const n of numbers(most)) monitors[n % 3]?.record(n + 1);
   await eventually('all measurements', () => monitors.every((monitor) => monitor.status().samples === most));
 }
 
-/** Relative, as sketches are. */
+/** Asserts equality within 1%, the relative error of the sketches. */
 function assertNear(actual: number | undefined, expected: number): void {
   assert.ok(actual !== undefined && Math.abs(actual / expected - 1) <= 0.0101, `${actual} is not near ${expected}`);
 }
@@ -32,7 +32,7 @@ function assertNear(actual: number | undefined, expected: number): void {
 const own = { id: 'response-time', metric: 'response-time' } as const;
 
 export const monitorConformance = suite<MeshSubject<MonitorNode>>({
-  'percentiles are those of all measurements of all nodes': async (subject) => {
+  'percentiles cover the measurements of all nodes': async (subject) => {
     const monitors = made(subject, own);
     const [one] = monitors;
     assert.deepEqual([one.value, one.percentile(50), one.level], [undefined, undefined, 'ok']);
@@ -47,7 +47,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     }
   },
 
-  'every aggregation': async (subject) => {
+  'every aggregation gives the expected value': async (subject) => {
     const expected = { p50: 50, p90: 90, p95: 95, p99: 99, mean: 50.5, min: 1, max: 100, sum: 5_050, count: 100 };
     for (const aggregation of aggregations) {
       const monitors = made(subject, { ...own, id: aggregation, aggregation });
@@ -62,9 +62,9 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     }
   },
 
-  'measurements count for the window': async (subject) => {
+  'measurements expire at the end of the window': async (subject) => {
     const [one, two] = made(subject, { ...own, windowMs: 1_000, aggregation: 'count' });
-    // Again each time it is looked for: on a slow machine the first may be too old before it is seen.
+    // Record on every poll, because on a slow machine one sample may expire before it is seen.
     await eventually('a measurement', () => {
       one.record(5);
       return two.value !== undefined;
@@ -72,7 +72,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     await eventually('its end', () => one.value === undefined && two.value === undefined);
   },
 
-  'an incident is raised once, heard once by each, and cleared': async (subject) => {
+  'an incident is raised once, reported once to each listener, and cleared': async (subject) => {
     const calls: Alert[] = [];
     await subject.nodes[0].register('pager', { page: (alert: Alert) => void calls.push(alert) });
     const monitors = [
@@ -95,7 +95,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
       [300, 'warning'],
       [900, 'critical'],
     ] as const) {
-      // Again while it is waited for, so that it does not get too old on a slow machine.
+      // Record on every poll, so that the sample does not expire on a slow machine.
       await eventually(`the level ${level}`, () => {
         monitors.at(-1)?.record(value);
         return monitors.every((monitor) => monitor.level === level);
@@ -124,16 +124,16 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     monitor.onAlert(({ level }) => heard.push(level));
     monitor.record(101);
     await eventually('the warning', () => monitor.level === 'warning');
-    // The mean is 98 now: better than the threshold, but not by a tenth.
+    // The mean becomes 98: below the threshold, but by less than 10%.
     monitor.record(95);
     monitor.record(60);
     monitor.record(40);
-    // 74, and that is.
+    // The mean is now 74, which is low enough to clear the warning.
     await eventually('the end', () => monitor.level === 'ok');
     assert.deepEqual(heard, ['warning', 'ok']);
   },
 
-  'calls are measured, by agent': async (subject) => {
+  'call latency is measured per agent': async (subject) => {
     const agents = ['worker', 'idler'];
     for (const agent of agents) await subject.nodes[0].register(agent, { work: () => 'done' });
     const options = { id: 'calls', metric: 'callLatency', agent: 'worker', aggregation: 'count' } as const;
@@ -145,7 +145,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     assert.ok((monitors[0].percentile(99) ?? -1) >= 0);
   },
 
-  'the process measures itself': async ({ nodes: [{ infrastructure }] }) => {
+  'process metrics are recorded automatically': async ({ nodes: [{ infrastructure }] }) => {
     for (const [metric, least] of Object.entries({ cpu: 0, memory: 1_000_000, eventLoopLag: 0 })) {
       const monitor = infrastructure.monitor({ id: metric, metric, aggregation: 'max', scope: 'node' });
       await eventually(metric, () => monitor.value !== undefined);
@@ -153,7 +153,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     }
   },
 
-  'the same again is the same; other options are refused': async ({ nodes: [{ infrastructure }] }) => {
+  'equal options return the same monitor, and others are rejected': async ({ nodes: [{ infrastructure }] }) => {
     const monitor = infrastructure.monitor(own);
     assert.equal(infrastructure.monitor({ ...own }), monitor);
     const { monitors } = infrastructure.status();
@@ -165,7 +165,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     assert.notEqual(infrastructure.monitor({ ...own, aggregation: 'max' }), monitor);
   },
 
-  'options and measurements that are not valid are refused, every field named': async (subject) => {
+  'invalid options and measurements are rejected, naming every field': async (subject) => {
     const [{ infrastructure }] = subject.nodes;
     const wrong = { id: '', metric: 'x', aggregation: 'p42', windowMs: -1 } as never;
     const error = await failure('INVALID_ARGUMENT', () => infrastructure.monitor(wrong));
@@ -175,7 +175,7 @@ export const monitorConformance = suite<MeshSubject<MonitorNode>>({
     await failure('INVALID_ARGUMENT', () => monitor.percentile(101));
   },
 
-  'a node that has stopped makes none': async (subject) => {
+  'a stopped node cannot create monitors': async (subject) => {
     const [{ infrastructure }] = subject.nodes;
     await subject.stop();
     await failure('STOPPED', () => infrastructure.monitor(own));

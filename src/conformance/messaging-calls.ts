@@ -1,4 +1,6 @@
-/** Calls and casts: replies, errors, the three outcomes, deadlines, cancellation, mailboxes, repeats. */
+/**
+ * Cases for calls and casts: replies, errors, the three outcomes, deadlines, cancellation, mailboxes and idempotency.
+ */
 import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
 import type { CallContext } from '../protocols/messaging/messaging.ts';
@@ -8,7 +10,10 @@ import { failure, numbers } from './suite.ts';
 const hour = 3_600_000;
 const patient = { timeoutMs: hour };
 
-/** A handler that runs until its signal aborts. `began` resolves when it has begun, `ended` with the reason of the signal. */
+/**
+ * Returns a handler that runs until its signal aborts. `began` resolves when it starts, and `ended` resolves with the
+ * abort reason.
+ */
 function untilAborted() {
   const began = Promise.withResolvers<void>();
   const ended = Promise.withResolvers<unknown>();
@@ -22,14 +27,14 @@ function untilAborted() {
 }
 
 export const callCases: MessagingCases = {
-  'a call gets the reply of the handler, synchronous or not': async ({ messaging, register }) => {
+  'a call returns the reply of a sync or async handler': async ({ messaging, register }) => {
     await register('sync', (text: string) => text.length);
     await register('async', async (text: string) => text.toUpperCase());
     assert.equal(await messaging.call('sync', 'four'), 4);
     assert.equal(await messaging.call('async', 'four'), 'FOUR');
   },
 
-  'others call the methods of an instance by its class, and nothing else of it': async ({ messaging, register }) => {
+  'only the public methods of a class instance can be called': async ({ messaging, register }) => {
     class Agent extends EventEmitter {
       secret(): string {
         return 'inherited';
@@ -89,7 +94,7 @@ export const callCases: MessagingCases = {
     assert.deepEqual({ ...reply, bytes: [...reply.bytes] }, { ...value, bytes: [...value.bytes] });
   },
 
-  'neither side can change what the other has': async ({ messaging, register }) => {
+  "caller and handler cannot mutate each other's values": async ({ messaging, register }) => {
     const kept = { list: [1], map: new Map([['a', [1]]]), bytes: Uint8Array.of(1), date: new Date(1) };
     const spoil = (value: typeof kept): void => {
       value.list.push(2);
@@ -112,7 +117,7 @@ export const callCases: MessagingCases = {
     assert.deepEqual({ ...(await reply), bytes: [1] }, { ...intact, bytes: [1] });
   },
 
-  'values that cannot travel are refused, on whichever node the agent is': async ({ messaging, register }) => {
+  'unsupported values are rejected, on whichever node the agent is': async ({ messaging, register }) => {
     await register('echo', () => new Set([1]));
     let deep: unknown = 1;
     for (let level = 0; level < 70; level++) deep = [deep];
@@ -123,7 +128,7 @@ export const callCases: MessagingCases = {
     await failure('HANDLER_FAILED', () => messaging.call('echo', 1), { code: 'UNSUPPORTED_VALUE' });
   },
 
-  'large messages and replies arrive whole, and small calls are not held up': async ({ messaging, register }) => {
+  'large messages arrive intact, and do not block small calls': async ({ messaging, register }) => {
     await register('echo', (value: unknown) => value);
     const large = new Uint8Array(2_000_000).fill(7);
     const [echoed, small] = await Promise.all([
@@ -134,7 +139,7 @@ export const callCases: MessagingCases = {
     assert.equal(small, 'small');
   },
 
-  'methods are told apart, and an unknown one is refused': async ({ messaging, register }) => {
+  'calls are dispatched by method, and an unknown method is rejected': async ({ messaging, register }) => {
     await register('counter', { add: ([a = 0, b = 0]: number[]) => a + b, negate: (a: number) => -a });
     assert.equal(await messaging.call('counter', [1, 2], { method: 'add' }), 3);
     assert.equal(await messaging.call('counter', 5, { method: 'negate' }), -5);
@@ -153,7 +158,7 @@ export const callCases: MessagingCases = {
     assert.equal(await Promise.resolve(ref), ref);
   },
 
-  'the handler learns who calls and under which terms': async ({ messaging, register, callerNode }) => {
+  'the handler receives the caller and the call options': async ({ messaging, register, callerNode }) => {
     await register('context', (_message: unknown, context: CallContext) => {
       const { agent, method, callerNode: node, callerAgent, idempotencyKey, trace: parent, signal } = context;
       const terms = { agent, method, callerNode: node, callerAgent, idempotencyKey, trace: parent };
@@ -167,7 +172,7 @@ export const callCases: MessagingCases = {
     assert.ok(remaining > 0 && remaining <= hour);
   },
 
-  'what a handler throws reaches the caller with name and message, without the stack': async (subject) => {
+  "a handler's error reaches the caller with name and message, but no stack": async (subject) => {
     const { messaging, register } = subject;
     await register('fails', {
       throws: () => {
@@ -187,7 +192,7 @@ export const callCases: MessagingCases = {
     assert.equal(JSON.stringify(odd.data).includes('at '), false);
   },
 
-  'a call to nobody is refused, or finds no match': async ({ messaging }) => {
+  'a call to an unknown agent is rejected, or finds no match': async ({ messaging }) => {
     await failure('REJECTED', () => messaging.call('nobody', 1), { reason: 'no-such-agent' });
     await failure('NO_MATCH', () => messaging.call({ capabilities: 'no-such-capability' }, 1));
     await failure('REJECTED', () => messaging.cast('nobody', 1));
@@ -199,7 +204,7 @@ export const callCases: MessagingCases = {
     assert.equal(await messaging.call({ capabilities: 'add' }, [2, 3]), 5);
   },
 
-  'wrong options are refused before anything is sent': async ({ messaging, register }) => {
+  'invalid options are rejected before anything is sent': async ({ messaging, register }) => {
     let calls = 0;
     await register('counted', () => ++calls);
     const options = { timeoutMs: Number.POSITIVE_INFINITY, retries: -1 };
@@ -223,7 +228,7 @@ export const callCases: MessagingCases = {
     assert.ok((await ended) instanceof Error);
   },
 
-  'a caller that names no time gives an agent the time that it states': async ({ messaging, register }) => {
+  'a call without a timeout uses the timeout of the agent': async ({ messaging, register }) => {
     const cast = Promise.withResolvers<number>();
     const methods = {
       left: (_message: unknown, context: CallContext) => context.remainingMs(),
@@ -246,14 +251,14 @@ export const callCases: MessagingCases = {
     assert.match(late.message, /^No answer from 'hurried' within 50 ms\. Raise timeoutMs/);
   },
 
-  'a handler that ignores its deadline does not hold the caller': async ({ messaging, register }) => {
+  'a handler that ignores its deadline does not block the caller': async ({ messaging, register }) => {
     const release = Promise.withResolvers<void>();
     await register('deaf', () => release.promise);
     await failure('UNKNOWN_OUTCOME', () => messaging.call('deaf', 1, { timeoutMs: 20 }));
     release.resolve();
   },
 
-  'cancelling reaches the handler': async ({ messaging, register }) => {
+  'cancelling a call aborts the handler': async ({ messaging, register }) => {
     const { handler, began, ended } = untilAborted();
     await register('long', handler);
     const controller = new AbortController();
@@ -267,7 +272,7 @@ export const callCases: MessagingCases = {
     await failure('NOT_DELIVERED', () => messaging.call('long', 1, options), cancelled);
   },
 
-  'calls made by a handler carry its deadline, its name and its cancellation': async ({ messaging, register }) => {
+  'nested calls inherit deadline and cancellation, and name the caller': async ({ messaging, register }) => {
     const innerAborted = Promise.withResolvers<void>();
     await register('inner', async (message: unknown, context: CallContext) => {
       const seen = { from: context.callerAgent, remaining: context.remainingMs() };
@@ -283,14 +288,14 @@ export const callCases: MessagingCases = {
     const controller = new AbortController();
     const call = messaging.call('outer', 'wait', { signal: controller.signal, ...patient });
     const failed = failure('UNKNOWN_OUTCOME', call);
-    // The inner handler must have begun, or there is nothing to cancel: it answers the call after it in order.
+    // Make sure that the inner handler has started, or there is nothing to cancel. Calls are handled in order.
     await messaging.call('inner', 'now');
     controller.abort();
     await failed;
     await innerAborted.promise;
   },
 
-  'an agent runs so many messages at a time, keeps so many waiting, and refuses the rest': async (subject) => {
+  'an agent enforces its concurrency and mailbox size, and rejects the excess': async (subject) => {
     const { messaging, register } = subject;
     const release = Promise.withResolvers<void>();
     let running = 0;
@@ -311,7 +316,7 @@ export const callCases: MessagingCases = {
     assert.equal(most, 2);
   },
 
-  'with one at a time, messages run in order of arrival': async ({ messaging, register }) => {
+  'with concurrency 1, messages run in order of arrival': async ({ messaging, register }) => {
     const order: number[] = [];
     const handler = async (value: number): Promise<void> => {
       await Promise.resolve();
@@ -322,7 +327,7 @@ export const callCases: MessagingCases = {
     assert.deepEqual(order, numbers(20));
   },
 
-  'an idempotency key runs the handler once, for repeats at the same time and later': async (subject) => {
+  'an idempotency key runs the handler once, for concurrent and later repeats': async (subject) => {
     const { messaging, register } = subject;
     let runs = 0;
     const release = Promise.withResolvers<void>();
@@ -340,7 +345,7 @@ export const callCases: MessagingCases = {
     assert.equal(await messaging.call('once', 1), 3);
   },
 
-  'a repeat gets what was answered, whatever the handler has done with it since': async ({ messaging, register }) => {
+  'a repeat gets the original reply, even if the handler mutated it since': async ({ messaging, register }) => {
     const log: number[] = [];
     await register('log', (entry: number) => {
       log.push(entry);
@@ -352,7 +357,7 @@ export const callCases: MessagingCases = {
     assert.deepEqual(await messaging.call('log', 1, options), [1]);
   },
 
-  'an agent that is unregistered aborts what runs and refuses what waits': async ({ messaging, register }) => {
+  'unregistering aborts running calls and rejects queued ones': async ({ messaging, register }) => {
     const { handler, began } = untilAborted();
     const unregister = await register('leaving', handler, { concurrency: 1 });
     const running = messaging.call('leaving', 1, patient);
@@ -365,7 +370,7 @@ export const callCases: MessagingCases = {
     assert.ok(['agent-gone', 'no-such-agent'].includes(reason), reason);
   },
 
-  'a cast is handed over without waiting for the handler': async ({ messaging, register }) => {
+  'a cast resolves without waiting for the handler': async ({ messaging, register }) => {
     const release = Promise.withResolvers<void>();
     const received = Promise.withResolvers<unknown>();
     await register('sink', async (message: unknown) => {

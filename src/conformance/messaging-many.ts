@@ -1,4 +1,4 @@
-/** One message to many agents: an answer of each, in the order in which they come, and never more under way than allowed. */
+/** Cases for sending one message to many agents: answers, their order, and concurrency limits. */
 import assert from 'node:assert/strict';
 import type { Answer, CallContext } from '../protocols/messaging/messaging.ts';
 import { aborted, type MessagingCases, type MessagingSubject } from './messaging-subject.ts';
@@ -7,7 +7,7 @@ import { failure, numbers } from './suite.ts';
 const matching = { capabilities: 'many' };
 const patient = { timeoutMs: 3_600_000 };
 
-/** Registers agents `agent-0` and so on, which match. */
+/** Registers the agents `agent-0`, `agent-1` and so on, which all meet `matching`. */
 async function registerMany(
   { register }: MessagingSubject,
   count: number,
@@ -21,7 +21,7 @@ async function registerMany(
 const outcomeOf = (answer: Answer): unknown => [answer.agent, answer.ok ? answer.value : answer.error.code];
 
 export const manyCases: MessagingCases = {
-  'each agent that matches answers, in the order in which answers come': async ({ messaging, register }) => {
+  'callAll yields the answer of each matching agent as it arrives': async ({ messaging, register }) => {
     const second = Promise.withResolvers<void>();
     const third = Promise.withResolvers<void>();
     await register('a', () => third.promise.then(() => 'slow'), { capabilities: ['many'] });
@@ -42,7 +42,7 @@ export const manyCases: MessagingCases = {
     ]);
   },
 
-  'a list names the agents; each is asked once, and one that is not there fails': async ({ messaging, register }) => {
+  'callAll calls each listed agent once, and an unknown agent fails': async ({ messaging, register }) => {
     let runs = 0;
     await register('here', () => ++runs);
     const outcomes = await Array.fromAsync(messaging.callAll(['here', 'nobody', 'here'], null), outcomeOf);
@@ -59,7 +59,7 @@ export const manyCases: MessagingCases = {
     assert.equal(runs, 1);
   },
 
-  'no more agents are asked than may be, and none while answers are not read': async (subject) => {
+  'callAll respects its concurrency, and pauses while answers are unread': async (subject) => {
     const { messaging, register } = subject;
     let asked = 0;
     let running = 0;
@@ -73,7 +73,7 @@ export const manyCases: MessagingCases = {
     });
     const answers = messaging.callAll(matching, null, { concurrency: 3 })[Symbol.asyncIterator]();
     await answers.next();
-    // Other calls go back and forth meanwhile; by then all agents that could be asked have been asked.
+    // These round trips give `callAll` time to call every agent that it is allowed to.
     await register('echo', (value: unknown) => value);
     for (let round = 0; round < 50; round++) await messaging.call('echo', round);
     assert.ok(asked <= 3, `${asked} agents were asked for one answer that was read`);
@@ -83,7 +83,7 @@ export const manyCases: MessagingCases = {
     assert.ok(most <= 3, `${most} ran at a time`);
   },
 
-  'leaving cancels the rest, also while an answer is awaited': async ({ messaging, register }) => {
+  'leaving the loop cancels the remaining calls, even during a read': async ({ messaging, register }) => {
     let began = Promise.withResolvers<void>();
     let cancelled = Promise.withResolvers<void>();
     await register('slow', async (_message: unknown, { signal }: CallContext) => {
@@ -120,7 +120,7 @@ export const manyCases: MessagingCases = {
     for (const answer of answers) assert.equal(answer.ok ? undefined : answer.error.data['reason'], 'cancelled');
   },
 
-  'calls to many that a handler makes carry its deadline and its name': async (subject) => {
+  'callAll from a handler inherits its deadline and names it as the caller': async (subject) => {
     const agents = await registerMany(subject, 3, (_message, context) => [context.callerAgent, context.remainingMs()]);
     await subject.register('outer', async (_message: unknown, { mesh }: CallContext) => {
       const answers = await Array.fromAsync(mesh.callAll<[string, number]>(matching, null, patient));
@@ -134,7 +134,7 @@ export const manyCases: MessagingCases = {
       assert.ok(from === 'outer' && remaining <= 10_000, `${from} ${remaining}`);
   },
 
-  'a key holds for each agent by itself, and all get the message as it was': async (subject) => {
+  'an idempotency key applies per agent, and all get the original message': async (subject) => {
     const seen: string[] = [];
     await registerMany(subject, 4, ({ list }: { list: number[] }, { agent }) => void seen.push(`${agent} ${list}`));
     const message = { list: [1] };
@@ -149,7 +149,7 @@ export const manyCases: MessagingCases = {
     assert.deepEqual(seen.sort(), ['agent-0 1', 'agent-1 1', 'agent-2 1', 'agent-3 1']);
   },
 
-  'a limit chooses among those that match': async (subject) => {
+  'a limit selects a subset of the matching agents': async (subject) => {
     const agents = await registerMany(subject, 5, () => undefined);
     const chosen = subject.messaging.callAll(matching, null, { limit: 2, resolve: { exclude: ['agent-0'] } }).agents;
     assert.equal(new Set(chosen).size, 2);
@@ -157,7 +157,7 @@ export const manyCases: MessagingCases = {
     assert.equal(subject.messaging.callAll(matching, null, { limit: 100 }).agents.length, 5);
   },
 
-  'a cast to all tells who has it and who has not': async (subject) => {
+  'castAll reports which agents received the message and which did not': async (subject) => {
     const got = numbers(3).map(() => Promise.withResolvers<unknown>());
     let casts = 0;
     const agents = await registerMany(subject, 3, (message: unknown) => got[casts++]?.resolve(message));
@@ -167,7 +167,7 @@ export const manyCases: MessagingCases = {
     assert.deepEqual(await Promise.all(got.map(({ promise }) => promise)), ['news', 'news', 'news']);
   },
 
-  'what is wrong with the call is said before any agent is asked': async (subject) => {
+  'invalid arguments are rejected before any agent is called': async (subject) => {
     let runs = 0;
     await registerMany(subject, 1, () => ++runs);
     const { messaging } = subject;

@@ -1,4 +1,4 @@
-/** Messages that the schemas of an agent check. */
+/** Cases for validating messages against an agent's schemas. */
 import assert from 'node:assert/strict';
 import * as v from 'valibot';
 import type { CallContext } from '../protocols/messaging/messaging.ts';
@@ -9,7 +9,7 @@ const input = v.object({ question: v.string('must be text'), limit: v.optional(v
 const issues = [{ path: 'question', message: 'must be text' }];
 
 export const schemaCases: MessagingCases = {
-  'a handler gets what its schema returns, and never what the schema refuses': async ({ messaging, register }) => {
+  "a handler receives the schema's output, and never invalid input": async ({ messaging, register }) => {
     const got: unknown[] = [];
     const agent = {
       ask: (message: unknown) => got.push(message),
@@ -34,7 +34,7 @@ export const schemaCases: MessagingCases = {
     assert.equal(got.length, 2);
   },
 
-  'the schema of a handler that is one function checks all its messages, whatever method they name': async ({
+  'the schema of a function handler applies to every method without its own': async ({
     messaging,
     register,
   }) => {
@@ -48,7 +48,7 @@ export const schemaCases: MessagingCases = {
     }
   },
 
-  'a schema may take its time, and a schema that throws is the fault of the agent': async ({ messaging, register }) => {
+  'a schema may be async, and a schema that throws fails the handler': async ({ messaging, register }) => {
     let runs = 0;
     const slow = v.pipeAsync(
       v.string(),
@@ -66,7 +66,7 @@ export const schemaCases: MessagingCases = {
       [1, 'REJECTED', 'HANDLER_FAILED', 2],
     );
     await failure('REJECTED', messaging.call('slow', 'no', key), { issues: [{ path: '', message: 'not that' }] });
-    // What was refused never ran, so its key is free for the message that is right.
+    // The rejected message never ran, so a valid message can reuse its key.
     assert.equal(await messaging.call('slow', 'yes', key), 3);
     assert.equal(await messaging.call('slow', 'yes', key), 3);
   },

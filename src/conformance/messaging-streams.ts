@@ -10,7 +10,7 @@ async function* streamOf(items: Iterable<Value>): AsyncGenerator<Value> {
   yield* items;
 }
 
-/** Reads a stream that fails with this code. Returns the items before, and the error. */
+/** Reads a stream that must fail with this code. Returns the items before the failure, and the error. */
 async function readToFailure(
   code: ErrorCode,
   stream: AsyncIterable<unknown>,
@@ -23,7 +23,7 @@ async function readToFailure(
 }
 
 export const streamCases: MessagingCases = {
-  'a streamed reply gives its items in order': async ({ messaging, register }) => {
+  'a streamed reply yields its items in order': async ({ messaging, register }) => {
     await register('range', async function* (count: number) {
       yield* numbers(count);
     });
@@ -31,7 +31,7 @@ export const streamCases: MessagingCases = {
     assert.deepEqual(await Array.fromAsync(messaging.stream('range', 0)), []);
   },
 
-  'a method that streams is read by reference': async ({ messaging, register }) => {
+  'a streaming method can be called through a reference': async ({ messaging, register }) => {
     const api = {
       async *words(text: string) {
         yield* text.split(' ');
@@ -47,7 +47,7 @@ export const streamCases: MessagingCases = {
     assert.deepEqual(await Array.fromAsync(messaging.stream('plain', 1)), [2]);
   },
 
-  'a call to a handler that streams fails and says so': async ({ messaging, register }) => {
+  'a plain call to a streaming handler fails with a clear reason': async ({ messaging, register }) => {
     let began = false;
     await register('streams', async function* () {
       began = true;
@@ -66,7 +66,7 @@ export const streamCases: MessagingCases = {
     assert.deepEqual(await Array.fromAsync(doubled), expected);
   },
 
-  'neither side can change the items of the other': async ({ messaging, register }) => {
+  "caller and handler cannot mutate each other's items": async ({ messaging, register }) => {
     const items = [{ list: [1] }, { list: [2] }];
     await register('changer', async function* (_message: unknown, { input }: CallContext) {
       for await (const item of input) (item as { list: number[] }).list.push(0);
@@ -77,7 +77,7 @@ export const streamCases: MessagingCases = {
     assert.deepEqual(items, [{ list: [1] }, { list: [2] }]);
   },
 
-  'input is read to a single reply': async ({ messaging, register }) => {
+  'a handler can consume an input stream and return a single reply': async ({ messaging, register }) => {
     await register('sum', async (_message: unknown, { input }: CallContext) => {
       let sum = 0;
       for await (const item of input) sum += item as number;
@@ -87,7 +87,7 @@ export const streamCases: MessagingCases = {
     assert.deepEqual(await Array.fromAsync(sum), [5_050]);
   },
 
-  'a reader that stops reading stops the producer': async ({ messaging, register }) => {
+  'a reader that pauses applies backpressure to the producer': async ({ messaging, register }) => {
     let produced = 0;
     await register('firehose', async function* () {
       for (;;) {
@@ -97,7 +97,7 @@ export const streamCases: MessagingCases = {
     });
     const stream = messaging.stream('firehose', null)[Symbol.asyncIterator]();
     await stream.next();
-    // Other calls go back and forth meanwhile; whatever could be produced by then has been.
+    // These round trips give the producer time to fill every buffer.
     await register('echo', (value: unknown) => value);
     for (let round = 0; round < 50; round++) await messaging.call('echo', round);
     assert.ok(produced < 200, `${produced} items were made for one that was read`);
@@ -127,12 +127,12 @@ export const streamCases: MessagingCases = {
     assert.deepEqual([items, data['name']], [[1, 2], 'TypeError']);
   },
 
-  'a stream to nobody is refused': async ({ messaging }) => {
+  'a stream to an unknown agent is rejected': async ({ messaging }) => {
     const stream = Array.fromAsync(messaging.stream('nobody', null));
     await failure('REJECTED', stream, { reason: 'no-such-agent' });
   },
 
-  'each item has its deadline': async ({ messaging, register }) => {
+  'the deadline applies to each item': async ({ messaging, register }) => {
     const told = Promise.withResolvers<void>();
     await register('stuck', async function* (_message: unknown, { signal }: CallContext) {
       yield 1;
@@ -145,7 +145,7 @@ export const streamCases: MessagingCases = {
     await told.promise;
   },
 
-  'a caller that names no time gives each item the time that the agent states': async ({ messaging, register }) => {
+  'without a timeout, each item gets the timeout of the agent': async ({ messaging, register }) => {
     const stuck = async function* () {
       yield 1;
       await new Promise(() => undefined);
@@ -177,7 +177,7 @@ export const streamCases: MessagingCases = {
     assert.deepEqual(await iterator.next(), { done: true, value: undefined });
   },
 
-  'an input that throws throws at the handler, which decides what becomes of the stream': async (subject) => {
+  'an error in the input stream is thrown in the handler, which may catch it': async (subject) => {
     const { messaging, register } = subject;
     await register('reader', async (isPatient: boolean, { input }: CallContext) => {
       try {

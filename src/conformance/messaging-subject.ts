@@ -1,11 +1,11 @@
-/** What the cases of messaging are given. */
+/** The subject of the messaging suite. */
 import { once } from 'node:events';
 import type { AgentMetadata } from '../crdt/registry-record.ts';
 import type { NodeId } from '../node-id.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { Cases, ConformanceSubject } from './suite.ts';
 
-/** A caller, and a place where agents run: the same node, or another one of the same mesh. */
+/** A calling node and a node that hosts agents. They may be the same node, or two nodes of one mesh. */
 export interface MessagingSubject extends ConformanceSubject {
   /** The messaging under test, on the caller's node. */
   readonly messaging: Messaging;

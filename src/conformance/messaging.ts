@@ -1,4 +1,4 @@
-/** What every `Messaging` must do. */
+/** Conformance suite for `Messaging`. */
 import { callCases } from './messaging-calls.ts';
 import { manyCases } from './messaging-many.ts';
 import { schemaCases } from './messaging-schemas.ts';

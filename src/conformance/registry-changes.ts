@@ -1,4 +1,4 @@
-/** Registering, updating, unregistering, batches, and the end. */
+/** Cases for registering, updating, unregistering, batches and stopping. */
 import assert from 'node:assert/strict';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { BatchOperation, BatchResult } from '../protocols/registry/registry.ts';
@@ -12,12 +12,12 @@ const register = (id: string, ...capabilities: string[]): BatchOperation => ({
   metadata: { capabilities },
 });
 
-/** What became of each operation: `ok`, `skipped`, or the code of its error. */
+/** Returns the outcome of each operation: `ok`, `skipped`, or its error code. */
 const outcomes = ({ results }: BatchResult): unknown[] =>
   results.map((row) => (row.ok ? 'ok' : row.skipped ? 'skipped' : (row.error as { code?: string }).code));
 
 export const registrationCases: RegistryCases = {
-  'a registration is there when the call returns, with every default filled in': async ({ registry, self, zone }) => {
+  'a registration is visible immediately, with all defaults applied': async ({ registry, self, zone }) => {
     const registration = await registry.register('planner', handler, { capabilities: ['plan'] });
     const record = registry.lookup('planner') ?? assert.fail('not registered');
     assert.deepEqual([registration.id, registration.active], ['planner', true]);
@@ -43,7 +43,7 @@ export const registrationCases: RegistryCases = {
     });
   },
 
-  'metadata may be left out, and a handler may be an instance of a class that has methods': async ({ registry }) => {
+  'metadata is optional, and a handler may be a class instance with methods': async ({ registry }) => {
     class Planner {
       readonly goals = [];
       plan(): void {}
@@ -67,7 +67,7 @@ export const registrationCases: RegistryCases = {
     }
   },
 
-  'everything given is kept': async ({ registry }) => {
+  'all metadata is stored': async ({ registry }) => {
     const limits = { tokens: 4096n, since: new Date(0) };
     const metadata = {
       description: 'Plans ahead',
@@ -88,7 +88,7 @@ export const registrationCases: RegistryCases = {
     assert.deepEqual(rest, { ...metadata, capabilities: ['plan', 'search'], strong: undefined });
   },
 
-  'a record is frozen, and nothing of what was given is shared with it': async ({ registry }) => {
+  'a record is frozen, and shares no objects with the given metadata': async ({ registry }) => {
     const capabilities = ['plan'];
     const custom = { list: ['a'], map: new Map([['a', ['b']]]) };
     await registry.register('planner', handler, { capabilities, custom });
@@ -111,7 +111,7 @@ export const registrationCases: RegistryCases = {
     }
   },
 
-  'a live id registered again is refused, and the original untouched': async ({ registry, self }) => {
+  'registering a live id again is rejected, and leaves the original intact': async ({ registry, self }) => {
     const first = await registry.register('planner', handler, { capabilities: ['plan'] });
     const again = registry.register('planner', handler, { capabilities: ['usurp'] });
     assert.deepEqual((await failure('ALREADY_REGISTERED', again)).data, { id: 'planner', node: self });
@@ -120,7 +120,7 @@ export const registrationCases: RegistryCases = {
     assert.equal(first.active, true);
   },
 
-  'of two racers for one id exactly one wins, and it survives': async ({ registry }) => {
+  'exactly one of several concurrent registrations of an id wins': async ({ registry }) => {
     const racers = await Promise.allSettled(
       ['a', 'b', 'c'].map((name) => registry.register('planner', handler, { capabilities: [name] })),
     );
@@ -135,7 +135,7 @@ export const registrationCases: RegistryCases = {
     assert.equal(registry.lookup('planner')?.version, '2');
   },
 
-  'one error names everything that is wrong': async ({ registry }) => {
+  'one error names every invalid field': async ({ registry }) => {
     const wrong = { health: 'poorly', zone: '', capacity: { cpu: -1 }, color: 'red' } as never;
     const error = await failure('INVALID_METADATA', () => registry.register('planner', handler, wrong));
     const fields = ['capacity.cpu', 'color', 'health', 'zone'];
@@ -150,7 +150,7 @@ export const registrationCases: RegistryCases = {
     assert.equal(registry.count(), 0);
   },
 
-  'an update replaces the given fields, keeps the others and the claim': async ({ registry }) => {
+  'an update replaces the given fields, and keeps the others and the claim': async ({ registry }) => {
     const registration = await registry.register('planner', handler, { capabilities: ['plan'], kind: 'worker' });
     const before = registration.record;
     await registration.update({ capacity: { cpu: 0.5 }, version: '2' });
@@ -181,7 +181,7 @@ export const registrationCases: RegistryCases = {
     assert.deepEqual(ids(registry.query({ health: 'healthy', capabilities: 'kept' })), ['planner']);
   },
 
-  'unregistered is gone from every index, with one down event, and may be registered again': async (subject) => {
+  'unregistering clears every index, emits one down event, and frees the id': async (subject) => {
     const { registry, self, zone } = subject;
     const registration = await registry.register('planner', handler, { capabilities: ['plan'], kind: 'worker' });
     const events = registry.watch()[Symbol.asyncIterator]();
@@ -226,7 +226,7 @@ export const registrationCases: RegistryCases = {
     assert.equal(registry.count({ version: '2' }), 2);
   },
 
-  "a batch with onError 'continue' lands the good rows and says which failed and why": async ({ registry }) => {
+  "a batch with onError 'continue' applies valid rows and reports the others": async ({ registry }) => {
     const landed = await registry.batch([
       register('a'),
       register('a'),
@@ -263,7 +263,7 @@ export const registrationCases: RegistryCases = {
     assert.deepEqual(words(await take(events, 2)), ['up planner', 'up last']);
   },
 
-  'a stopped registry says so': async ({ registry, stop }) => {
+  'a stopped registry throws STOPPED': async ({ registry, stop }) => {
     const registration = await registry.register('planner', handler, { capabilities: [] });
     await stop();
     assert.equal(registration.active, false);

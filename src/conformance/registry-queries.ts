@@ -5,7 +5,7 @@ import type { Registry } from '../protocols/registry/registry.ts';
 import { handler, ids, type RegistryCases } from './registry-subject.ts';
 import { failure, numbers } from './suite.ts';
 
-/** Four agents that differ in everything. */
+/** Four agents with different metadata. */
 const metadata = {
   a: {
     capabilities: ['sum', 'plan'],
@@ -31,7 +31,7 @@ async function populate(registry: Registry): Promise<void> {
 
 type Expectation = readonly [criteria: Criteria, expected: string];
 
-/** Object style, then tuple style, then what both have in common with neither. */
+/** Criteria in object and tuple style, each with the ids that it must match. */
 const expectations: readonly Expectation[] = [
   [{}, 'abcd'],
   [[], 'abcd'],
@@ -78,7 +78,7 @@ const expectations: readonly Expectation[] = [
 ];
 
 export const queryCases: RegistryCases = {
-  'criteria of both styles find what they say, in order of ids, and count it': async ({ registry }) => {
+  'object and tuple criteria match and count the right agents, ordered by id': async ({ registry }) => {
     await populate(registry);
     for (const [criteria, expected] of expectations) {
       const name = JSON.stringify(criteria, (_, value) => (typeof value === 'bigint' ? `${value}n` : value));
@@ -88,7 +88,7 @@ export const queryCases: RegistryCases = {
     assert.equal(ids(registry.query()).join(''), 'abcd');
   },
 
-  'a missing field never matches an ordering, nor does one of another type': async ({ registry }) => {
+  'a missing field, or one of another type, never matches a comparison': async ({ registry }) => {
     await populate(registry);
     const paths = { 'capacity.gpu': 0, 'custom.no.such.path': 0, 'custom.cpu': 0, capabilities: 'a', 'custom.big': 5 };
     for (const [path, value] of Object.entries(paths)) {
@@ -100,7 +100,7 @@ export const queryCases: RegistryCases = {
     assert.equal(registry.count([['capacity.gpu', [1], 'notIn']]), 4);
   },
 
-  'malformed criteria are one typed error that names each mistake, and the registry goes on': async ({ registry }) => {
+  'malformed criteria throw one error that names each mistake': async ({ registry }) => {
     await populate(registry);
     const cyclic: Record<string, unknown> = {};
     cyclic['zone'] = cyclic;
@@ -170,7 +170,7 @@ export const queryCases: RegistryCases = {
     assert.equal(registry.count(), 4);
   },
 
-  'paths into prototypes find nothing and harm nothing': async ({ registry }) => {
+  'paths into prototypes match nothing and pollute nothing': async ({ registry }) => {
     await populate(registry);
     for (const path of ['custom.__proto__', 'custom.constructor.name', 'capabilities.length.x'] as const) {
       assert.deepEqual(registry.query([[path, null, 'neq']]), [], path);
@@ -185,7 +185,7 @@ export const queryCases: RegistryCases = {
     assert.equal(({} as { admin?: boolean }).admin, undefined);
   },
 
-  'results are ordered and limited as asked, and are the callers to keep': async ({ registry }) => {
+  'results follow orderBy and limit, and the caller may mutate them': async ({ registry }) => {
     await populate(registry);
     const order = (...args: Parameters<typeof registry.query>): string => ids(registry.query(...args)).join('');
     for (const [options, expected] of [
@@ -207,7 +207,7 @@ export const queryCases: RegistryCases = {
     assert.equal(order({ zone: 'us-1' }), 'cd');
   },
 
-  'scopes leave out what is elsewhere': async ({ registry, self, zone }) => {
+  'a scope excludes the agents outside it': async ({ registry, self, zone }) => {
     await registry.register('here', handler, { capabilities: ['x'] });
     await registry.register('there', handler, { capabilities: ['x'], zone: `${zone}-other` });
     assert.deepEqual(ids(registry.query({ capabilities: 'x' }, { scope: 'cluster' })), ['here', 'there']);
@@ -218,9 +218,9 @@ export const queryCases: RegistryCases = {
     assert.equal(registry.resolve({ capabilities: 'x' }, { scope: 'zone' })?.id, 'here');
   },
 
-  '10,000 agents answer lists and queries': async ({ registry }) => {
+  'listing and queries work with 10,000 agents': async ({ registry }) => {
     const total = 10_000;
-    // Not in order of ids, which would be the easy case.
+    // Shuffled, because registering in id order would be the easy case.
     const names = numbers(total).map((at) => `agent-${(at * 7919) % total}`);
     const { status } = await registry.batch(
       names.map((id, at) => {

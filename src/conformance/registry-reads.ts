@@ -1,16 +1,16 @@
-/** Choosing one agent, and watching. */
+/** Cases for `resolve` and `watch`. */
 import assert from 'node:assert/strict';
 import { builtInStrategies } from '../crdt/registry-queries.ts';
 import type { Registry, RegistryEvent } from '../protocols/registry/registry.ts';
 import { handler, ids, type RegistryCases, take, words } from './registry-subject.ts';
 import { failure, numbers } from './suite.ts';
 
-/** Returns the ids that `resolve` gave in `times` tries, each once. */
+/** Calls `resolve` repeatedly, and returns the distinct ids. */
 const resolved = (registry: Registry, times: number, ...args: Parameters<Registry['resolve']>): unknown[] =>
   [...new Set(numbers(times).map(() => registry.resolve(...args)?.id))].sort();
 
 export const readCases: RegistryCases = {
-  'resolve by id finds the agent, whatever its health, unless it is left out': async ({ registry }) => {
+  'resolve by id ignores health, but honours exclude': async ({ registry }) => {
     await registry.register('sick', handler, { capabilities: [], health: 'unhealthy' });
     assert.equal(registry.resolve('sick')?.id, 'sick');
     assert.equal(registry.resolve('sick', { exclude: ['sick'] }), undefined);
@@ -29,7 +29,7 @@ export const readCases: RegistryCases = {
     }
   },
 
-  'nearestHealthy prefers the healthy and then the own zone; sameZone stays in it': async ({ registry, zone }) => {
+  'nearestHealthy ranks health above zone; sameZone stays in the zone': async ({ registry, zone }) => {
     const far = `${zone}-far`;
     const near = await registry.register('near', handler, { capabilities: ['x'] });
     await registry.register('far', handler, { capabilities: ['x'], zone: far });
@@ -39,7 +39,7 @@ export const readCases: RegistryCases = {
     assert.equal(registry.resolve({ zone: far }, { strategy: 'sameZone' }), undefined);
   },
 
-  'roundRobin gives each its turn, for each criteria by itself, while agents come and go': async ({ registry }) => {
+  'roundRobin rotates per criteria, even as agents come and go': async ({ registry }) => {
     const register = (id: string) => registry.register(id, handler, { capabilities: ['x'], kind: 'k' });
     const [, b] = await Promise.all(['a', 'b', 'c'].map(register));
     const next = (criteria = {}): string | undefined => registry.resolve(criteria, { strategy: 'roundRobin' })?.id;
@@ -54,13 +54,13 @@ export const readCases: RegistryCases = {
   'random and leastLoaded reach every agent': async ({ registry }) => {
     const metadata = { capabilities: ['x'], capacity: { cpu: 1 } };
     for (const id of ['a', 'b', 'c']) await registry.register(id, handler, metadata);
-    // The chance that one of three stays out of 400 fair draws is below 10^-69.
+    // The probability that 400 fair draws miss one of three agents is below 10^-69.
     for (const strategy of ['random', 'leastLoaded'] as const) {
       assert.deepEqual(resolved(registry, 400, {}, { strategy }), ['a', 'b', 'c'], strategy);
     }
   },
 
-  'an own strategy gets the candidates in order and its choice is taken': async ({ registry, self, zone }) => {
+  'a custom strategy gets sorted candidates, and its choice is used': async ({ registry, self, zone }) => {
     for (const id of ['b', 'a']) await registry.register(id, handler, { capabilities: ['x'] });
     const chosen = registry.resolve(
       { capabilities: 'x' },
@@ -84,7 +84,7 @@ export const readCases: RegistryCases = {
     await failure('INVALID_ARGUMENT', () => registry.resolve({}, { strategy: 'best' as never }));
   },
 
-  'watch tells what is there, then each change of the matching set': async ({ registry }) => {
+  'watch yields the current matches, then each change': async ({ registry }) => {
     const first = await registry.register('first', handler, { capabilities: ['x'] });
     const events = registry.watch({ capabilities: 'x', health: 'healthy' })[Symbol.asyncIterator]();
     assert.deepEqual(words(await take(events, 1)), ['up first']);
@@ -126,7 +126,7 @@ export const readCases: RegistryCases = {
     assert.equal((await waiting).done, true);
   },
 
-  'a slow watcher gets the newest state of each agent, not every step to it': async ({ registry }) => {
+  'a slow watcher gets only the newest state of each agent': async ({ registry }) => {
     const register = (id: string) => registry.register(id, handler, { capabilities: [], capacity: { load: 0 } });
     const [kept, gone] = [await register('kept'), await register('gone')];
     const events = registry.watch()[Symbol.asyncIterator]();

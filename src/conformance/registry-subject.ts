@@ -1,4 +1,4 @@
-/** What the cases of the registry are given, and how they write down what they see. */
+/** The subject of the registry suite, and helpers for its cases. */
 import assert from 'node:assert/strict';
 import type { AgentRecord } from '../crdt/registry-record.ts';
 import type { NodeId } from '../node-id.ts';
@@ -32,6 +32,6 @@ export async function take(events: AsyncIterator<RegistryEvent>, count: number):
   return taken;
 }
 
-/** Events in a few words each, to compare: `up planner`, `down planner unregistered`. */
+/** Formats events for comparison: `up planner`, `down planner unregistered`. */
 export const words = (events: readonly RegistryEvent[]): string[] =>
   events.map((event) => `${event.type} ${event.record.id}${event.type === 'down' ? ` ${event.reason}` : ''}`);

@@ -1,10 +1,10 @@
-/** What agents say of their methods, and agents as tools of an LLM. */
+/** Cases for method descriptions, and for agents as tools of an LLM. */
 import assert from 'node:assert/strict';
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
 import { handler, type RegistryCases } from './registry-subject.ts';
 import { failure, wrongFields } from './suite.ts';
 
-/** A schema that accepts everything and gives that JSON Schema. */
+/** Returns a schema that accepts everything and converts to the given JSON Schema. */
 const schemaWith = (json: () => Record<string, unknown>): StandardSchemaV1 & StandardJSONSchemaV1 => ({
   '~standard': {
     version: 1,
@@ -18,7 +18,7 @@ const input = schemaWith(() => ({ $schema: 'https://json-schema.org/draft/2020-1
 const researcher = { ask: handler, stop: handler };
 
 export const toolCases: RegistryCases = {
-  'descriptions of methods are in the record, with the JSON Schema of their input': async ({ registry }) => {
+  'a record holds method descriptions and the JSON Schema of their input': async ({ registry }) => {
     const methods = { ask: { description: 'Answers one question', input }, stop: { description: 'Stops' } };
     const ada = await registry.register('ada', researcher, { description: 'Reads sources', methods });
     const asked = { description: 'Answers one question', inputSchema: question };
@@ -30,7 +30,7 @@ export const toolCases: RegistryCases = {
     assert.deepEqual(registry.lookup('function')?.inputSchema, question);
   },
 
-  'what is wrong with a description of methods is named': async ({ registry }) => {
+  'errors name the invalid parts of method descriptions': async ({ registry }) => {
     const broken = schemaWith(() => {
       throw new Error('no word for it');
     });
@@ -54,7 +54,7 @@ export const toolCases: RegistryCases = {
     assert.equal(registry.count(), 0);
   },
 
-  'agents that describe their methods are tools': async ({ registry }) => {
+  'agents that describe their methods are listed as tools': async ({ registry }) => {
     const methods = { ask: { description: 'Answers', input }, stop: { description: 'Stops' } };
     await registry.register('ada', researcher, { kind: 'team', description: 'Reads', methods });
     await registry.register('short', handler, { kind: 'team', description: 'Shortens', input });

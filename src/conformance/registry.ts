@@ -1,4 +1,4 @@
-/** What every `Registry` must do. One of the cases registers 10,000 agents. */
+/** Conformance suite for `Registry`. One of its cases registers 10,000 agents. */
 import { registrationCases } from './registry-changes.ts';
 import { queryCases } from './registry-queries.ts';
 import { readCases } from './registry-reads.ts';

@@ -1,36 +1,38 @@
-/** What all conformance suites share: how cases are declared, what a case waits for, and which failure it expects. */
+/** Helpers shared by all conformance suites: declaring cases, waiting for conditions, and expecting errors. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, type ErrorData, QuorateError } from '../errors.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 
-/** What a suite is given to test an implementation with. */
+/** Connects a suite to a test runner and to the implementation under test. */
 export interface ConformanceOptions<Subject extends ConformanceSubject> {
   /** Declares one test: `test` or `it` of nearly any runner. */
   readonly test: (name: string, body: () => Promise<void>) => unknown;
-  /** Makes a new subject for each case. Nothing has happened in it yet. */
+  /** Creates a fresh, empty subject for each case. */
   readonly create: () => Promise<Subject>;
 }
 
 export interface ConformanceSubject {
-  /** Must be idempotent: called at the end of each case, and by cases about stopping before that. */
+  /** Must be idempotent. It is called after each case, and cases about stopping also call it earlier. */
   stop(): Promise<void>;
 }
 
-/** Nodes of one mesh. Where there are fewer than a case needs, one stands for several. */
+/** The nodes of one mesh. If a case needs more nodes than there are, it uses some of them in several roles. */
 export interface MeshSubject<Node> extends ConformanceSubject {
   readonly nodes: readonly [Node, ...Node[]];
 }
 
 /** A node on which cases register agents. */
 export interface AgentNode {
-  /** Registers an agent here, by default one that answers nothing. Resolves when all nodes know of it. */
+  /**
+   * Registers an agent on this node, by default with a handler that returns nothing. Resolves when all nodes see it.
+   */
   register(agent: string, handler?: AgentHandler): Promise<unknown>;
 }
 
 export type Cases<Subject> = Readonly<Record<string, (subject: Subject) => Promise<void>>>;
 
-/** Returns the function that declares each case as a test with a subject of its own. */
+/** Returns a function that declares each case as a test with its own subject. */
 export function suite<Subject extends ConformanceSubject>(
   cases: Cases<Subject>,
 ): (options: ConformanceOptions<Subject>) => void {
@@ -56,9 +58,7 @@ export const three = <Node>(subject: MeshSubject<Node>): [Node, Node, Node] => [
   nodeAt(subject, 2),
 ];
 
-/**
- * Returns the error with that code that `action`, or the promise, ends with. `data`: what the error must say, among other things.
- */
+/** Asserts that `action` fails with this code, and returns the error. The error's data must include `data`. */
 export async function failure(
   code: ErrorCode,
   action: Promise<unknown> | (() => unknown),
@@ -76,10 +76,10 @@ export async function failure(
   assert.fail(`expected ${code}, but it succeeded with ${String(result)}`);
 }
 
-/** Returns the names of the fields that an error calls wrong. */
+/** Returns the sorted names of the fields that an error reports as invalid. */
 export const wrongFields = ({ data }: QuorateError): string[] => Object.keys(data['fields'] as object).sort();
 
-/** Far longer than anything takes that works, on a machine that is busy with others. Milliseconds. */
+/** A timeout far longer than any working operation takes, even on a busy machine. Milliseconds. */
 export const generousMs = 60_000;
 
 /** Waits until `holds` returns true. */
@@ -91,5 +91,5 @@ export async function eventually(what: string, holds: () => boolean | Promise<bo
   }
 }
 
-/** Returns the numbers from 0 on. */
+/** Returns the integers from 0 to `count - 1`. */
 export const numbers = (count: number): number[] => [...Array(count).keys()];

@@ -1,4 +1,4 @@
-/** What every `Variables` of nodes with coordination must do about values that all agree on. */
+/** Conformance suite for agreed values of `Variables`. The nodes must have coordination. */
 import assert from 'node:assert/strict';
 import type { Variable } from '../protocols/variables/variables.ts';
 import { failure, generousMs, numbers, suite } from './suite.ts';
@@ -28,7 +28,7 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
     assert.equal(first.explain().source, 'agreed');
   },
 
-  'of many who change it at once from one version, one does': async (subject) => {
+  'exactly one of several concurrent compare-and-set writes succeeds': async (subject) => {
     const all = quotas(subject, 'strong');
     const outcomes = await Promise.allSettled(
       numbers(4).map((value) => all[value % all.length]?.set(value, { ifVersion: 0, ...patient })),
@@ -38,7 +38,7 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
     await allShow(all, winners[0] as number);
   },
 
-  'a strong variable is not weighed': async (subject) => {
+  'a strong variable rejects weights, reports and node scope': async (subject) => {
     const [first] = quotas(subject, 'strong');
     await failure('INVALID_ARGUMENT', () => first.set(1, { weight: 1 }));
     await failure('INVALID_ARGUMENT', () => first.report(1));
@@ -46,7 +46,7 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
     await failure('INVALID_ARGUMENT', () => variables.integer('here', { ...terms, sync: 'strong', scope: 'node' }));
   },
 
-  'an agreed value stands until somebody contributes anew': async (subject) => {
+  'an agreed value applies until a node contributes again': async (subject) => {
     const all = quotas(subject, 'eventual');
     const [first] = all;
     const last = all.at(-1) as Variable<number>;
@@ -65,7 +65,7 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
     await allShow(all, 60);
   },
 
-  'without a value, what is shown is agreed on; out of range is refused': async (subject) => {
+  'coordinate defaults to the current value, and rejects values out of range': async (subject) => {
     const [first] = quotas(subject, 'eventual');
     await first.set(40);
     await first.coordinate(strong);

@@ -1,4 +1,4 @@
-/** What every `Variables` must do. */
+/** Conformance suite for `Variables`. */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../node-id.ts';
 import type { NumberOptions } from '../protocols/variables/variable-options.ts';
@@ -10,10 +10,10 @@ export interface VariablesNode {
   readonly variables: Variables;
 }
 
-/** All nodes are in one zone. */
+/** All nodes must be in one zone. */
 export type VariablesSubject = MeshSubject<VariablesNode>;
 
-/** The variable as each node has it. */
+/** One variable, as defined on each node. */
 export type Defined<T> = readonly [Variable<T>, ...Variable<T>[]];
 
 export const define = <T>({ nodes }: VariablesSubject, make: (variables: Variables) => Variable<T>): Defined<T> =>
@@ -28,7 +28,7 @@ const floats = (subject: VariablesSubject, options: Partial<NumberOptions> = {})
   define(subject, (variables) => variables.float('temperature', { ...temperature, ...options }));
 
 export const variablesConformance = suite<VariablesSubject>({
-  'the default is shown until somebody contributes, and when nobody does any more': async (subject) => {
+  'a variable has its default value while there are no contributions': async (subject) => {
     const all = floats(subject);
     const [first] = all;
     assert.deepEqual([first.value, first.version, first.explain().source], [0.7, 0, 'default']);
@@ -42,7 +42,7 @@ export const variablesConformance = suite<VariablesSubject>({
     await allShow(all, 0.7);
   },
 
-  'numbers are clamped, refused or wrapped, and brought to the grid': async ({ nodes: [{ variables }] }) => {
+  'numbers are clamped, rejected or wrapped, and rounded to the step': async ({ nodes: [{ variables }] }) => {
     const clamped = variables.float('clamped', { ...temperature, step: 0.1 });
     const strict = variables.integer('strict', { min: 1, max: 5, default: 3, outOfRange: 'reject' });
     const hour = variables.integer('hour', { min: 0, max: 23, default: 0, outOfRange: 'wrap' });
@@ -63,7 +63,7 @@ export const variablesConformance = suite<VariablesSubject>({
     await failure('INVALID_ARGUMENT', () => clamped.set(Number.NaN));
   },
 
-  'a mean is weighted by what was asked for and by performance': async (subject) => {
+  'the mean is weighted by both weight and performance': async (subject) => {
     const all = floats(subject);
     const [first, second] = all;
     await first.set(0.5, { weight: 0.5 });
@@ -73,14 +73,14 @@ export const variablesConformance = suite<VariablesSubject>({
     if (second === undefined) return;
     await second.set(1.5);
     second.report(0.4);
-    // (0.5 × 0.4 + 1.5 × 0.4) / 0.8: a half of the weight and twice the performance.
+    // (0.5 × 0.4 + 1.5 × 0.4) / 0.8: the first node has half the weight and twice the performance.
     await allShow(all, 1);
     const { counted, rule } = second.explain();
     assert.equal(rule, 'weightedAverageByPerformance');
     assert.deepEqual([counted.length, counted[0]?.share, counted[1]?.share], [2, 0.5, 0.5]);
   },
 
-  'a node that reports without a contribution makes what is shown its own': async ({ nodes: [{ variables }] }) => {
+  'a report without a contribution contributes the current value': async ({ nodes: [{ variables }] }) => {
     const variable = variables.float('temperature', temperature);
     variable.report(0.9);
     const [own] = variable.contributions();
@@ -92,7 +92,7 @@ export const variablesConformance = suite<VariablesSubject>({
     await failure('INVALID_ARGUMENT', () => variable.set(1, { ifVersion: 1 }));
   },
 
-  'each rule gives what its name says': async (subject) => {
+  'the rules max, min, median and lastWriter give the expected values': async (subject) => {
     const rules = { max: 1.5, min: 0.25, median: 0.875, lastWriter: 1.5 } as const;
     for (const [resolve, expected] of Object.entries(rules) as [keyof typeof rules, number][]) {
       const all = define(subject, (variables) => variables.float(`by ${resolve}`, { ...temperature, resolve }));
@@ -104,7 +104,7 @@ export const variablesConformance = suite<VariablesSubject>({
     }
   },
 
-  'a rule of the application is given all contributions in order': async (subject) => {
+  'a custom rule receives all contributions, ordered by node': async (subject) => {
     const spread = {
       name: 'spread',
       resolve: (all: readonly { readonly value: number; readonly node: NodeId }[]): number => {
@@ -119,7 +119,7 @@ export const variablesConformance = suite<VariablesSubject>({
     await allShow(all, all.length === 1 ? 0 : 0.75);
   },
 
-  'choices and booleans by majority; a value that is not a choice is refused': async (subject) => {
+  'choices and booleans follow the majority, and an unknown choice is rejected': async (subject) => {
     const choices = ['small', 'large'] as const;
     const models = define(subject, (variables) => variables.choice('model', { choices, default: 'small' }));
     const flags = define(subject, (variables) => variables.boolean('enabled'));
@@ -130,7 +130,7 @@ export const variablesConformance = suite<VariablesSubject>({
     await failure('OUT_OF_RANGE', () => models[0].set('huge' as never), { choices });
   },
 
-  'a choice is left only for one that is better by the threshold': async ({ nodes: [{ variables }] }) => {
+  'a choice switches only as its threshold and cooldown allow': async ({ nodes: [{ variables }] }) => {
     const terms = { choices: ['a', 'b'], default: 'a', threshold: 0.5, cooldownMs: 0 } as const;
     const choice = variables.choice('model', terms);
     await choice.set('b');
@@ -143,7 +143,7 @@ export const variablesConformance = suite<VariablesSubject>({
     assert.equal(slow.value, 'b');
   },
 
-  'changes are watched in order and kept': async (subject) => {
+  'changes are yielded in order and kept in the history': async (subject) => {
     const all = floats(subject);
     const [first] = all;
     const last = all.at(-1) as Variable<number>;
@@ -169,7 +169,7 @@ export const variablesConformance = suite<VariablesSubject>({
     assert.equal((await waiting).done, true);
   },
 
-  'defining alike gives the same variable, defining differently an error that says how': async (subject) => {
+  'an equal definition returns the same variable, and a conflict lists the differences': async (subject) => {
     const [{ variables }] = subject.nodes;
     const variable = variables.float('temperature', { ...temperature, description: 'of sampling' });
     assert.equal(variables.float('temperature', temperature), variable);
@@ -184,7 +184,7 @@ export const variablesConformance = suite<VariablesSubject>({
     assert.equal(variables.float('temperature', other).value, 0.7);
   },
 
-  'every wrong field of a definition is named': async ({ nodes: [{ variables }] }) => {
+  'an error names every invalid field of a definition': async ({ nodes: [{ variables }] }) => {
     const wrong = { min: 2, max: 1, default: 5, version: 0, maxWeight: -1, scope: 'world', resolve: 'magic' };
     const error = await failure('INVALID_ARGUMENT', () => variables.float('', wrong as never));
     assert.deepEqual(wrongFields(error), ['max', 'maxWeight', 'name', 'resolve', 'scope', 'version']);
@@ -193,7 +193,7 @@ export const variablesConformance = suite<VariablesSubject>({
     assert.deepEqual(variables.status(), []);
   },
 
-  'a variable of this node alone is not shared': async (subject) => {
+  'a node-scoped variable is not shared': async (subject) => {
     const all = floats(subject, { scope: 'node' });
     for (const [index, variable] of all.entries()) await variable.set(index / 10);
     for (const [index, variable] of all.entries()) {
@@ -201,7 +201,7 @@ export const variablesConformance = suite<VariablesSubject>({
     }
   },
 
-  'status tells of each variable': async ({ nodes: [{ variables }] }) => {
+  'status describes each variable': async ({ nodes: [{ variables }] }) => {
     const { version } = await variables.float('temperature', temperature).set(1);
     assert.deepEqual(variables.status(), [
       {

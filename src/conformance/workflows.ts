@@ -1,4 +1,4 @@
-/** What every `Workflows` must do. */
+/** Conformance suite for `Workflows`. */
 import assert from 'node:assert/strict';
 import { QuorateError } from '../errors.ts';
 import type { Flow, StepContext, WorkflowRun, Workflows } from '../protocols/workflows/workflows.ts';
@@ -37,7 +37,7 @@ const told = async (run: WorkflowRun<unknown>, ...whats: readonly string[]): Pro
   (await run.history(patient)).filter(({ what }) => whats.includes(what)).map(({ name }) => name);
 
 const cases: Cases<Subject> = {
-  'steps run in order, once each, and the history tells of them': async (subject) => {
+  'steps run once each, in order, and appear in the history': async (subject) => {
     const seen: string[] = [];
     const run = await begin<number>(
       subject,
@@ -66,7 +66,7 @@ const cases: Cases<Subject> = {
     assert.equal(await run.result(patient), 'x!');
   },
 
-  'an id names one run: started again, it is the same, and with another input it is refused': async (subject) => {
+  'reusing an id returns the same run, and is rejected with another input': async (subject) => {
     nodeAt(subject, 1).workflows.define('work', async (flow, input: string) => flow.step('say', () => input));
     const [{ workflows }] = subject.nodes;
     const options = { id: 'only', ...patient };
@@ -80,7 +80,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual(await workflows.list({ open: true, ...patient }), []);
   },
 
-  'a step is tried again; when it fails for good, what was done is undone, the latest first': async (subject) => {
+  "after a step's last retry fails, finished steps are undone in reverse order": async (subject) => {
     const undone: unknown[] = [];
     let tries = 0;
     const run = await begin(subject, async (flow) => {
@@ -105,7 +105,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual(await told(run, 'undone'), ['announce', 'ship']);
   },
 
-  'the code may catch a failed step and go on': async (subject) => {
+  'the code may catch a failed step and continue': async (subject) => {
     const run = await begin(subject, async (flow) => {
       try {
         return await flow.step('slow', () => new Promise(() => undefined), { timeoutMs: 1 });
@@ -116,7 +116,7 @@ const cases: Cases<Subject> = {
     assert.equal(await run.result(patient), 'TIMED_OUT');
   },
 
-  'what fails before the code waits for it fails where it waits': async (subject) => {
+  'a call that fails before it is awaited throws where it is awaited': async (subject) => {
     const run = await begin(subject, async (flow) => {
       const fails = (name: string): Promise<unknown> => flow.step(name, () => Promise.reject(new Error(name)));
       const early = [fails('photos'), flow.all([() => fails('films')]), flow.event('never', { timeoutMs: 1 })];
@@ -127,13 +127,13 @@ const cases: Cases<Subject> = {
     assert.deepEqual(await run.result(patient), ['text', 'HANDLER_FAILED', 'HANDLER_FAILED', 'TIMED_OUT']);
   },
 
-  'a result that is too large fails its step, and the error says so': async (subject) => {
+  'an oversized result fails its step with a clear error': async (subject) => {
     const run = await begin(subject, (flow) => flow.step('large', () => 'x'.repeat(40_000), { retries: 9 }));
     const { message } = await failure('WORKFLOW_FAILED', run.result(patient));
     assert.match(message, /at most 32768 bytes.*Store large data elsewhere/);
   },
 
-  'a cancelled run stops its steps, and undoes what they did': async (subject) => {
+  'a cancelled run aborts its steps and undoes them': async (subject) => {
     const undone: unknown[] = [];
     const reached = Promise.withResolvers<void>();
     const run = await begin(subject, async (flow) => {
@@ -156,7 +156,7 @@ const cases: Cases<Subject> = {
     await failure('NOT_PERMITTED', run.cancel(patient), { state: 'cancelled' });
   },
 
-  'a run hears signals in order, also those that came before it waited, and can give up': async (subject) => {
+  'a run receives signals in order, including early ones, and a wait can time out': async (subject) => {
     const run = await begin(subject, async (flow) => {
       const first = await flow.event('paid');
       const second = await flow.event('paid');
@@ -168,7 +168,7 @@ const cases: Cases<Subject> = {
     assert.deepEqual(await run.result(patient), [1, { by: 'ada' }, 'TIMED_OUT']);
   },
 
-  'a person approves or does not, and only what is asked': async (subject) => {
+  'an approval can be granted or denied, but only while it is pending': async (subject) => {
     const run = await begin(subject, async (flow) => {
       const { by } = await flow.approve('build', { tag: 'v1' });
       await flow.approve('publish').catch((error: QuorateError) => {
@@ -186,7 +186,7 @@ const cases: Cases<Subject> = {
     assert.match(message, /ada: 'publish' was not approved by bob: on a Friday\?/);
   },
 
-  'a paused run begins no step until it goes on': async (subject) => {
+  'a paused run starts no step until it is resumed': async (subject) => {
     let steps = 0;
     const run = await begin(subject, async (flow) => {
       await flow.event('go');
@@ -208,7 +208,7 @@ const cases: Cases<Subject> = {
     assert.equal(steps, 1);
   },
 
-  'steps run side by side, as many at once as allowed, and results keep their order': async (subject) => {
+  'steps run concurrently up to the limit, and results keep their order': async (subject) => {
     let now = 0;
     let most = 0;
     const run = await begin(subject, async (flow) => {
@@ -230,7 +230,7 @@ const cases: Cases<Subject> = {
     assert.equal(most, 3);
   },
 
-  'a run has child runs, which are cancelled with it': async (subject) => {
+  'child runs are cancelled with their parent': async (subject) => {
     for (const { workflows } of new Set(subject.nodes)) {
       workflows.define('child', async (flow, n: number) => (n > 0 ? n : flow.event('never')));
     }
@@ -248,7 +248,7 @@ const cases: Cases<Subject> = {
     await failure('WORKFLOW_FAILED', run.result(patient), { state: 'cancelled' });
   },
 
-  'a process does as many steps of all runs at once as it is told, and children wait for no place': async (subject) => {
+  'concurrency limits the steps of all runs, and waiting for a child takes no slot': async (subject) => {
     const [{ workflows }] = subject.nodes;
     let [now, most] = [0, 0];
     const code = async (flow: Flow, depth: number): Promise<unknown> => {
@@ -265,7 +265,7 @@ const cases: Cases<Subject> = {
     assert.equal(most, 2);
   },
 
-  'wrong arguments are named': async ({ nodes: [{ workflows }] }) => {
+  'errors name the invalid arguments': async ({ nodes: [{ workflows }] }) => {
     const code = async (): Promise<void> => undefined;
     const wrong = await failure('INVALID_ARGUMENT', () => workflows.define('', code, { version: 0, concurrency: 0 }));
     assert.deepEqual(wrongFields(wrong), ['concurrency', 'name', 'version']);
@@ -282,7 +282,7 @@ const cases: Cases<Subject> = {
     await failure('PAYLOAD_TOO_LARGE', workflows.start('work', 'x'.repeat(40_000)));
   },
 
-  'a step that a rate limit refuses is tried again when the limit allows it, and no try counts': async (subject) => {
+  'a rate-limited step is retried later without using up an attempt': async (subject) => {
     let refusals = 3;
     const run = await begin<number>(subject, (flow) =>
       flow.step(
@@ -297,7 +297,7 @@ const cases: Cases<Subject> = {
     assert.equal(await run.result(patient), 1);
   },
 
-  'what is no function is refused where one is wanted': async (subject) => {
+  'a non-function is rejected where a function is expected': async (subject) => {
     const run = await begin<string[][]>(subject, async (flow) => {
       const calls = [flow.step('a', 1 as never), flow.map([1], 1 as never), flow.all([Promise.resolve() as never])];
       const ended = await Promise.all(calls.map((call) => failure('INVALID_ARGUMENT', call)));
