@@ -141,7 +141,10 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     if (fresh.size > 0) this.#store.queues.set(name, queue);
     for (const given of fresh.values()) {
       const number = context.nextToken();
-      const after = given.after.filter((key) => (queue.tasks.get(key)?.record.state ?? 'done') !== 'done');
+      // Without duplicates, because `tasks.finish` counts the remaining dependencies.
+      const after = [...new Set(given.after)].filter(
+        (key) => (queue.tasks.get(key)?.record.state ?? 'done') !== 'done',
+      );
       const times = { addedAt: time, changedAt: time };
       const record = {
         ...given,

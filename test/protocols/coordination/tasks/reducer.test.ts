@@ -291,3 +291,11 @@ describe('what a node repeats until it has an answer', () => {
     expect(queue.get('a')?.state).toBe('done');
   });
 });
+
+it('a task that names a dependency twice is ready when that dependency is done', () => {
+  const queue = new Queue();
+  queue.add('ada', 'a');
+  queue.add('ada', 'b', { after: ['a', 'a'] });
+  queue.held('ada', 'finish', queue.take('ada') as TaskRecord, { result: one });
+  expect(queue.get('b')).toMatchObject({ state: 'ready', after: [] });
+});
