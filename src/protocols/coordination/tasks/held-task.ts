@@ -107,10 +107,12 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   });
 
   finish(result?: Result | PromiseLike<Result>): Promise<void> {
+    const pending = Promise.resolve(result);
+    ignorePromise(pending); // It is never awaited if the task has already ended.
     let unfit: unknown;
     const ending = this.#end(async () => {
       try {
-        const value = await result;
+        const value = await pending;
         try {
           const bytes = encodedWithin(maxValueBytes, 'The result of a task', value, encodePayload);
           return this.#command('finish', { result: bytes });

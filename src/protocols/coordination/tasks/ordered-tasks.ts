@@ -207,7 +207,12 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       const what = `The work on task '${task.key}'`;
       return () => {
         const result = underLease(work, what, leaseMs, this.#tools, (error) => this.#onError(error));
-        return this.#ended(task, task.finish(result));
+        // Not `task.finish(result)`: a handler that ends its own task would then wait for itself.
+        const finished = result.then(
+          (value) => task.finish(value),
+          (error: unknown) => task.fail(error),
+        );
+        return this.#ended(task, finished);
       };
     };
     await workWithHands(concurrency, take, { clock: this.#tools.clock, signal });

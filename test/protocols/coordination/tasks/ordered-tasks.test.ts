@@ -142,3 +142,32 @@ it.each([6_000, 11_000])('a task whose answer took %i ms has a whole lease befor
   await task?.finish(2);
   expect(await queue.get('a')).toMatchObject({ state: 'done' });
 });
+
+it.each([
+  ['fail', (task: Task) => task.fail('no', { retry: false }), { state: 'failed', error: 'no' }],
+  ['giveBack', (task: Task) => task.giveBack('later'), { state: 'waiting', note: 'later' }],
+  ['finish', (task: Task) => task.finish('early'), { state: 'done', result: 'early' }],
+])('a handler of work can end its own task: %s', async (_, end, expected) => {
+  const { queue, until } = worker();
+  const stop = new AbortController();
+  await queue.add({ key: 'a', input: 1, backoffMs: 60_000 });
+  const handler = async (task: Task): Promise<string> => {
+    await task.progress('begun');
+    await end(task);
+    stop.abort();
+    return 'ignored';
+  };
+  const working = queue.work(handler, { signal: stop.signal });
+  await until(() => stop.signal.aborted);
+  await working;
+  expect(await queue.get('a')).toMatchObject(expected);
+});
+
+it('a result that rejects after its task has ended is not an unhandled rejection', async () => {
+  const { queue } = worker();
+  await queue.add({ key: 'a', input: 1 });
+  const task = (await queue.take()) as Task;
+  await task.finish('first');
+  await task.finish(Promise.reject(new Error('too late')));
+  expect(await queue.get('a')).toMatchObject({ state: 'done', result: 'first' });
+});
