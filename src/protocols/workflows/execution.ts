@@ -49,10 +49,10 @@ export interface ExecutionParts {
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Slots;
   /**
-   * Outcomes of steps that ran on this node and are not in the journal yet. They outlive the execution, because this
-   * node may lose the run and get it back.
+   * Returns the outcomes of steps that ran on this node and are not in the journal yet. They outlive the execution,
+   * because this node may lose the run and get it back. `startedAt` distinguishes runs that reuse an id.
    */
-  readonly outcomes: Map<string, Written>;
+  readonly outcomesOf: (startedAt: number) => Map<string, Written>;
   /** How long this node keeps its runs without renewing its lease. */
   readonly leaseMs: number;
   /** Returns this node's estimate of agreed time. */
@@ -97,6 +97,8 @@ export class Execution {
   readonly #leaving = new AbortController();
   readonly #calls: Call[] = [];
   readonly #journal: OwnJournal;
+  /** Replaced by `outcomesOf` when the first entry is read. */
+  #outcomes = new Map<string, Written>();
   /** Nodes that lost the run since its last progress. The next step may be what crashed them. */
   #losses = 0;
   /** The names of the calls in the journal, by number. */
@@ -151,7 +153,7 @@ export class Execution {
     await this.#journal.read(1);
     // Write the outcomes left from an earlier ownership first. Otherwise a step that blocks the event loop for longer
     // than the lease would be repeated forever.
-    for (const outcome of this.#parts.outcomes.values()) void this.write(outcome);
+    for (const outcome of this.#outcomes.values()) void this.write(outcome);
     await this.#journal.written();
     const [first] = this.#journal.entries;
     if (first === undefined || this.#over.signal.aborted) return;
@@ -233,7 +235,7 @@ export class Execution {
   }
 
   #writeOutcome(outcome: Written): Promise<void> {
-    this.#parts.outcomes.set(placeOf(outcome), outcome);
+    this.#outcomes.set(placeOf(outcome), outcome);
     return this.write(outcome);
   }
 
@@ -415,8 +417,9 @@ export class Execution {
   }
 
   /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
-  #note({ kind, call = -1, name = '' }: Entry): void {
-    this.#parts.outcomes.delete(placeOf({ kind, call }));
+  #note({ kind, at, call = -1, name = '' }: Entry): void {
+    if (kind === 'started') this.#outcomes = this.#parts.outcomesOf(at);
+    this.#outcomes.delete(placeOf({ kind, call }));
     if (kind === 'lost') this.#losses += 1;
     else if (steps.has(kind)) this.#losses = 0;
     if (kind === 'done' || kind === 'failed' || kind === 'waits') this.#names.set(call, name);

@@ -17,12 +17,13 @@ import {
   nodeTopic,
   ownedSchema,
   type Serves,
+  type Written,
 } from '../coordination/journal/commands.ts';
 import { KeptLease, leaseFromNow } from '../coordination/lease.ts';
 import { maxValueBytes } from '../coordination/machine/limits.ts';
 import type { OrderingOptions } from '../coordination/ordering.ts';
 import { type CoordinationTools, newId } from '../coordination/tools.ts';
-import { Execution, type ExecutionParts } from './execution.ts';
+import { Execution } from './execution.ts';
 import { type FlowParts, flowOver } from './flow.ts';
 import { runHandle, statusOf } from './run-handle.ts';
 import { Slots } from './slots.ts';
@@ -75,8 +76,8 @@ export class MeshWorkflows implements Workflows {
   readonly #tools: CoordinationTools;
   readonly #definitions: Definition[] = [];
   readonly #executions = new Map<string, Execution>();
-  /** Unwritten step outcomes by version and run, most recently used last. */
-  readonly #outcomes = new Map<string, ExecutionParts['outcomes']>();
+  /** Unwritten step outcomes by version, start time and run id, most recently used last. */
+  readonly #outcomes = new Map<string, Map<string, Written>>();
   readonly #stopping = new AbortController();
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
@@ -282,7 +283,7 @@ export class MeshWorkflows implements Workflows {
     };
     const execution = new Execution({
       ...{ tools: this.#tools, id, workflow, token, slots: definition.slots, leaseMs },
-      outcomes: this.#outcomesOf(`${version} ${id}`),
+      outcomesOf: (startedAt) => this.#outcomesOf(`${version} ${startedAt} ${id}`),
       code: (self, input) => definition.code(flowOver(self, parts), input as never),
       agreedNow: () => this.#agreed.time + clock.now() - this.#agreed.heardAt,
     });
@@ -290,7 +291,7 @@ export class MeshWorkflows implements Workflows {
     void execution.start();
   }
 
-  #outcomesOf(run: string): ExecutionParts['outcomes'] {
+  #outcomesOf(run: string): Map<string, Written> {
     const outcomes = this.#outcomes.get(run) ?? new Map();
     this.#outcomes.delete(run);
     this.#outcomes.set(run, outcomes);

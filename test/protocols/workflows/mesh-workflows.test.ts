@@ -422,3 +422,25 @@ describe('a run that has lost 16 processes in a row', () => {
     await workflows.stop();
   });
 });
+
+it('a run that reuses the id of a forgotten run gets none of its step results', async () => {
+  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const workflows = new MeshWorkflows(shared.node());
+  const late = Promise.withResolvers<string>();
+  workflows.define('work', async (flow, day: string) => {
+    const slow = flow.step('slow', () => (day === 'monday' ? late.promise : day));
+    return day === 'monday' ? flow.step('quick', () => day) : slow;
+  });
+  expect(await (await workflows.start('work', 'monday', { id: 'daily' })).result()).toBe('monday');
+  late.resolve('stale');
+  await settle();
+  shared.clock.sleep(25 * 3_600_000);
+  shared.tick();
+  let result: unknown;
+  void (await workflows.start('work', 'tuesday', { id: 'daily' })).result().then((value) => {
+    result = value;
+  });
+  await until(shared, () => result !== undefined);
+  expect(result).toBe('tuesday');
+  await workflows.stop();
+});
