@@ -33,7 +33,11 @@ interface Gathering {
   readonly at: GenerationRef;
   /** The latest attempt of each participant, by node and name. */
   readonly entries: Map<string, RelayedArrival>;
-  readonly untold: Set<string>;
+  /** The keys of the entries that are not submitted yet. */
+  readonly unsent: Set<string>;
+  /** The number of relay commands that have no reply yet. */
+  inFlight: number;
+  outcome: Outcome | undefined;
   share: number;
   timer: Timer | undefined;
   readonly forget: Timer;
@@ -68,7 +72,7 @@ export class ZoneAggregator {
     }
     const key = `${from}/${as}`;
     gathering.entries.set(key, { node: from, as, attempt, signature: new Uint8Array(signature) });
-    gathering.untold.add(key);
+    gathering.unsent.add(key);
     gathering.share = Math.max(gathering.share, frame.share);
     this.#parts.send(from, { t: 'taken', at, as, attempt });
     if (gathering.share > 0 && gathering.entries.size >= gathering.share) this.#flush(gathering);
@@ -96,7 +100,9 @@ export class ZoneAggregator {
     const gathering: Gathering = {
       at,
       entries: new Map(),
-      untold: new Set(),
+      unsent: new Set(),
+      inFlight: 0,
+      outcome: undefined,
       share: 0,
       timer: undefined,
       forget: tools.clock.after(forgetMs, () => this.#drop(gathering)),
@@ -114,8 +120,8 @@ export class ZoneAggregator {
   #flush(gathering: Gathering): void {
     gathering.timer?.cancel();
     gathering.timer = undefined;
-    const keys = [...gathering.untold];
-    gathering.untold.clear();
+    const keys = [...gathering.unsent];
+    gathering.unsent.clear();
     for (let from = 0; from < keys.length; from += maxRelayedArrivals) {
       void this.#submit(gathering, keys.slice(from, from + maxRelayedArrivals));
     }
@@ -127,14 +133,17 @@ export class ZoneAggregator {
     const arrivals = keys.flatMap((key) => entries.get(key) ?? []);
     this.#parts.counters.relayCommands += 1;
     this.#parts.counters.relayed += arrivals.length;
+    gathering.inFlight += 1;
     try {
       const { standing, refused } = await this.#parts.group.relay({ at, zone, arrivals });
-      if (standing.state === 'over') await this.#conclude(gathering, standing.outcome);
+      if (standing.state === 'over') gathering.outcome = standing.outcome;
       for (const index of refused) this.#refuse(gathering, arrivals[index]);
     } catch (error) {
-      if (!(error instanceof QuorateError)) this.#parts.tools.onError(error, 'telling of arrivals at a barrier');
+      if (!(error instanceof QuorateError)) this.#parts.tools.onError(error, 'relaying arrivals at a barrier');
       for (const arrival of arrivals) this.#refuse(gathering, arrival);
     }
+    gathering.inFlight -= 1;
+    if (gathering.outcome !== undefined) await this.#conclude(gathering, gathering.outcome);
   }
 
   #refuse(gathering: Gathering, arrival: RelayedArrival | undefined): void {
@@ -152,9 +161,15 @@ export class ZoneAggregator {
     if (outcome !== undefined) await this.#conclude(gathering, outcome);
   }
 
+  /**
+   * Forwards the outcome, once it is known which arrivals the validators have counted. All other arrivals are refused
+   * first, so that their participants arrive at the next generation instead of passing with this one.
+   */
   async #conclude(gathering: Gathering, outcome: Outcome): Promise<void> {
-    if (this.#gatherings.get(keyOf(gathering.at)) !== gathering) return;
+    gathering.outcome = outcome;
+    if (gathering.inFlight > 0 || this.#gatherings.get(keyOf(gathering.at)) !== gathering) return;
     this.#drop(gathering);
+    for (const key of gathering.unsent) this.#refuse(gathering, gathering.entries.get(key));
     const { tools, send } = this.#parts;
     const nodes = new Set([...gathering.entries.values()].map(({ node }) => node));
     const frame = { t: 'over', at: gathering.at, outcome } as const;

@@ -106,6 +106,8 @@ export class ZoneParticipant {
       if (waiting.by !== from || waiting.as !== as || waiting.attempt !== attempt || keyOf(waiting.at) !== keyOf(at))
         continue;
       waiting.bell.ring(t === 'taken' ? 'taken' : 'alone');
+      // An outcome that follows is for the node's other participants. It must not replace the refusal.
+      if (t === 'refused') this.leave(waiting);
     }
   }
 

@@ -107,6 +107,24 @@ describe('a hierarchical barrier', () => {
     expect(status).toMatchObject({ arrivedCount: 0 });
   });
 
+  test('a participant does not pass with a generation that ended before it arrived', async () => {
+    const zones = await Zones.make({ north: 4 });
+    const barriers = await zones.open({ participants: 2, strategy: 'hierarchical' });
+    for (const generation of [1, 2]) {
+      const pair = barriers.slice(2 * generation - 2, 2 * generation);
+      const passages = await zones.world.settled(Promise.all(pair.map((barrier) => barrier.arrive())));
+      expect(passages.map((passage) => passage.generation)).toEqual([generation, generation]);
+    }
+  });
+
+  test('a generation lets no more participants pass than it has counted', async () => {
+    const zones = await Zones.make({ north: 2 });
+    const barriers = await zones.open({ participants: 2, strategy: 'hierarchical' });
+    const arrivals = ['a', 'b', 'c', 'd'].map((as) => (barriers[1] as Barrier).arrive({ as }));
+    const passages = await zones.world.settled(Promise.all(arrivals));
+    expect(passages.map(({ generation }) => generation).sort()).toEqual([1, 1, 2, 2]);
+  });
+
   test('alone in its zone, a node is its own aggregator', async () => {
     const zones = await Zones.make({ north: 1 });
     const [barrier] = (await zones.open({ perZone: { north: 3 }, strategy: 'hierarchical' })) as [Barrier];
