@@ -38,9 +38,9 @@ export function checkDeterminism<CommandInput, QueryInput>(
 ): void {
   const rng = seededRng(seed);
   const replicas: Replica[] = [
-    { name: 'the one that never stopped', restores: () => false, running: definition.start() },
-    { name: 'the one restored now and then', restores: (chance) => chance < 0.3, running: definition.start() },
-    { name: 'the one restored before every command', restores: () => true, running: definition.start() },
+    { name: 'the continuously running replica', restores: () => false, running: definition.start() },
+    { name: 'the occasionally restored replica', restores: (chance) => chance < 0.3, running: definition.start() },
+    { name: 'the replica restored before every command', restores: () => true, running: definition.start() },
   ];
   const world = { time: 1_700_000_000_000, token: 0 };
   for (const [index, command] of commands.entries()) {
@@ -80,7 +80,7 @@ function restoreSome(
     const snapshot = replica.running.snapshot();
     replica.running = definition.start();
     replica.running.restore(snapshot);
-    const message = `Before ${where}: restoring a snapshot gives another state.`;
+    const message = `Before ${where}: restoring a snapshot gives a different state.`;
     assert.equal(hex(replica.running.snapshot()), hex(snapshot), message);
   }
 }
@@ -144,7 +144,7 @@ function fenced<T>(run: () => T, where: string): T {
     (name: string): (() => never) =>
     () => {
       reached.push(name);
-      throw new Error(`${name} is out of reach of a state machine.`);
+      throw new Error(`${name} is not available in a state machine.`);
     };
   const undo = outside.map(([owner, name]) => replace(owner, name.split('.').at(-1) as string, trap(name)));
   undo.push(replace(process.hrtime, 'bigint', trap('process.hrtime.bigint')));
@@ -153,7 +153,7 @@ function fenced<T>(run: () => T, where: string): T {
     return run();
   } finally {
     for (const restore of undo.reverse()) restore();
-    const message = `${where} reached for ${reached.join(', ')}; use context.time and context.nextToken().`;
+    const message = `${where} called ${reached.join(', ')}; use context.time and context.nextToken().`;
     assert.equal(reached.length, 0, message);
   }
 }

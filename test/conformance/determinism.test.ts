@@ -44,7 +44,7 @@ describe('each of these is found', () => {
           return { state: state + n, result: 'done' };
         },
       });
-      expect(() => checkDeterminism(curious, numbers)).toThrow(`command 7 (7, seed 1) reached for ${name}`);
+      expect(() => checkDeterminism(curious, numbers)).toThrow(`command 7 (7, seed 1) called ${name}`);
       expect(typeof Date.now()).toBe('number');
       expect(typeof process.hrtime.bigint()).toBe('bigint');
     });

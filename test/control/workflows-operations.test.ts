@@ -47,7 +47,7 @@ it('starts a run, shows what it asks, and answers', async () => {
   expect(await quorate('pause', 'r2')).toContain('r2 (release) is paused on here, 1 step done');
   await quorate('resume', 'r2');
   expect(await quorate('approve', 'r2', 'deploy')).toContain(
-    "Run 'r2' does not ask for 'deploy'. It asks for: publish",
+    "Run 'r2' is not waiting for the approval 'deploy'. Pending approvals: publish",
   );
   expect(await quorate('show', 'r2')).toContain('quorate workflows approve r2 publish');
   await quorate('approve', 'r2', 'publish', '--by', 'ada');
@@ -55,7 +55,7 @@ it('starts a run, shows what it asks, and answers', async () => {
   expect(await quorate('show', 'r2')).toMatch(
     /started +"v2"[\s\S]*taken +here\n[\s\S]*done +build[\s\S]*waits +approval publish[\s\S]*done +approval publish .*"by":"ada"[\s\S]*ended/,
   );
-  expect(await quorate('cancel', 'r2')).toContain("Run 'r2' has ended already: done");
+  expect(await quorate('cancel', 'r2')).toContain("Run 'r2' has already ended: done");
 });
 
 it('names the user who approves, unless told who does', async () => {

@@ -86,7 +86,7 @@ export class KeptMessages<Item> {
   async add(given: Item): Promise<string> {
     const { tools } = this.#parts;
     this.#stopping.signal.throwIfAborted();
-    const encoded = encodedWithin(maxValueBytes, 'What an outbox keeps', given);
+    const encoded = encodedWithin(maxValueBytes, 'An outbox entry', given);
     const number = [tools.epoch, ++this.#count] as const;
     const key = `${number.join('.')}.${newId(tools)}`;
     // Copy the item, so that later changes by the caller have no effect.
@@ -248,7 +248,7 @@ const isRival = (error: unknown): boolean => isQuorateError(error, 'REJECTED') &
 const notTried = (cause: QuorateError): QuorateError =>
   new QuorateError(
     'NO_QUORUM',
-    'This was not kept: the validators of the zone do not answer. Try again when they do.',
+    'The outbox entry was not stored, because the validators of the zone are not responding. Try again later.',
     {},
     { cause },
   );

@@ -447,12 +447,12 @@ const gapOf = (from: readonly [number, number], to: readonly [number, number]): 
 const cancelled = (to: string): QuorateError =>
   new QuorateError(
     'GRANT_LOST',
-    `Somebody has cancelled this before '${to}' got it, or another node of the zone has sent it while this one was off. Ask before you send it again.`,
+    `The outbox entry for '${to}' was cancelled, or another node of the zone sent it while this node was offline. Check whether it arrived before you send it again.`,
     { to, reason: 'cancelled' },
   );
 /** Returns the error for a message that another node sent. That node reports any failed delivery. */
 const takenOver = (to: string): QuorateError =>
-  new QuorateError('GRANT_LOST', `Another node of the zone has sent this to '${to}' while this one was away.`, {
+  new QuorateError('GRANT_LOST', `Another node of the zone sent this entry to '${to}' while this node was offline.`, {
     to,
     reason: 'taken-over',
   });
@@ -462,6 +462,6 @@ const isTakenOver = (error: unknown): boolean =>
 const expired = (to: string, mayHaveArrived: boolean): QuorateError =>
   new QuorateError(
     'TIMED_OUT',
-    `'${to}' could not be reached in time, so what was kept for it was dropped.${mayHaveArrived ? ' It may have arrived: ask before you send it again.' : ''}`,
+    `'${to}' could not be reached in time, so the outbox entry was dropped.${mayHaveArrived ? ' It may have arrived: check before you send it again.' : ''}`,
     { to },
   );

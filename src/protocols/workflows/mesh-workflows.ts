@@ -100,11 +100,11 @@ export class MeshWorkflows implements Workflows {
     checked(v.object({ since: wholeFrom(1, version) }), { since });
     const same = this.#definitions.find((one) => one.name === name && one.since <= version && since <= one.version);
     if (same !== undefined) {
-      const text = `This process defines workflow '${name}' in version ${same.version} already. Give each version its own 'version'.`;
+      const text = `This process already defines version ${same.version} of workflow '${name}'. Give the new code a different 'version'.`;
       throw new QuorateError('ALREADY_EXISTS', text, { name, version: same.version });
     }
     if (this.#definitions.length >= maxServed) {
-      throw new QuorateError('LIMIT_EXCEEDED', `A process can define ${maxServed} workflows.`, { limit: maxServed });
+      throw new QuorateError('LIMIT_EXCEEDED', `A process can define at most ${maxServed} workflows, counting each version. Remove unused versions.`, { limit: maxServed });
     }
     this.#definitions.push({ name, version, since, code, slots: new Slots(concurrency) });
     if (this.#turn === 0) void this.#serve();
@@ -138,7 +138,7 @@ export class MeshWorkflows implements Workflows {
       const traced = trace === undefined ? command : { ...command, trace: trace.traceparent };
       accepted(await client.repeat(traced, patience), {
         ALREADY_EXISTS: (data) =>
-          `There is a run '${id}' already, of workflow '${data['workflow']}' with another input. Use another id.`,
+          `Run '${id}' of workflow '${data['workflow']}' already exists, with a different workflow or input. Use another id.`,
       });
       return this.get<Result>(id);
     });

@@ -19,9 +19,9 @@ import type { Approval, WorkflowRun, WorkflowStatus } from './workflows.ts';
 const sentences: Sentences = {
   NOT_FOUND: ({ id, name, open }) =>
     name === undefined
-      ? `There is no run '${id}'. Runs that have ended are forgotten after a day.`
-      : `Run '${id}' does not ask for '${name}'. It asks for: ${(open as string[]).join(', ') || 'nothing'}.`,
-  NOT_PERMITTED: ({ id, state }) => `Run '${id}' has ended already: ${state}.`,
+      ? `There is no run '${id}'. Check the id. Ended runs are kept for up to a day.`
+      : `Run '${id}' is not waiting for the approval '${name}'. Pending approvals: ${(open as string[]).join(', ') || 'nothing'}.`,
+  NOT_PERMITTED: ({ id, state }) => `Run '${id}' has already ended: ${state}.`,
 };
 
 const optional = v.optional(v.string('must be text'));
@@ -38,7 +38,7 @@ export function runHandle<Result>(
 
   async function tell(what: Telling, options: OrderingOptions | undefined, name?: string, value?: unknown) {
     checkCall(what, orderingArguments, options);
-    const bytes = value === undefined ? undefined : encodedWithin(maxValueBytes, 'What a run is told', value);
+    const bytes = value === undefined ? undefined : encodedWithin(maxValueBytes, 'The value of a signal or approval', value);
     const told = { ...(name !== undefined && { name }), ...(bytes !== undefined && { value: bytes }) };
     accepted(await client.submit({ kind: 'journal.tell', id, what, ...told }, options), sentences);
   }
@@ -49,7 +49,7 @@ export function runHandle<Result>(
       checkCall('result', orderingArguments, options);
       const { signal, timeoutMs } = options;
       const late = (): Error =>
-        new QuorateError('TIMED_OUT', `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}.`, {
+        new QuorateError('TIMED_OUT', `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. Raise timeoutMs, or check its status.`, {
           ...{ id, afterMs: timeoutMs },
         });
       const found = await client.until({

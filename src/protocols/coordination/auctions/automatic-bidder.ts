@@ -92,7 +92,7 @@ class Participation {
   }
 
   stop(): void {
-    this.#over.abort(new Error('The auction takes no answer any more.'));
+    this.#over.abort(new Error('The auction has ended, or the bidder was stopped.'));
     this.#stopFollowing();
     this.#onEnd();
   }

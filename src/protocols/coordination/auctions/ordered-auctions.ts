@@ -121,7 +121,7 @@ export class OrderedAuctions implements Auctions {
   #locate(agent: AgentId): Bidder {
     const node = this.#tools.locate(agent)?.node;
     if (node !== undefined) return { agent, node };
-    const message = `No node has the agent '${agent}', so it cannot be invited to bid. Register it first, or leave it out.`;
+    const message = `Agent '${agent}' is not registered, so it cannot be invited to bid. Register it first, or leave it out.`;
     throw new QuorateError('NOT_FOUND', message, { agent });
   }
 }

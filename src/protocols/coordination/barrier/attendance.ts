@@ -48,7 +48,7 @@ export class Attendance {
     const { barrier, as, tools } = this.#parts;
     const timedOut = new QuorateError(
       'TIMED_OUT',
-      `The barrier '${barrier.id}' did not open for '${as}' within ${duration(timeoutMs)}. Raise timeoutMs, or see in the status of the barrier which participants are missing.`,
+      `The barrier '${barrier.id}' did not open for '${as}' within ${duration(timeoutMs)}. Raise timeoutMs, or call status() to see which participants are missing.`,
       { name: barrier.id, afterMs: timeoutMs },
     );
     const timer = tools.clock.after(timeoutMs, () => this.#over.abort(timedOut));

@@ -64,13 +64,13 @@ const statusSchema = v.object({
 
 const sentences = {
   ALREADY_EXISTS: (data: ErrorData) =>
-    `A barrier '${data['id']}' exists with other terms: ${JSON.stringify(data['existing'])}, not ${JSON.stringify(data['wanted'])}. Name the same terms, or choose another id.`,
+    `The barrier '${data['id']}' already exists with different terms: ${JSON.stringify(data['existing'])}, not ${JSON.stringify(data['wanted'])}. Use the same terms, or choose another id.`,
   NOT_PERMITTED: (data: ErrorData) =>
-    `'${data['agent']}' cannot come to the barrier '${data['id']}': ${data['reason']}. Come in the name of a participant, from the node where it lives.`,
+    `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${data['reason']}. Arrive as one of its participants, from the node where that agent lives.`,
   LIMIT_EXCEEDED: (data: ErrorData) =>
     data['reason'] === undefined
       ? undefined
-      : `'${data['agent']}' is one too many at the barrier '${data['id']}': ${data['reason']}. Come again when this generation is over.`,
+      : `'${data['agent']}' cannot arrive at the barrier '${data['id']}': all expected participants have already arrived. Try again when this generation is over.`,
 };
 
 export class GroupClient {

@@ -86,7 +86,7 @@ export class OrderedBarriers implements Barriers {
     if (this.#waiting.has(key)) {
       throw new QuorateError(
         'INVALID_ARGUMENT',
-        `'${as}' waits at the barrier '${barrier.id}' in this process already. Give each participant its own name: arrive({ as: … }).`,
+        `'${as}' is already waiting at the barrier '${barrier.id}' in this process. Give each participant its own name: arrive({ as: … }).`,
         { name: barrier.id, as },
       );
     }

@@ -96,9 +96,9 @@ export function termsFromOptions(options: BarrierOptions): BarrierTerms {
     leaseMs: options.leaseMs ?? defaultLeaseMs,
   };
   if (options.minimum !== undefined && terms.onLost !== 'proceed') {
-    throw invalid(options.id, "minimum means something only with onLost: 'proceed'");
+    throw invalid(options.id, "minimum requires onLost: 'proceed'");
   }
-  return checked(termsSchema, terms, `The barrier '${options.id}' cannot be made`);
+  return checked(termsSchema, terms, `The barrier '${options.id}' cannot be created`);
 }
 
 export function checkId(id: unknown): asserts id is string {
@@ -106,4 +106,4 @@ export function checkId(id: unknown): asserts id is string {
 }
 
 const invalid = (id: string, reason: string): QuorateError =>
-  new QuorateError('INVALID_ARGUMENT', `The barrier '${id}' cannot be made: ${reason}.`, { id, reason });
+  new QuorateError('INVALID_ARGUMENT', `The barrier '${id}' cannot be created: ${reason}.`, { id, reason });

@@ -74,10 +74,10 @@ export class OrderedProposals implements Proposals {
     const until = clock.now() + deadlineMs + timeoutMs;
     try {
       accepted(await client.repeat(command, { withinMs: deadlineMs, signal }), sentences);
-      return await this.#decided<Chosen>(id, until - clock.now(), signal, () => fellSilent(id));
+      return await this.#decided<Chosen>(id, until - clock.now(), signal, () => outcomeUnknown(id));
     } catch (error) {
       if (signal?.aborted === true) this.#withdraw(id);
-      throw isQuorateError(error, 'UNKNOWN_OUTCOME') ? fellSilent(id, error) : error;
+      throw isQuorateError(error, 'UNKNOWN_OUTCOME') ? outcomeUnknown(id, error) : error;
     }
   }
 
@@ -221,10 +221,10 @@ const openArguments = v.object({
 const decisionArguments = v.object({ id: givenName, ...waitingOptions });
 const proposeNames = { ...namesIn(proposalSchema), proposal: true, signal: true } as const;
 
-function fellSilent(id: string, cause?: unknown): QuorateError {
+function outcomeUnknown(id: string, cause?: unknown): QuorateError {
   return new QuorateError(
     'UNKNOWN_OUTCOME',
-    `The validators fell silent before the decision on proposal '${id}' was known. Ask decision('${id}') later, or propose it again with the same id and terms.`,
+    `The validators stopped responding before the decision on proposal '${id}' was known. Call decision('${id}') later, or propose it again with the same id and terms.`,
     { id },
     { cause },
   );

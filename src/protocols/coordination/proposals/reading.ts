@@ -44,24 +44,24 @@ export async function listOpen(
 const about = ({ id }: ErrorData): string => `Proposal '${String(id)}'`;
 
 const notPermitted: Readonly<Record<string, string>> = {
-  'not-a-participant': 'it was not asked to take part. Only participants named at the opening vote',
+  'not-a-participant': 'it is not a participant. Only the agents named in the proposal can vote',
   'lives-elsewhere': 'it was on another node when this was proposed. Vote from there',
   'voted-already': 'it has already cast a different vote, and a vote is final',
-  decided: 'the matter is decided. Look at the decision',
+  decided: 'the proposal is already decided. Call decision() for the result',
   'not-the-proposer': 'another node proposed it. Withdraw it there',
 };
 
 export const sentences: Sentences = {
-  NOT_FOUND: (data) => `${about(data)} does not exist, or was decided long ago and is forgotten. Check the id.`,
+  NOT_FOUND: (data) => `${about(data)} does not exist. Check the id. Decisions are kept for up to ten minutes.`,
   ALREADY_EXISTS: (data) =>
-    `${about(data)} exists already with other terms. Choose another id, or ask for its decision.`,
+    `${about(data)} already exists with different terms. Choose another id, or ask for its decision.`,
   NOT_PERMITTED: (data) => {
     const who = data['agent'] === undefined ? '' : ` for '${String(data['agent'])}'`;
     const why = notPermitted[String(data['reason'])] ?? String(data['reason']);
     return `${about(data)}: this node may not do that${who}: ${why}.`;
   },
   TOO_FEW_PARTICIPANTS: ({ minimum, actual }) =>
-    `The rule needs at least ${String(minimum)} participants; there are ${String(actual)}. Name more, or ask for less.`,
+    `The rule needs at least ${String(minimum)} participants; there are ${String(actual)}. Add participants, or choose a weaker rule.`,
   PAYLOAD_TOO_LARGE: ({ bytes, limit }) =>
-    `The value of this vote has ${String(bytes)} bytes, encoded; each participant may have ${String(limit)}. Vote for a reference to it.`,
+    `The value of this vote has ${String(bytes)} bytes, encoded; the limit per participant is ${String(limit)}. Store the value elsewhere, and vote for a reference to it.`,
 };

@@ -40,7 +40,7 @@ export class Voters {
 
   add(agent: AgentId, voter: Voter): () => void {
     if (this.#voters.has(agent)) {
-      const message = `Agent '${agent}' has a voter on this node already. Remove that one first.`;
+      const message = `Agent '${agent}' already has a voter on this node. Remove that one first.`;
       throw new QuorateError('ALREADY_EXISTS', message, { id: agent });
     }
     this.#voters.set(agent, voter);

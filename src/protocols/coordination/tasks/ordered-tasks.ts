@@ -79,7 +79,7 @@ const newTaskArguments = v.object({
   for: v.optional(v.unknown()),
   key: v.optional(givenName),
   priority: v.optional(wholeFrom(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)),
-  after: v.optional(v.pipe(v.array(givenName), v.maxLength(maxAfter, `can name ${maxAfter} tasks`))),
+  after: v.optional(v.pipe(v.array(givenName), v.maxLength(maxAfter, `must name at most ${maxAfter} tasks`))),
   notBefore: v.optional(
     v.union([v.date(), v.pipe(v.number(), v.finite())], 'must be a date, or milliseconds since 1970'),
   ),
@@ -253,12 +253,12 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       read: async (signal) => {
         const task = await this.get(key, { signal });
         if (task === undefined)
-          throw new QuorateError('NOT_FOUND', `There is no task '${key}' in '${this.name}'.`, { key });
+          throw new QuorateError('NOT_FOUND', `There is no task '${key}' in '${this.name}'. Check the key. Finished tasks are kept for up to an hour.`, { key });
         return task.state === 'done' || task.state === 'failed' || task.state === 'cancelled' ? task : undefined;
       },
     });
     if (state === 'done') return result as Result;
-    const why = `was ${state === 'failed' ? 'given up' : 'cancelled'}${error === undefined ? '.' : `: ${error}`}`;
+    const why = `${state === 'failed' ? 'failed' : 'was cancelled'}${error === undefined ? '.' : `: ${error}`}`;
     throw new QuorateError('HANDLER_FAILED', `Task '${key}' ${why}`, { key, state, error });
   }
 
@@ -276,7 +276,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   async answer(key: string, answer: Value, options?: OrderingOptions): Promise<void> {
     const encoded = encodedWithin(maxNoteBytes, 'An answer', answer, encodePayload);
     if (await this.#manage('answer', key, options, { answer: encoded })) return;
-    throw new QuorateError('NOT_FOUND', `No task '${key}' in '${this.name}' has a question.`, { key });
+    throw new QuorateError('NOT_FOUND', `Task '${key}' in '${this.name}' has no open question, or does not exist. Use openQuestions to list them.`, { key });
   }
 
   cancel(key: string, options?: OrderingOptions): Promise<boolean> {

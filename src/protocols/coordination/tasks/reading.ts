@@ -15,9 +15,9 @@ export const isAbout =
     v.is(changeEvent, payload) && payload.key === key;
 
 export const sentences: Sentences = {
-  NOT_FOUND: ({ key }) => `There is no task '${key}' to wait for, or it was cancelled. Nothing was added.`,
+  NOT_FOUND: ({ key }) => `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
   ALREADY_EXISTS: ({ key }) =>
-    `There is a task '${key}' already, with another input. Use another key. Nothing was added.`,
+    `Task '${key}' already exists with a different input. Nothing was added. Use another key.`,
 };
 
 export function infoOf<Input, Result>(record: TaskRecord): TaskInfo<Input, Result> {
