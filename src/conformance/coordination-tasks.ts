@@ -93,9 +93,7 @@ const takingCases: Cases<Subject> = {
     await failure('NOT_FOUND', one.add({ input: 0, after: ['unheard of'] }), { key: 'unheard of' });
   },
 
-  'a rate-limited task is retried later without using up an attempt': async (
-    subject,
-  ) => {
+  'a rate-limited task is retried later without using up an attempt': async (subject) => {
     const [one, two] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
     await one.add({ key: 'a', input: 0, attempts: 1, backoffMs: 0 });
     const refusals = [

@@ -77,9 +77,7 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     await failure('STOPPED', () => limiter.tryAcquire());
   },
 
-  'a reservation can be settled for less, more or nothing': async ({
-    nodes: [{ infrastructure }],
-  }) => {
+  'a reservation can be settled for less, more or nothing': async ({ nodes: [{ infrastructure }] }) => {
     const limiter = infrastructure.rateLimiter({ ...here, requestsPerSecond: slowly, burst: 100 });
     const cheap = await limiter.reserve({ tokens: 60 });
     cheap.settle(10);

@@ -34,10 +34,7 @@ export const schemaCases: MessagingCases = {
     assert.equal(got.length, 2);
   },
 
-  'the schema of a function handler applies to every method without its own': async ({
-    messaging,
-    register,
-  }) => {
+  'the schema of a function handler applies to every method without its own': async ({ messaging, register }) => {
     const handler = ({ limit }: v.InferOutput<typeof input>, { method }: CallContext): string => `${method} ${limit}`;
     await register('ada', handler, { input, methods: { count: { input: v.object({ limit: v.number() }) } } });
     assert.equal(await messaging.call('ada', { question: 'why' }), ' 3');

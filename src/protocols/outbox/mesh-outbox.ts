@@ -22,7 +22,7 @@ import { encodedWithin, givenName, signalArguments } from '../coordination/argum
 import { isRetryable } from '../coordination/client.ts';
 import type { Coordination } from '../coordination/coordination.ts';
 import { maxValueBytes } from '../coordination/machine/limits.ts';
-import { newTaskCommand } from '../coordination/tasks/ordered-tasks.ts';
+import { newTaskCommand } from '../coordination/tasks/new-task.ts';
 import { sentences } from '../coordination/tasks/reading.ts';
 import type { NewTask, Task } from '../coordination/tasks/tasks.ts';
 import type { CoordinationTools } from '../coordination/tools.ts';
@@ -64,7 +64,10 @@ const leastMs = 3_600_000;
 const sureMs = 300_000;
 /** How long a node may be absent before another node takes over its outbox, in milliseconds. A guess. */
 export const awayMs = 600_000;
-/** After a partition, the former host of an agent may become reachable this much later than the new one; a guess. Milliseconds. */
+/**
+ * After a partition, the former host of an agent may become reachable this much later than the new one; a guess.
+ * Milliseconds.
+ */
 const rejoinMs = 2_000;
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
@@ -167,7 +170,7 @@ export class MeshOutbox implements Outbox {
       owner,
       isItem: (input) => this.#owner === undefined || v.is(itemSchema, input),
       tools,
-      onKept: (message, isOver) => this.#take(message, isOver),
+      onKept: (message, isOver) => this.#enqueue(message, isOver),
       settled,
       onRemoved: (key) => {
         const receiver = this.#ended.get(key)?.receiver;
@@ -255,7 +258,7 @@ export class MeshOutbox implements Outbox {
   }
 
   /** Queues a message for its receiver. */
-  #take(message: KeptMessage<Item>, isOver: boolean): void {
+  #enqueue(message: KeptMessage<Item>, isOver: boolean): void {
     const { key, number, item } = message;
     const receiver = `${item.kind === 'cast' ? 'agent' : 'queue'}${this.#owner === undefined ? '' : ` of ${this.#owner}`} ${item.to}`;
     if (isOver && (this.#owner !== undefined || !this.#notes.isOpen(receiver, number))) return;
@@ -266,7 +269,7 @@ export class MeshOutbox implements Outbox {
     this.#notes.expect(receiver, number);
     const applied = Promise.withResolvers<void>();
     ignorePromise(applied.promise);
-    this.#hear();
+    this.#onZoneReply();
     const since = this.#parts.tools.clock.now();
     const { epoch } = this.#parts.tools;
     // Another node may be sending the messages that an earlier process stored.
@@ -346,7 +349,7 @@ export class MeshOutbox implements Outbox {
     try {
       if (await this.#isSentByOther()) return false;
       const isKept = await this.#kept.isKept(message.key);
-      this.#hear();
+      this.#onZoneReply();
       if (!isKept) throw sending.since < this.#backAt ? takenOver(message.item.to) : cancelled(message.item.to);
       sending.sureAt = now;
       return true;
@@ -365,7 +368,7 @@ export class MeshOutbox implements Outbox {
   }
 
   /** Records that the zone has just replied. */
-  #hear(): void {
+  #onZoneReply(): void {
     const now = this.#now();
     if (gapOf(this.#heardAt, now) >= awayMs) this.#backAt = now[0];
     this.#heardAt = now;

@@ -11,9 +11,11 @@ import type { NewTask, Task } from '../coordination/tasks/tasks.ts';
 
 export interface Outbox {
   /**
-   * Stores a message for an agent. Resolves when it is stored, which needs no link. The handler runs once, or twice if its node dies before it answers. Its reply is dropped.
+   * Stores a message for an agent. Resolves when it is stored, which needs no link. The handler runs once, or twice if
+   * its node dies before it answers. Its reply is dropped.
    *
-   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than 32 KiB, encoded), `LIMIT_EXCEEDED` when the outbox is full, and the errors of any command to the zone's validators.
+   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than 32 KiB, encoded), `LIMIT_EXCEEDED` when the outbox is
+   * full, and the errors of any command to the zone's validators.
    *
    * @example
    * const report = await mesh.outbox.cast('head-office', { sold: 3 }, { method: 'report' });

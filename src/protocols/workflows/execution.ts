@@ -116,7 +116,7 @@ export class Execution {
   /** The members of `#running` that wait for child runs. Child runs continue without this node. */
   readonly #children = new WeakSet<Promise<void>>();
   /** Resolved while steps may start. */
-  #going = Promise.withResolvers<void>();
+  #unpaused = Promise.withResolvers<void>();
   readonly #stall: Alarm;
   /** The time at which the latest call ended; 0 before the code runs. */
   now = 0;
@@ -125,11 +125,11 @@ export class Execution {
     this.id = parts.id;
     this.#parts = parts;
     this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
-    this.#going.resolve();
+    this.#unpaused.resolve();
     this.#journal = new OwnJournal({
       ...parts,
       over: this.#over.signal,
-      onEntry: (entry) => this.#note(entry),
+      onEntry: (entry) => this.#onEntry(entry),
       onNews: () => void this.#deliver(),
       // A run that is undone has no use for results that nothing undoes.
       isWanted: (entry) =>
@@ -138,10 +138,10 @@ export class Execution {
     });
   }
 
-  /** Blocks new steps until `#going` is resolved. */
+  /** Blocks new steps until `#unpaused` is resolved. */
   #hold(): void {
-    this.#going = Promise.withResolvers();
-    ignorePromise(this.#going.promise);
+    this.#unpaused = Promise.withResolvers();
+    ignorePromise(this.#unpaused.promise);
   }
 
   get token(): number {
@@ -163,16 +163,16 @@ export class Execution {
   }
 
   /** Reads new entries until the local journal has `length` entries. */
-  hear(length: number): void {
+  readUpTo(length: number): void {
     void this.#journal.read(length);
   }
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
   async drain(): Promise<void> {
     this.#leaving.abort(stopped());
-    this.#going.reject(stopped()); // The steps of a paused run are waiting on this promise.
+    this.#unpaused.reject(stopped()); // The steps of a paused run are waiting on this promise.
     this.#hold();
-    this.#going.reject(stopped());
+    this.#unpaused.reject(stopped());
     const steps = (): Promise<void>[] => [...this.#running].filter((one) => !this.#children.has(one));
     for (let left = steps(); left.length > 0; left = steps()) await Promise.race(left);
     await this.#journal.written();
@@ -320,10 +320,10 @@ export class Execution {
   /** Waits until the run is not paused and a slot is free. */
   async #enter(slots: Slots | undefined, unwanted: AbortSignal): Promise<void> {
     for (;;) {
-      const going = this.#going;
+      const going = this.#unpaused;
       await untilAborted(going.promise, unwanted);
       await slots?.enter(unwanted);
-      if (going === this.#going) return;
+      if (going === this.#unpaused) return;
       slots?.leave(); // The run was paused meanwhile.
     }
   }
@@ -335,7 +335,7 @@ export class Execution {
     await settled();
     for (let next = this.#next(); next !== undefined && !this.#over.signal.aborted; next = this.#next()) {
       this.#delivered += 1;
-      this.#take(next);
+      this.#deliverOne(next);
       await settled();
     }
     this.#isDelivering = false;
@@ -357,7 +357,7 @@ export class Execution {
     return isOutcome && !this.#isFrozen && (entry.call ?? 0) >= this.#calls.length ? undefined : entry;
   }
 
-  #take(entry: Entry): void {
+  #deliverOne(entry: Entry): void {
     const { kind, call: number = -1, at } = entry;
     if (kind === 'cancel' || kind === 'failing') {
       this.#isFrozen = true;
@@ -417,7 +417,7 @@ export class Execution {
   }
 
   /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
-  #note({ kind, at, call = -1, name = '' }: Entry): void {
+  #onEntry({ kind, at, call = -1, name = '' }: Entry): void {
     if (kind === 'started') this.#outcomes = this.#parts.outcomesOf(at);
     this.#outcomes.delete(placeOf({ kind, call }));
     if (kind === 'lost') this.#losses += 1;
@@ -426,10 +426,10 @@ export class Execution {
     if (kind === 'done' || kind === 'failed') this.#settled.add(call);
     else if (kind === 'undone' || kind === 'notUndone') this.#undone.add(call);
     else if (kind === 'pause') this.#hold();
-    else if (kind === 'resume') this.#going.resolve();
+    else if (kind === 'resume') this.#unpaused.resolve();
     else if (kind === 'cancel' || kind === 'failing') {
       this.#ending.abort(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
-      if (kind === 'cancel') this.#going.resolve();
+      if (kind === 'cancel') this.#unpaused.resolve();
     } else if (kind === 'ended') this.stop(new Error('This run has ended here.'));
   }
 }

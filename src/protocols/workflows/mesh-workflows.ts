@@ -104,7 +104,11 @@ export class MeshWorkflows implements Workflows {
       throw new QuorateError('ALREADY_EXISTS', text, { name, version: same.version });
     }
     if (this.#definitions.length >= maxServed) {
-      throw new QuorateError('LIMIT_EXCEEDED', `A process can define at most ${maxServed} workflows, counting each version. Remove unused versions.`, { limit: maxServed });
+      throw new QuorateError(
+        'LIMIT_EXCEEDED',
+        `A process can define at most ${maxServed} workflows, counting each version. Remove unused versions.`,
+        { limit: maxServed },
+      );
     }
     this.#definitions.push({ name, version, since, code, slots: new Slots(concurrency) });
     if (this.#turn === 0) void this.#serve();
@@ -207,7 +211,7 @@ export class MeshWorkflows implements Workflows {
       });
       this.#following = client.follow({
         topics: [nodeTopic(this.#tools.self)],
-        read: (within) => this.#look(within),
+        read: (within) => this.#syncRuns(within),
         onError: (error) => this.#tools.onError(error, 'reading the runs of this node'),
       });
     } catch (error) {
@@ -247,7 +251,7 @@ export class MeshWorkflows implements Workflows {
   }
 
   /** Starts the runs that are assigned to this node, and stops those that no longer are. */
-  async #look(signal: AbortSignal): Promise<void> {
+  async #syncRuns(signal: AbortSignal): Promise<void> {
     const { client, self } = this.#tools;
     const owned = new Set<string>();
     const pages = client.pages({ kind: 'journal.owned', node: self }, ownedSchema, ({ next }) => next, { signal });
@@ -255,7 +259,7 @@ export class MeshWorkflows implements Workflows {
       for (const [id, workflow, version, token, length] of runs) {
         owned.add(id);
         const known = this.#executions.get(id);
-        if (known?.token === token) known.hear(length);
+        if (known?.token === token) known.readUpTo(length);
         else if (!signal.aborted) {
           known?.stop(notOwner());
           this.#execute(id, workflow, version, token);

@@ -38,7 +38,8 @@ export function runHandle<Result>(
 
   async function tell(what: Telling, options: OrderingOptions | undefined, name?: string, value?: unknown) {
     checkCall(what, orderingArguments, options);
-    const bytes = value === undefined ? undefined : encodedWithin(maxValueBytes, 'The value of a signal or approval', value);
+    const bytes =
+      value === undefined ? undefined : encodedWithin(maxValueBytes, 'The value of a signal or approval', value);
     const told = { ...(name !== undefined && { name }), ...(bytes !== undefined && { value: bytes }) };
     accepted(await client.submit({ kind: 'journal.tell', id, what, ...told }, options), sentences);
   }
@@ -49,9 +50,13 @@ export function runHandle<Result>(
       checkCall('result', orderingArguments, options);
       const { signal, timeoutMs } = options;
       const late = (): Error =>
-        new QuorateError('TIMED_OUT', `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. Raise timeoutMs, or check its status.`, {
-          ...{ id, afterMs: timeoutMs },
-        });
+        new QuorateError(
+          'TIMED_OUT',
+          `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. Raise timeoutMs, or check its status.`,
+          {
+            ...{ id, afterMs: timeoutMs },
+          },
+        );
       const found = await client.until({
         topic: runTopic(id),
         signal: firstOf(stopping, signal),

@@ -55,7 +55,9 @@ export interface WorkflowOptions {
    * uses the latest version of most nodes. A run continues only on nodes that define its version.
    */
   readonly version?: number;
-  /** The oldest version whose runs this code can continue. `flow.version` is the version of a run. Default: `version`. */
+  /**
+   * The oldest version whose runs this code can continue. `flow.version` is the version of a run. Default: `version`.
+   */
   readonly since?: number;
   /**
    * Maximum number of steps that run at once in this process, across all runs of this definition. Default 100.
@@ -109,8 +111,8 @@ export interface WorkflowRun<Result = Value> {
   result(options?: Patience): Promise<Result>;
   status(options?: Patience): Promise<WorkflowStatus>;
   /**
-   * Yields the current status, and a new one whenever the run begins to wait, changes state or moves to another node. Ends with the run, or
-   * when `signal` aborts.
+   * Yields the current status, and a new one whenever the run begins to wait, changes state or moves to another node.
+   * Ends with the run, or when `signal` aborts.
    *
    * @example
    * for await (const { waitsFor } of run.watch()) for (const { name, question } of waitsFor) ask(name, question);
@@ -131,7 +133,10 @@ export interface WorkflowRun<Result = Value> {
    * `NOT_PERMITTED` if the run has already ended.
    */
   cancel(options?: Patience): Promise<void>;
-  /** Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the run has ended. */
+  /**
+   * Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the
+   * run has ended.
+   */
   signal(event: string, value?: unknown, options?: Patience): Promise<void>;
   /**
    * Answers `flow.approve(name)`. Throws `NOT_FOUND` if the run is not waiting for this approval; `data.open` lists the
@@ -220,9 +225,9 @@ export interface WorkflowEvent {
 }
 
 /**
- * The steps, waits and child runs of a workflow. Each call is recorded by its position, and returns the same result when another node
- * continues the run. It is safe to await these promises later, even if they reject. That is not true of your own async functions: as
- * anywhere in Node.js, await them at once, with `all` for example.
+ * The steps, waits and child runs of a workflow. Each call is recorded by its position, and returns the same result
+ * when another node continues the run. It is safe to await these promises later, even if they reject. That is not true
+ * of your own async functions: as anywhere in Node.js, await them at once, with `all` for example.
  */
 export interface Flow {
   /** The id of the run. */
@@ -232,9 +237,10 @@ export interface Flow {
   /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
   readonly now: number;
   /**
-   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 32 KiB
-   * (`PAYLOAD_TOO_LARGE`): store large results elsewhere, and return a reference. If the node dies before the result is stored, the step
-   * runs again elsewhere, so send `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed.
+   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 32
+   * KiB (`PAYLOAD_TOO_LARGE`): store large results elsewhere, and return a reference. If the node dies before the
+   * result is stored, the step runs again elsewhere, so send `key` or `token` with each write. Rejects with
+   * `HANDLER_FAILED` when the last attempt has failed.
    *
    * @example
    * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
@@ -307,7 +313,10 @@ export interface StepContext {
    * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
    */
   readonly key: string;
-  /** A fencing token that rises whenever a node takes over the run. A resource can use it to refuse the previous node (`TokenGuard`). */
+  /**
+   * A fencing token that rises whenever a node takes over the run. A resource can use it to refuse the previous node
+   * (`TokenGuard`).
+   */
   readonly token: number;
   /** Starts at 1, and again at 1 when another node takes over the run. */
   readonly attempt: number;

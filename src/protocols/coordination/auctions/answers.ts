@@ -57,11 +57,11 @@ export function stateFrom({ opening: _, ...view }: AuctionView, terms = publicTe
 }
 
 export const sentences: Sentences = {
-  NOT_FOUND: ({ id }) =>
-    `Auction '${id}' does not exist. Check the id. Finished auctions are kept for up to an hour.`,
+  NOT_FOUND: ({ id }) => `Auction '${id}' does not exist. Check the id. Finished auctions are kept for up to an hour.`,
   ALREADY_EXISTS: ({ id }) =>
     `Auction '${id}' already exists with different terms. Join it with joinAuction, or choose another id.`,
-  CONFLICT: ({ minimum }) => `The bid is too low: the minimum is now ${minimum}. Bid more, or wait if the price is falling.`,
+  CONFLICT: ({ minimum }) =>
+    `The bid is too low: the minimum is now ${minimum}. Bid more, or wait if the price is falling.`,
   NOT_PERMITTED: forbidden,
 };
 
@@ -73,6 +73,7 @@ function forbidden({ reason, id, agent }: ErrorData): string {
     return `Agent '${agent}' does not live on this node, so this node cannot bid for it. Register it here, or bid where it lives.`;
   }
   if (reason === 'bidding-is-over') return `Bidding in auction '${id}' is over. See its result.`;
-  if (reason === 'still-bidding') return `Auction '${id}' is still accepting bids. They are revealed when bidding is over.`;
+  if (reason === 'still-bidding')
+    return `Auction '${id}' is still accepting bids. They are revealed when bidding is over.`;
   return `Auction '${id}' does not permit it: ${reason}.`;
 }

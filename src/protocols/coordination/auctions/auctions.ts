@@ -22,7 +22,8 @@ export interface Auctions {
    *
    * @example
    * const auction = await mesh.coordination.auction({
-   *   resource: { gpu: 7, minutes: 30 }, mechanism: 'sealedBidSecondPrice', reserve: 100, bidders: ['trainer', 'renderer'], bidMs: 2_000,
+   *   resource: { gpu: 7, minutes: 30 }, mechanism: 'sealedBidSecondPrice', reserve: 100,
+   *   bidders: ['trainer', 'renderer'], bidMs: 2_000,
    * });
    * const { sold, winner, price, token } = await auction.result();
    */
@@ -48,7 +49,9 @@ export interface Auctions {
    * not leading, until it passes. Its errors are logged and do not affect other auctions.
    *
    * @example
-   * const stop = mesh.coordination.bidder('trainer', async (auction, { minimum }) => (minimum <= 900 ? 900 : undefined));
+   * const stop = mesh.coordination.bidder('trainer', async (auction, { minimum }) => {
+   *   return minimum <= 900 ? 900 : undefined;
+   * });
    */
   bidder(agent: AgentId, answer: BidAnswer, options?: { readonly open?: boolean }): () => void;
 }
@@ -153,9 +156,15 @@ export interface Auction {
    * `signal`.
    */
   result(options?: OrderingOptions): Promise<AuctionResult>;
-  /** Yields the current state and each later one, until the auction is over or `signal` aborts. A slow reader skips to the newest state. */
+  /**
+   * Yields the current state and each later one, until the auction is over or `signal` aborts. A slow reader skips to
+   * the newest state.
+   */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<AuctionState>;
-  /** Returns the result with the validators' signatures, for `verifyAuction` of `quorate/certificates`. Rejects with `NOT_SETTLED` before the end. */
+  /**
+   * Returns the result with the validators' signatures, for `verifyAuction` of `quorate/certificates`. Rejects with
+   * `NOT_SETTLED` before the end.
+   */
   certificate(options?: OrderingOptions): Promise<Certificate>;
 }
 

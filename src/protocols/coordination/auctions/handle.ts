@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { duration } from '../../../duration.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
-import { accepted, refusalError } from '../answers.ts';
+import { accepted, refusalError, understood } from '../answers.ts';
 import { orderingArguments, orderingOptions, signalArguments } from '../arguments.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { OrderingOptions } from '../ordering.ts';
@@ -98,7 +98,7 @@ export class AuctionHandle implements Auction {
 
   async #bidOpenly(agent: string, amount: number, options: OrderingOptions): Promise<number> {
     const command = { kind: 'auction.bid', ...this.#auction, agent, amount };
-    return v.parse(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
+    return understood(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
   }
 
   /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */

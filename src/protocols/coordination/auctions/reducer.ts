@@ -106,12 +106,12 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (terms.mechanism === 'dutch' && context.time < book.endsAt) {
       book.price = dutchPrice(terms, context.time - book.openedAt);
       this.#scheduleStep(book, terms.stepMs, context);
-      this.#tell(book, context);
+      this.#emitChange(book, context);
     } else if (isSealed(terms) && book.phase === 'bidding' && book.entries.size > 0) {
       book.phase = 'revealing';
       // Count from now, not from the scheduled time, so that a stalled group does not shorten the reveal phase.
       this.#endAt(book, context.time + terms.revealMs, context);
-      this.#tell(book, context);
+      this.#emitChange(book, context);
     } else {
       this.#close(book, undefined, context);
     }
@@ -173,7 +173,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (book.phase !== 'bidding') return forbidden('bidding-is-over', book.id, agent);
     if (entry !== undefined && number <= entry.number) return refused('CONFLICT', { number: entry.number });
     this.#put(book, { agent, node: client, number, commitment, sealed });
-    this.#tell(book, context);
+    this.#emitChange(book, context);
     return done();
   }
 
@@ -193,7 +193,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (entry.amount !== undefined) return done();
     book.entries.set(bidderKey(client, agent), { ...entry, amount }); // The entry keeps its position.
     if (standing(book).length === book.entries.size) this.#close(book, undefined, context);
-    else this.#tell(book, context);
+    else this.#emitChange(book, context);
     return done();
   }
 
@@ -216,7 +216,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     this.#put(book, { agent, node: client, number: 0, amount });
     const quiet = Math.max(book.endsAt, context.time + terms.quietMs);
     this.#endAt(book, Math.min(quiet, book.openedAt + terms.hardEndMs), context);
-    this.#tell(book, context);
+    this.#emitChange(book, context);
     return done({ amount });
   }
 
@@ -287,10 +287,10 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     this.#finished.push(book.id);
     this.#trim(book.opener);
     this.#forget(context);
-    this.#tell(book, context);
+    this.#emitChange(book, context);
   }
 
-  #tell(book: Book, context: Context): void {
+  #emitChange(book: Book, context: Context): void {
     const { opening, phase, result } = book;
     context.emit(topics.auction(book.id), { opening, phase, ...(result === undefined ? {} : { result }) });
   }

@@ -35,7 +35,7 @@ export class Attendance {
   readonly #over = new AbortController();
   readonly #place: { at: GenerationRef; attempt: number };
   /** The validators may have recorded an arrival of this participant. */
-  #mayStand = false;
+  #mayBeRecorded = false;
 
   constructor(parts: AttendanceParts) {
     this.#parts = parts;
@@ -81,7 +81,7 @@ export class Attendance {
   async #throughZone(): Promise<Outcome | undefined> {
     const { zone, barrier, as } = this.#parts;
     if (zone === undefined) return undefined;
-    this.#mayStand = true;
+    this.#mayBeRecorded = true;
     const relayed = await zone.arrive({ ...this.#place, as }, barrier, this.#over.signal);
     if (relayed === undefined) return undefined;
     try {
@@ -112,7 +112,7 @@ export class Attendance {
       onDoubt: () => bell.ring('look'),
     });
     try {
-      let standing: Standing | undefined = await this.#tell();
+      let standing: Standing | undefined = await this.#submit();
       for (;;) {
         const outcome = this.#outcomeOf(standing);
         if (outcome !== undefined) return outcome;
@@ -131,7 +131,7 @@ export class Attendance {
   }
 
   /** Submits the arrival, and retries until the validators answer. */
-  async #tell(): Promise<Standing> {
+  async #submit(): Promise<Standing> {
     const { barrier, tools, counters } = this.#parts;
     const persistence = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
     counters.arrivedDirectly += 1;
@@ -151,13 +151,13 @@ export class Attendance {
 
   async #arrive(options: OrderingOptions): Promise<ArrivalAnswer> {
     const { group, as, tools } = this.#parts;
-    const before = this.#mayStand;
-    this.#mayStand = true;
+    const before = this.#mayBeRecorded;
+    this.#mayBeRecorded = true;
     try {
       return await group.arrive({ ...this.#place, as, zone: tools.zone }, options);
     } catch (error) {
       const mayHaveRun = isQuorateError(error, 'UNKNOWN_OUTCOME') || this.#over.signal.aborted;
-      if (!mayHaveRun) this.#mayStand = before;
+      if (!mayHaveRun) this.#mayBeRecorded = before;
       throw error;
     }
   }
@@ -192,7 +192,7 @@ export class Attendance {
    * already ended.
    */
   async #giveUp(reason: unknown, timedOut: QuorateError | undefined): Promise<Outcome> {
-    if (!this.#mayStand) throw reason;
+    if (!this.#mayBeRecorded) throw reason;
     const withdrawal = this.#withdraw();
     // A caller that aborts does not wait. The withdrawal continues in the background.
     if (timedOut === undefined) throw reason;

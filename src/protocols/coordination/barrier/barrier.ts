@@ -100,7 +100,9 @@ export interface Barrier {
    * - `LIMIT_EXCEEDED`: all participants expected from this zone have already arrived.
    *
    * @example
-   * const barrier = await mesh.coordination.barrier({ id: 'epoch', participants: ['a', 'b', 'c'], onLost: 'break', deadlineMs: 30_000 });
+   * const barrier = await mesh.coordination.barrier({
+   *   id: 'epoch', participants: ['a', 'b', 'c'], onLost: 'break', deadlineMs: 30_000,
+   * });
    * for (;;) {
    *   await trainOneEpoch();
    *   const { generation } = await barrier.arrive({ as: 'a' });
@@ -108,8 +110,8 @@ export interface Barrier {
    */
   arrive(options?: ArriveOptions): Promise<BarrierPassage>;
   /**
-   * Reports a named participant as lost. Takes effect when two nodes report it, unless the participant is waiting at the barrier. Waiting
-   * nodes do this automatically for agents that disappear from the registry.
+   * Reports a named participant as lost. Takes effect when two nodes report it, unless the participant is waiting at
+   * the barrier. Waiting nodes do this automatically for agents that disappear from the registry.
    */
   reportLost(agent: AgentId): Promise<void>;
   status(options?: OrderingOptions): Promise<BarrierStatus>;
@@ -142,7 +144,9 @@ export interface Barriers {
    * `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, or the errors of any command.
    *
    * @example
-   * const ready = await mesh.coordination.barrier({ id: 'ready', perZone: { north: 4, south: 4 }, strategy: 'hierarchical' });
+   * const ready = await mesh.coordination.barrier({
+   *   id: 'ready', perZone: { north: 4, south: 4 }, strategy: 'hierarchical',
+   * });
    * await ready.arrive();
    */
   barrier(options: BarrierOptions & InScope, how?: OrderingOptions): Promise<Barrier>;

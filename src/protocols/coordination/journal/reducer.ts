@@ -40,11 +40,11 @@ import {
   costOf,
   costOfAll,
   costOfRun,
-  endOf,
   familyOf,
   headOf,
   isBegun,
   isStale,
+  lastWriteAt,
   newRun,
   type Run,
 } from './runs.ts';
@@ -96,7 +96,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   readonly #offers = new Map<string, Map<NodeId, readonly Versions[]>>();
   /** Runs without an owner, by workflow and version. */
   readonly #free = new Map<string, Map<number, Set<Run>>>();
-  readonly #room = new Room<Run>((a, b) => endOf(a) - endOf(b) || a.number - b.number);
+  readonly #room = new Room<Run>((a, b) => lastWriteAt(a) - lastWriteAt(b) || a.number - b.number);
 
   apply(command: JournalCommand, context: CommandContext): Answer {
     if (!valuesIn(command).every((value) => value === undefined || decodePayload(value).ok)) {
@@ -118,7 +118,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   }
 
   query(query: JournalQuery): Answer {
-    if (query.kind === 'journal.list') return done(this.#found(query));
+    if (query.kind === 'journal.list') return done(this.#pageOfRuns(query));
     if (query.kind === 'journal.owned') return done(this.#owned(query));
     if (query.kind === 'journal.defined') return done([...this.#offers.keys()].sort().slice(0, maxPageNames));
     const run = this.#runs.get(query.id);
@@ -181,7 +181,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     }
     if (order !== undefined && order > 0) this.#dismiss(client, context);
     const runs = this.#workers.get(client)?.runs;
-    this.#employ(client, { session, serves, name, runs: runs ?? new Set() });
+    this.#addWorker(client, { session, serves, name, runs: runs ?? new Set() });
     context.schedule(workerKey(client), time + command.leaseMs);
     this.#assign(this.#freeFor(serves), context);
     return done(time);
@@ -238,7 +238,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
       const isSo = { cancel: run.undoing !== undefined, pause: run.isPaused, resume: !run.isPaused && !run.isRefused };
       if (isSo[what]) {
         // A repeated request suggests that the owner is not acting on the first one.
-        if (what !== 'pause' && at - endOf(run) >= silentMs) this.#handOver(run, context);
+        if (what !== 'pause' && at - lastWriteAt(run) >= silentMs) this.#handOver(run, context);
         return done();
       }
       if (what === 'cancel') {
@@ -303,7 +303,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
       run.owner = node;
       run.version = version;
       run.token = context.nextToken();
-      this.#note(run, { kind: 'taken', at: context.time, node, name: worker?.name }, context);
+      this.#addIfRoom(run, { kind: 'taken', at: context.time, node, name: worker?.name }, context);
       context.emit(nodeTopic(node), run.id);
       context.emit(runTopic(run.id), true);
     }
@@ -376,8 +376,8 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     return usual;
   }
 
-  #employ(node: NodeId, worker: Worker): void {
-    this.#unemploy(node);
+  #addWorker(node: NodeId, worker: Worker): void {
+    this.#removeWorker(node);
     this.#workers.set(node, worker);
     this.#room.charge(node, offerBytes(worker.serves));
     for (const [workflow, ...versions] of worker.serves) {
@@ -386,7 +386,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     }
   }
 
-  #unemploy(node: NodeId): Worker | undefined {
+  #removeWorker(node: NodeId): Worker | undefined {
     const worker = this.#workers.get(node);
     if (worker === undefined) return undefined;
     this.#workers.delete(node);
@@ -401,7 +401,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
 
   /** Removes a worker and reassigns its runs. */
   #dismiss(node: NodeId, context: Context, how: 'lost' | 'left' = 'lost'): void {
-    const worker = this.#unemploy(node);
+    const worker = this.#removeWorker(node);
     if (worker === undefined) return;
     context.schedule(workerKey(node), undefined);
     const runs = [...worker.runs].sort((a, b) => a.number - b.number);
@@ -411,7 +411,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
 
   #lose(run: Run, node: NodeId, context: Context, kind: 'lost' | 'left' = 'lost'): void {
     const name = run.entries.findLast((entry) => entry.kind === 'taken')?.name;
-    this.#note(run, { kind, at: context.time, node, name }, context);
+    this.#addIfRoom(run, { kind, at: context.time, node, name }, context);
     this.#release(run);
   }
 
@@ -462,7 +462,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
    * Adds a history entry about a change of owner. Correctness does not depend on it, so it is omitted if space is
    * short.
    */
-  #note(run: Run, entry: Entry, context: Context): void {
+  #addIfRoom(run: Run, entry: Entry, context: Context): void {
     const cost = costOf(entry);
     const most = startShare * context.maxBytes;
     const hasRoom = this.#room.bytes + cost <= context.maxBytes && this.#room.admits(entry.node, cost, most);
@@ -475,7 +475,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   }
 
   /** Returns one page of the matching runs, newest first. */
-  #found({ workflow, open, after = Number.POSITIVE_INFINITY }: JournalQuery & { kind: 'journal.list' }): Value {
+  #pageOfRuns({ workflow, open, after = Number.POSITIVE_INFINITY }: JournalQuery & { kind: 'journal.list' }): Value {
     const found = [...this.#runs.values()].reverse().filter((run) => {
       const isWanted = open === undefined || (run.ended === undefined) === open;
       return run.number < after && isWanted && (workflow ?? run.workflow) === run.workflow;
@@ -515,7 +515,8 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   restore(snapshot: Value): void {
     const { workers, runs } = v.parse(snapshotSchema, snapshot ?? { workers: [], runs: [] });
     for (const part of [this.#runs, this.#workers, this.#offers, this.#free, this.#room]) part.clear();
-    for (const [node, session, serves, name] of workers) this.#employ(node, { session, serves, name, runs: new Set() });
+    for (const [node, session, serves, name] of workers)
+      this.#addWorker(node, { session, serves, name, runs: new Set() });
     const byNumber = new Map<number, Run>();
     for (const [id, workflow, starter, number, parent, version, token, owner, entries, signals] of runs) {
       const run = Object.assign(newRun({ id, workflow, starter, number }), { version, token, owner });

@@ -87,7 +87,7 @@ export function familyOf(run: Run): ReadonlySet<Run> {
   return family;
 }
 /** Returns the agreed time of the last entry. */
-export const endOf = ({ entries }: Run): number => entries.at(-1)?.at ?? 0;
+export const lastWriteAt = ({ entries }: Run): number => entries.at(-1)?.at ?? 0;
 
 /** Returns whether an entry is a duplicate, or is superseded by an earlier entry. */
 export function isStale({ settled, undone, waits, undoing, ended }: Run, entry: Written): boolean {

@@ -4,6 +4,7 @@ import { decodeValue } from '../../../codec.ts';
 import { QuorateError } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
+import { otherVersion } from '../answers.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import { type CertificateTrust, verifyCertificate } from '../certificates/verify.ts';
 import { type ProposalRecord, readRecord } from './commands.ts';
@@ -66,7 +67,7 @@ function tallyOf(record: ProposalRecord): Tally {
 function decode(bytes: Uint8Array): Value {
   const decoded = decodeValue(bytes);
   if (decoded.ok) return decoded.value;
-  throw new QuorateError('WRONG_VERSION', 'The validators took a value that this version does not understand.');
+  throw otherVersion();
 }
 
 /** A decision read from a verified certificate. */

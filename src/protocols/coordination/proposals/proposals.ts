@@ -38,7 +38,10 @@ export interface ParticipantSpec {
 export interface ProposeOptions {
   /** Identifies the proposal. Proposing again with the same id and terms is idempotent. Default: random. */
   readonly id?: string | undefined;
-  /** 1 to 256. The node of each agent is looked up when you propose. Only a vote from that node counts, even if the agent moves. */
+  /**
+   * 1 to 256. The node of each agent is looked up when you propose. Only a vote from that node counts, even if the
+   * agent moves.
+   */
   readonly participants: readonly (AgentId | ParticipantSpec)[];
   /** The proposed value. At most 32 KiB, encoded. */
   readonly proposal: Value;
@@ -167,7 +170,10 @@ export interface Proposals {
    * if the agent already has a voter on this node.
    *
    * @example
-   * mesh.coordination.voter<Task>('reviewer', ({ proposal }) => ({ accept: proposal.owner !== 'reviewer', reason: 'I am busy' }));
+   * mesh.coordination.voter<Task>('reviewer', ({ proposal }) => ({
+   *   accept: proposal.owner !== 'reviewer',
+   *   reason: 'I am busy',
+   * }));
    */
   voter<Proposed = Value>(agent: AgentId, vote: Voter<Proposed>): () => void;
   /**

@@ -146,7 +146,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     this.#opened = entry.number;
     this.#add(this.#open, entry);
     context.schedule(deadlineKey(command.id), deadlineAt);
-    this.#tellNodes(entry, 'opened', context);
+    this.#notifyNodes(entry, 'opened', context);
     return done({ state: 'open' });
   }
 
@@ -255,7 +255,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     this.#decided.set(record.id, entry);
     context.schedule(deadlineKey(record.id), undefined);
     context.emit(decisionTopic(record.id), record);
-    this.#tellNodes(entry, 'closed', context);
+    this.#notifyNodes(entry, 'closed', context);
     this.#forget(context);
   }
 
@@ -279,7 +279,7 @@ export class ProposalsReducer implements Reducer<Command, Query> {
     this.#bytes -= entry.size;
   }
 
-  #tellNodes({ record: { id, participants } }: Entry, kind: 'opened' | 'closed', context: Context): void {
+  #notifyNodes({ record: { id, participants } }: Entry, kind: 'opened' | 'closed', context: Context): void {
     for (const node of new Set(participants.map((seat) => seat.node))) context.emit(nodeTopic(node), { kind, id });
   }
 

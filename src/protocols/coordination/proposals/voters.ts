@@ -93,18 +93,18 @@ export class Voters {
     const before = [...this.#asked.keys()];
     const open = new Set(await listOpen(this.#tools, { node: this.#tools.self }));
     for (const id of before) if (!open.has(id)) this.#close(id);
-    for (const id of open) await this.#look(id);
+    for (const id of open) await this.#askVoters(id);
   }
 
   async #consider(id: string): Promise<void> {
     try {
-      await this.#look(id);
+      await this.#askVoters(id);
     } catch {
       this.#following?.read(); // The full read reports the error if it persists.
     }
   }
 
-  async #look(id: string): Promise<void> {
+  async #askVoters(id: string): Promise<void> {
     const known = this.#asked.get(id);
     if (known !== undefined && [...this.#voters.keys()].every((agent) => known.has(agent))) return;
     const record = await fetchRecord(this.#tools, id);

@@ -24,16 +24,11 @@ import {
 import { isExpected, type Sent } from '../client.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
 import { type Lease, leaseFromNow, underLease } from '../lease.ts';
-import { maxValueBytes } from '../machine/limits.ts';
 import type { OrderingOptions, ReadOptions } from '../ordering.ts';
 import { type CoordinationTools, newId } from '../tools.ts';
 import {
   changesOf,
   criteriaPage,
-  maxAfter,
-  maxAttempts,
-  maxBackoffMs,
-  maxCriteriaBytes,
   maxFits,
   maxNoteBytes,
   maxWaitMs,
@@ -49,6 +44,7 @@ import {
 } from './commands.ts';
 import { rests, type TakeWork, workWithHands } from './hands.ts';
 import { HeldTask, workOn } from './held-task.ts';
+import { firstPart, newTaskCommand } from './new-task.ts';
 import { askAgainMs, infoOf, isAbout, sentences } from './reading.ts';
 import type {
   NewTask,
@@ -65,28 +61,11 @@ import type {
 const defaultLeaseMs = 10_000;
 /** Time that running tasks get to finish at shutdown. Workflow steps get the same. */
 const drainMs = 5_000;
-const defaultAttempts = 5;
-const defaultBackoffMs = 1_000;
-/** Maximum size of the new tasks in one command, in bytes. It leaves room for the rest of the command. */
-const maxAddedBytes = 48 * 1024;
 
 interface Abortable {
   readonly signal?: AbortSignal | undefined;
 }
 
-const newTaskArguments = v.object({
-  input: v.optional(v.unknown()),
-  for: v.optional(v.unknown()),
-  key: v.optional(givenName),
-  priority: v.optional(wholeFrom(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)),
-  after: v.optional(v.pipe(v.array(givenName), v.maxLength(maxAfter, `must name at most ${maxAfter} tasks`))),
-  notBefore: v.optional(
-    v.union([v.date(), v.pipe(v.number(), v.finite())], 'must be a date, or milliseconds since 1970'),
-  ),
-  attempts: v.optional(wholeFrom(1, maxAttempts)),
-  maxLosses: v.optional(wholeFrom(1, 1_000_000)),
-  backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
-});
 const takeArguments = v.object({
   as: v.optional(givenName),
   leaseMs: v.optional(wholeFrom(minLeaseMs, maxLeaseMs)),
@@ -253,7 +232,11 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       read: async (signal) => {
         const task = await this.get(key, { signal });
         if (task === undefined)
-          throw new QuorateError('NOT_FOUND', `There is no task '${key}' in '${this.name}'. Check the key. Finished tasks are kept for up to an hour.`, { key });
+          throw new QuorateError(
+            'NOT_FOUND',
+            `There is no task '${key}' in '${this.name}'. Check the key. Finished tasks are kept for up to an hour.`,
+            { key },
+          );
         return task.state === 'done' || task.state === 'failed' || task.state === 'cancelled' ? task : undefined;
       },
     });
@@ -276,7 +259,11 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   async answer(key: string, answer: Value, options?: OrderingOptions): Promise<void> {
     const encoded = encodedWithin(maxNoteBytes, 'An answer', answer, encodePayload);
     if (await this.#manage('answer', key, options, { answer: encoded })) return;
-    throw new QuorateError('NOT_FOUND', `Task '${key}' in '${this.name}' has no open question, or does not exist. Use openQuestions to list them.`, { key });
+    throw new QuorateError(
+      'NOT_FOUND',
+      `Task '${key}' in '${this.name}' has no open question, or does not exist. Use openQuestions to list them.`,
+      { key },
+    );
   }
 
   cancel(key: string, options?: OrderingOptions): Promise<boolean> {
@@ -449,32 +436,4 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     if (!isExpected(error) && !isQuorateError(error, 'GRANT_LOST'))
       this.#tools.onError(error, `tasks of '${this.name}'`);
   }
-}
-
-/** Encodes a task for the validators. Throws the same argument errors as `add`. */
-export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>): NewTaskCommand {
-  checkCall('a task', newTaskArguments, task);
-  const { input, key = newId(tools), priority = 0, after = [], notBefore = 0 } = task;
-  const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
-  compileCriteria(task.for);
-  return {
-    ...{ key, priority, after: [...after], attempts, backoffMs },
-    ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
-    // The encoding is canonical, so that adding the same task again is recognized.
-    input: encodedWithin(maxValueBytes, 'The input of a task', input),
-    notBefore: Math.max(0, Math.ceil(Number(notBefore))),
-    // The encoding is canonical, so that tasks with equal criteria share one ready list.
-    ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
-  };
-}
-
-/** Returns as many tasks from index `from` as fit into one command, and at least one. */
-function firstPart(tasks: readonly NewTaskCommand[], from: number): NewTaskCommand[] {
-  let bytes = 0;
-  const over = tasks.findIndex(({ input, key, after, for: criteria }, at) => {
-    if (at < from) return false;
-    bytes += 160 + input.length + (criteria?.length ?? 0) + 3 * [key, ...after].join('').length;
-    return at > from && bytes > maxAddedBytes;
-  });
-  return tasks.slice(from, over < 0 ? undefined : over);
 }

@@ -15,7 +15,8 @@ export const isAbout =
     v.is(changeEvent, payload) && payload.key === key;
 
 export const sentences: Sentences = {
-  NOT_FOUND: ({ key }) => `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
+  NOT_FOUND: ({ key }) =>
+    `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
   ALREADY_EXISTS: ({ key }) =>
     `Task '${key}' already exists with a different input. Nothing was added. Use another key.`,
 };

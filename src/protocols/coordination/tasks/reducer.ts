@@ -113,7 +113,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
       const waiters = this.#store.waiting.of(holder.node).filter(({ queue }) => queue === task.queue.name);
       for (const waiter of waiters) this.#leaveLine(waiter, context);
       this.#lose(task, holder, context, holder.knows ? holder : undefined);
-    } else if (state === 'waiting') this.#next(task, {}, context);
+    } else if (state === 'waiting') this.#requeue(task, {}, context);
     else if (state === 'ready' || state === 'asking')
       this.#giveUp(task, {}, 'Nothing was heard of it for 30 days.', context);
     else this.#forget(task, context);
@@ -160,8 +160,8 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
         state: 'waiting',
       } as const;
       const task = this.#store.add(queue, record);
-      this.#next(task, {}, context);
-      this.#heed(task, context);
+      this.#requeue(task, {}, context);
+      this.#followDependencies(task, context);
     }
     return done(fresh.size);
   }
@@ -179,7 +179,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const task = this.#store.held.get(node, id, name);
     if (task !== undefined) {
       this.#change(task, { holder: named }, context);
-      this.#due(task, context.time + leaseMs, context);
+      this.#setDeadline(task, context.time + leaseMs, context);
       return done(task.record);
     }
     const keys = ['', ...fits.map(criteriaKey)];
@@ -222,7 +222,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const waiter = this.#store.waiting.get(context.client, id, queue);
     if (waiter !== undefined) this.#leaveLine(waiter, context);
     const task = this.#store.held.get(context.client, id, queue);
-    if (task !== undefined) this.#next(task, {}, context);
+    if (task !== undefined) this.#requeue(task, {}, context);
     return done();
   }
 
@@ -251,7 +251,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const { node } = holder;
     switch (command.kind) {
       case 'tasks.renew': {
-        this.#due(task, context.time + holder.leaseMs, context);
+        this.#setDeadline(task, context.time + holder.leaseMs, context);
         const { note } = command;
         if (note === undefined) return done();
         if (!this.#hasRoom(node, note, context)) return full(context);
@@ -266,7 +266,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
         for (const follower of [...task.followers].sort(byTurn)) {
           if (follower.record.state === 'cancelled') continue;
           if (follower.record.after.length > 1) this.#store.shorten(follower, record.key);
-          else this.#next(follower, { after: [] }, context);
+          else this.#requeue(follower, { after: [] }, context);
         }
         return done();
       case 'tasks.fail': {
@@ -282,7 +282,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
         else {
           // Move the task to the back, so that other tasks run before the retry.
           const later = { turn: context.nextToken(), notBefore: context.time + backoffMs };
-          this.#next(task, { ...changes, ...later, ...noQuestion }, context);
+          this.#requeue(task, { ...changes, ...later, ...noQuestion }, context);
         }
         return done();
       }
@@ -293,7 +293,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
         const isWanted = task.queue.line.values().some(({ until }) => until > context.time);
         const isAsking = record.question !== undefined;
         const notBefore = isWanted || isAsking ? record.notBefore : context.time + record.backoffMs;
-        this.#next(task, { notBefore, ...noted }, context);
+        this.#requeue(task, { notBefore, ...noted }, context);
         return done();
       }
       case 'tasks.ask': {
@@ -321,8 +321,8 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const { question, answers = [], holder } = task.record;
     if (command.kind === 'tasks.retry') {
       const isStuck = (state === 'failed' && task.record.after.length === 0) || holder !== undefined;
-      if (isStuck) this.#next(task, { ...noQuestion, failures: 0, losses: 0, notBefore: 0 }, context);
-      if (state === 'failed') this.#tellFollowers(task, context);
+      if (isStuck) this.#requeue(task, { ...noQuestion, failures: 0, losses: 0, notBefore: 0 }, context);
+      if (state === 'failed') this.#updateFollowers(task, context);
       return done(isStuck);
     }
     if (question === undefined) return done(false);
@@ -331,20 +331,20 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     if (!this.#makeRoom(context.client, bytes, context)) return full(context);
     const answered: NonNullable<TaskRecord['answers']>[number] = [question, answer, context.client];
     const changes = { ...noQuestion, answers: [...answers, answered] };
-    if (holder === undefined) this.#next(task, changes, context);
+    if (holder === undefined) this.#requeue(task, changes, context);
     else this.#change(task, { ...changes, state: 'running' }, context);
     return done(true);
   }
 
   /** Requeues a task that has no holder: it becomes waiting, asking or ready, or is assigned to a waiting worker. */
-  #next(task: Task, changes: Changes, context: Context): void {
+  #requeue(task: Task, changes: Changes, context: Context): void {
     const { queue, record } = task;
     const { after = record.after, notBefore = record.notBefore } = changes;
     const question = 'question' in changes ? changes.question : record.question;
     const isEarly = notBefore > context.time;
     const isWaiting = after.length > 0 || isEarly;
     const openUntil = after.length > 0 ? undefined : context.time + keepOpenMs;
-    this.#due(task, after.length === 0 && isEarly ? notBefore : openUntil, context);
+    this.#setDeadline(task, after.length === 0 && isEarly ? notBefore : openUntil, context);
     const state = isWaiting ? 'waiting' : question === undefined ? 'ready' : 'asking';
     const isForAll = state === 'ready' && record.for === undefined;
     const waiter = isForAll ? queue.line.values().find(({ until }) => until > context.time) : undefined;
@@ -361,20 +361,20 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   #hold(task: Task, changes: Changes, holder: Holder, leaseMs: number, context: Context): void {
     const held = { holder, former: undefined, token: context.nextToken(), state: 'running' } as const;
     this.#change(task, { ...changes, ...held }, context);
-    this.#due(task, context.time + leaseMs, context);
+    this.#setDeadline(task, context.time + leaseMs, context);
   }
 
   /** Returns a task to its former holder, which responded before another worker took the task. */
   #regain(task: Task, changes: Changes, leaseMs: number, context: Context): void {
     this.#change(task, { ...changes, state: task.record.question === undefined ? 'running' : 'asking' }, context);
-    this.#due(task, context.time + leaseMs, context);
+    this.#setDeadline(task, context.time + leaseMs, context);
   }
 
   /** Takes a task from a holder whose process died or whose lease expired. */
   #lose(task: Task, { knows }: Holder, context: Context, former?: Holder): void {
     const { maxLosses = usualLosses } = task.record;
     const losses = task.record.losses + Number(knows);
-    if (losses < maxLosses) this.#next(task, { losses, former }, context);
+    if (losses < maxLosses) this.#requeue(task, { losses, former }, context);
     else this.#giveUp(task, { losses }, tooManyLosses(losses), context);
   }
 
@@ -384,24 +384,31 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
 
   #fail(task: Task, changes: Changes, context: Context): void {
     this.#end(task, 'failed', changes, context);
-    this.#tellFollowers(task, context);
+    this.#updateFollowers(task, context);
   }
 
   /** Propagates the failure or retry of a task to all tasks that depend on it, directly or indirectly. */
-  #tellFollowers(task: Task, context: Context): void {
+  #updateFollowers(task: Task, context: Context): void {
     const all = new Set([task]);
     for (const one of all) {
-      for (const follower of [...one.followers].sort(byTurn)) if (this.#heed(follower, context)) all.add(follower);
+      for (const follower of [...one.followers].sort(byTurn))
+        if (this.#followDependencies(follower, context)) all.add(follower);
     }
   }
 
   /** Fails a task if one of its dependencies has failed, and revives it if none has. Returns whether it changed. */
-  #heed(task: Task, context: Context): boolean {
+  #followDependencies(task: Task, context: Context): boolean {
     const { queue, record } = task;
     const failed = record.after.find((key) => queue.tasks.get(key)?.record.state === 'failed');
     if (record.state !== (failed === undefined ? 'failed' : 'waiting') || record.after.length === 0) return false;
-    if (failed === undefined) this.#next(task, { error: undefined, errorBy: undefined }, context);
-    else this.#end(task, 'failed', this.#because(task, `'${failed}' has failed. Retry that one.`, context), context);
+    if (failed === undefined) this.#requeue(task, { error: undefined, errorBy: undefined }, context);
+    else
+      this.#end(
+        task,
+        'failed',
+        this.#dependencyError(task, `'${failed}' has failed. Retry that one.`, context),
+        context,
+      );
     return true;
   }
 
@@ -409,7 +416,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
    * Returns the error for a task that ends because of a dependency, if there is space for it. Evicts nothing, because
    * the caller is iterating over tasks.
    */
-  #because({ record: { addedBy } }: Task, why: string, context: Context): Changes {
+  #dependencyError({ record: { addedBy } }: Task, why: string, context: Context): Changes {
     const error = `It waited, and ${why}`;
     const { room } = this.#store;
     const bytes = textBytes(error);
@@ -421,7 +428,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     // Answers are kept only for a failed task, which can be retried.
     const answers = state === 'failed' ? task.record.answers : undefined;
     this.#change(task, { ...changes, ...noQuestion, state, holder: undefined, answers }, context);
-    this.#due(task, context.time + (state === 'failed' ? keepFailedMs : keepEndedMs), context);
+    this.#setDeadline(task, context.time + (state === 'failed' ? keepFailedMs : keepEndedMs), context);
   }
 
   /** Cancels a task and all tasks that depend on it, directly or indirectly. */
@@ -429,7 +436,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const all = new Set([task]);
     const why = `'${task.record.key}' was cancelled or forgotten.`;
     for (const one of all) {
-      this.#end(one, 'cancelled', one === task ? {} : this.#because(one, why, context), context);
+      this.#end(one, 'cancelled', one === task ? {} : this.#dependencyError(one, why, context), context);
       for (const follower of [...one.followers].sort(byTurn))
         if (follower.record.state !== 'cancelled') all.add(follower);
     }
@@ -438,7 +445,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   #forget(task: Task, context: Context): void {
     // A failed task may still have dependents.
     if (task.record.state === 'failed') this.#cancel(task, context);
-    this.#due(task, undefined, context);
+    this.#setDeadline(task, undefined, context);
     this.#store.remove(task);
   }
 
@@ -467,7 +474,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     context.emit(changesOf(queue.name), { key: record.key });
   }
 
-  #due({ record }: Task, at: number | undefined, context: Context): void {
+  #setDeadline({ record }: Task, at: number | undefined, context: Context): void {
     context.schedule(String(record.number), at);
   }
 

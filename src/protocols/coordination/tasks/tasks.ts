@@ -139,8 +139,8 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
   /** The fencing token, higher than that of every previous worker. Send it with every write that the task makes. */
   readonly token: number;
   /**
-   * The trace context of the task: `mesh.call(agent, message, { trace: task.trace })`. Calls in the handler of `work` use it automatically.
-   * Undefined if the task is not traced.
+   * The trace context of the task: `mesh.call(agent, message, { trace: task.trace })`. Calls in the handler of `work`
+   * use it automatically. Undefined if the task is not traced.
    */
   readonly trace: TraceContext | undefined;
   /** Aborts with `GRANT_LOST` when this worker loses the task, because the lease expired or the task was cancelled. */
@@ -228,7 +228,10 @@ export interface Tasks<Input = Value, Result = Value> {
   result(key: string, options?: OrderingOptions): Promise<Result>;
   /** Lists all tasks, or those in one state, most recently changed last. Pages are fetched as the loop advances. */
   list(options?: ReadOptions & { readonly state?: TaskState | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
-  /** Yields every task, and then each change. A slow reader gets the newest state of each task. Ends when `signal` aborts. */
+  /**
+   * Yields every task, and then each change. A slow reader gets the newest state of each task. Ends when `signal`
+   * aborts.
+   */
   watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
   /** Answers the question of a task. Throws `NOT_FOUND` if the task has no open question. */
   answer(key: string, answer: Value, options?: OrderingOptions): Promise<void>;
