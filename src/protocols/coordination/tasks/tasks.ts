@@ -194,8 +194,10 @@ export interface Tasks<Input = Value, Result = Value> {
   work(handler: (task: Task<Input, Result>) => Result | PromiseLike<Result>, options?: WorkerOptions): Promise<void>;
   /**
    * Yields tasks to a `for await` loop. The end of the loop body finishes the task, unless the body has already ended
-   * it. Leaving the loop by an error or `break` fails an unfinished task. To process several tasks at once, pass a
-   * promise to `finish` and do not await it. Ends like `work`.
+   * it. Leaving the loop by an error or `break` fails an unfinished task. Ends like `work`.
+   *
+   * To process several tasks at once, pass a promise to `finish` and do not await it. That promise must not wait for
+   * `fail` or `giveBack` of the same task, because those would in turn wait for the promise.
    *
    * @example
    * for await (const task of builds.worker({ concurrency: 4, signal })) {
