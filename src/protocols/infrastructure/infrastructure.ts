@@ -1,51 +1,72 @@
 /**
- * The infrastructure protocol: protects agents and shows how they are, over one process or a whole mesh. Breakers and limits made here apply to the
- * calls that go out from this node; each node that calls makes its own, with the same id, and those of one scope act as one.
+ * Circuit breakers, rate limits and monitors, in one process or across a mesh.
+ * Breakers and limits apply to the calls that this node sends. Each calling node creates its own with the same id,
+ * and those in the same scope act as one.
  */
 import type { AgentId } from '../../value.ts';
 import type { BreakerOptions, BreakerStatus, CircuitBreaker } from './breaker/breaker.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, SharedLimit } from './limiter/limiter.ts';
 import type { Monitor, MonitorOptions, MonitorStatus } from './monitor/monitor.ts';
 
-/** The methods that create something throw `INVALID_ARGUMENT` (every wrong field named), `INVALID_CRITERIA` (a breaker's `agent`), `ALREADY_EXISTS` for an id this node has with other options, `LIMIT_EXCEEDED`, `STOPPED`. A second call with the same options returns the same object. */
+/**
+ * Creates and inspects circuit breakers, rate limiters and monitors.
+ *
+ * Creating one again with the same options returns the same object. The creating methods throw:
+ * - `INVALID_ARGUMENT`, which names every invalid field;
+ * - `INVALID_CRITERIA`, for a breaker's `agent`;
+ * - `ALREADY_EXISTS`, if this node already uses the id with different options;
+ * - `LIMIT_EXCEEDED` or `STOPPED`.
+ */
 export interface Infrastructure {
   /**
+   * Creates a circuit breaker for the calls that this node sends to an agent.
+   *
    * @example
    * mesh.infrastructure.circuitBreaker({ agent: 'inference', failureThreshold: 5, recoveryTimeMs: 30_000, fallbackAgents: ['backup-1'] });
    */
   circuitBreaker(options: BreakerOptions): CircuitBreaker;
-  /** A breaker that this node has made and not disposed of: for operators, who know its id and not its options. */
+  /** Returns this node's breaker with the given id, unless it was disposed of. */
   breaker(id: string): CircuitBreaker | undefined;
   /**
+   * Creates a rate limiter.
+   *
    * @example
    * const limiter = mesh.infrastructure.rateLimiter({ id: 'model-requests', requestsPerSecond: 1000, agent: { capabilities: 'llm' } });
    */
   rateLimiter(options: RateLimiterOptions): RateLimiter;
-  /** Gives the first 100 limits that live nodes share, from any node, with what is used of their totals now. Without an answer of the validators within a second, that is what they said last. */
+  /**
+   * Returns the first 100 limits that live nodes share, with the current usage of their totals. Works on any node.
+   * If the validators do not respond within a second, the usage is the last known one, if any.
+   */
   limits(): Promise<readonly SharedLimit[]>;
-  /** A limit that this node has made and not disposed of, for operators. */
+  /** Returns this node's rate limiter with the given id, unless it was disposed of. */
   limiter(id: string): RateLimiter | undefined;
   /**
+   * Creates a monitor.
+   *
    * @example
    * const monitor = mesh.infrastructure.monitor({ id: 'agree', metric: 'coordinationLatency', aggregation: 'p95', thresholds: { warning: 100, critical: 500 } });
    */
   monitor(options: MonitorOptions): Monitor;
-  /** Reports each call, cast and stream that this node sends, once it has ended, until the returned function is called. Each attempt counts. */
+  /**
+   * Calls `listener` when an attempt of a call, cast or stream sent by this node ends.
+   * Returns a function that unsubscribes.
+   */
   onCall(listener: (call: EndedCall) => void): () => void;
   status(): InfrastructureStatus;
 }
 
-/** An attempt that has ended: a call with its reply, a cast in the mailbox of the agent, a stream with its last item. */
+/** A finished attempt. A call ends with its reply, a cast in the agent's mailbox, and a stream with its last item. */
 export interface EndedCall {
   readonly agent: AgentId;
-  /** Empty when none was named. */
+  /** Empty if the caller named no method. */
   readonly method: string;
   readonly ms: number;
-  /** Undefined when it succeeded. */
+  /** Undefined if the attempt succeeded. */
   readonly error: unknown;
 }
 
-/** Everything made here and not disposed of; part of `mesh.status()`. */
+/** The breakers, limiters and monitors that currently exist on this node. Part of `mesh.status()`. */
 export interface InfrastructureStatus {
   readonly breakers: readonly BreakerStatus[];
   readonly limiters: readonly RateLimiterStatus[];

@@ -1,4 +1,4 @@
-/** Breakers, limits and monitors of a node as one: the public interface, and the policy that every call passes. */
+/** Combines a node's breakers, limits and monitors into the public interface and the policy applied to every call. */
 import type { Clock } from '../../clock.ts';
 import { tell } from '../../emitter.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds, type CallPolicy } from '../messaging/call-policy.ts';
@@ -15,7 +15,7 @@ interface InfrastructureParts {
   readonly limiters: Limiters;
   readonly monitors: Monitors;
   readonly clock: Pick<Clock, 'now'>;
-  /** Told what a listener throws. */
+  /** Receives exceptions from listeners. */
   readonly onError: (error: unknown) => void;
 }
 
@@ -25,7 +25,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
   readonly #onCall = new Set<(call: EndedCall) => void>();
   #protects = false;
 
-  /** `setPolicy` has every call pass this; until something protects calls, they go without. */
+  /** `setPolicy` installs this object as the call policy. It is installed only when something needs to see calls. */
   constructor(parts: InfrastructureParts, setPolicy: (policy: CallPolicy | undefined) => void) {
     this.#parts = parts;
     this.#setPolicy = setPolicy;
@@ -87,7 +87,10 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     this.#parts.breakers.stop();
   }
 
-  /** The breaker first, so that what it refuses uses nothing up; the meter last, so that waiting for a turn is not counted as the agent's time. */
+  /**
+   * Admits an attempt. Breakers come first, so that a rejected call uses no tokens.
+   * Monitors come last, so that waiting for a limit does not count as the agent's latency.
+   */
   admit(attempt: AttemptInfo): AttemptEnd | undefined | Promise<AttemptEnd | undefined> {
     const { breakers, limiters, monitors } = this.#parts;
     const ended = breakers.admit(attempt);

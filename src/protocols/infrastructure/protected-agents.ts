@@ -1,4 +1,4 @@
-/** The agents that a breaker or a limit protects: one by its id, or all that match criteria. */
+/** The agents that a breaker or a limit protects: one agent by id, or all agents that match criteria. */
 import * as v from 'valibot';
 import { custom, text } from '../../arguments.ts';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
@@ -20,9 +20,9 @@ export const agents = custom<AgentId | Criteria>((given) => {
 });
 
 export interface ProtectedAgents {
-  /** Undefined when they are given by criteria. */
+  /** Undefined if the agents are selected by criteria. */
   readonly id: AgentId | undefined;
-  /** Tells whether an agent is one of them. */
+  /** Reports whether the agent is protected. */
   includes(record: AgentRecord): boolean;
 }
 

@@ -8,16 +8,16 @@ import type { SharedEntries } from '../sharing/shared-entries.ts';
 export interface InfrastructureTools extends NotifierTools {
   /** The store `counters`. Keys begin with `breaker/`, `limit/`, `pause/`, `terms/`, `monitor/`. */
   readonly entries: SharedEntries;
-  /** How many nodes of the mesh may lie (`membership.liars`). */
+  /** The number of malicious nodes to tolerate (`membership.liars`). */
   readonly liars: number;
   readonly registry: { lookup(id: AgentId): AgentRecord | undefined };
-  /** Hears of failures that no caller waits for: for logs. */
+  /** Logs errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
 }
 
 export interface LimitersTools extends InfrastructureTools {
-  /** For `strict`; undefined where the mesh has no coordination. */
+  /** Needed for `strict` and `total`. Undefined if the mesh has no coordination. */
   readonly quotas: Quotas | undefined;
-  /** A resource as the member announces it, for `weightedByCapacity`. */
+  /** Returns a capacity that a member announces, for `weightedByCapacity`. */
   readonly capacityOf: (node: NodeId, name: string) => number | undefined;
 }

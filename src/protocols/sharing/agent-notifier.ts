@@ -1,7 +1,7 @@
 /**
- * Notifies one agent: calls it with one notice after the other, each until the agent has acknowledged it or it is given up.
+ * Delivers notices to one agent, one at a time. Each is retried until the agent acknowledges it or the outbox drops it.
  *
- * The outbox decides which notice is next, and which failures are worth another attempt. Pauses between attempts grow, with jitter.
+ * The outbox chooses the next notice and decides which failures are retryable. Retries use backoff with jitter.
  */
 
 import { Alarm } from '../../alarm.ts';
@@ -20,24 +20,24 @@ export interface NotifierTools {
 export interface NotifierTarget {
   readonly agent: AgentId;
   readonly method: string;
-  /** Whether an agent that answers in its place, because its breaker is open, has acknowledged for it. */
+  /** Whether a reply from a fallback agent, used while the breaker is open, counts as an acknowledgement. */
   readonly acceptsFallback: boolean;
-  /** Pauses after failures, milliseconds, but for jitter. */
+  /** The range of the backoff after failures, in milliseconds, before jitter. */
   readonly firstPauseMs: number;
   readonly longestPauseMs: number;
 }
 
 export interface Notice {
   readonly message: Value;
-  /** The same for each attempt, so that a notice whose answer was lost does not run twice. */
+  /** The same for every attempt, so that a notice is not handled twice if its reply is lost. */
   readonly idempotencyKey: string;
 }
 
 export interface Outbox {
-  /** Returns the notice whose turn it is, from now on in flight; undefined when there is none. */
+  /** Returns the next notice, which is then in flight, or undefined if there is none. */
   next(): Notice | undefined;
   acknowledged(): void;
-  /** True: pause before the next attempt, whatever is next by then. False: go on at once. */
+  /** Handles a failed attempt. Returns true to back off before the next attempt, or false to continue immediately. */
   failed(error: unknown): boolean;
 }
 
@@ -48,7 +48,7 @@ export class AgentNotifier {
   readonly #backoff: Backoff;
   readonly #over = new AbortController();
   #isCalling = false;
-  /** Set during a pause. */
+  /** Set during a backoff. */
   readonly #retry: Alarm;
 
   constructor(tools: NotifierTools, target: NotifierTarget, outbox: Outbox) {
@@ -63,7 +63,7 @@ export class AgentNotifier {
     return this.#isCalling;
   }
 
-  /** Sends what the outbox has next, unless a notice is in flight or a pause is under way. */
+  /** Sends the outbox's next notice, unless a notice is in flight or the notifier is backing off. */
   wake(): void {
     if (this.#isCalling || this.#retry.at < Infinity || this.#over.signal.aborted) return;
     const notice = this.#outbox.next();
@@ -72,7 +72,7 @@ export class AgentNotifier {
     void this.#send(notice);
   }
 
-  /** Ends a pause, and forgets what failed before. */
+  /** Cancels the current backoff and resets its delay. */
   calm(): void {
     this.#retry.cancel();
     this.#backoff.reset();
@@ -84,7 +84,7 @@ export class AgentNotifier {
   }
 
   async #send(notice: Notice): Promise<void> {
-    // An agent of this process runs at once, and may change the very thing that it is only just being told.
+    // Yield first: a local agent runs synchronously, and could change the state that is still being reported.
     await undefined;
     if (this.#over.signal.aborted) return;
     const failure = await this.#call(notice);
@@ -94,12 +94,12 @@ export class AgentNotifier {
       this.#outbox.acknowledged();
     } else if (this.#outbox.failed(failure.error)) this.#pause(failure.error);
     else this.calm();
-    // Only now: the outbox may have told the application, which may have woken this notifier.
+    // Clear the flag last: the outbox may have called the application, which may have called `wake`.
     this.#isCalling = false;
     this.wake();
   }
 
-  /** Returns undefined when the agent has acknowledged. */
+  /** Calls the agent. Returns undefined if it acknowledged the notice. */
   async #call({ message, idempotencyKey }: Notice): Promise<{ readonly error: unknown } | undefined> {
     const { agent, method, acceptsFallback } = this.#target;
     let by = agent;
@@ -120,14 +120,14 @@ export class AgentNotifier {
   }
 
   #pause(error: unknown): void {
-    // A rate limit knows when it is worth while to come again.
+    // Respect the retry hint of a rate limit or breaker.
     const hint = isQuorateError(error) ? error.data['retryAfterMs'] : undefined;
     const atLeastMs = typeof hint === 'number' && hint > 0 ? Math.min(hint, this.#target.longestPauseMs) : 0;
     this.#retry.set(this.#tools.clock.now() + Math.max(this.#backoff.next(), atLeastMs));
   }
 }
 
-/** Tells whether a notice that failed so may get through another time. */
+/** Reports whether a notice that failed with this error is retryable. */
 export function mayGetThrough(error: unknown): boolean {
   if (!isQuorateError(error)) return false;
   if (error.code === 'REJECTED') return !['no-such-method', 'invalid-message'].includes(error.data['reason'] as string);

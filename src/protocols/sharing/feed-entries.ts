@@ -1,4 +1,4 @@
-/** Shared entries of a mesh: one store of the signed feeds, read by `LivingFeeds` and seen through `EntriesView`. */
+/** Shared entries for a cluster: one store of the signed feeds, read by `LivingFeeds` into an `EntriesView`. */
 import type { Clock } from '../../clock.ts';
 import type { Feeds, StoreName } from '../../crdt/feeds.ts';
 import { Emitter } from '../../emitter.ts';
@@ -14,7 +14,7 @@ export interface FeedEntriesOptions {
   readonly feeds: Feeds;
   readonly membership: Membership;
   readonly clock: Clock;
-  /** Called when the entries of all nodes are needed. Default: they are here. */
+  /** Called when the entries of all nodes are needed. Omit it if this node already replicates them all. */
   readonly onHoldAll?: ((store: StoreName) => void) | undefined;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -56,7 +56,7 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     this.#living.stop();
   }
 
-  /** Changes of others that were put off because their author made too many, since the start. */
+  /** The number of remote changes deferred since the start because their author exceeded its rate. */
   get deferred(): number {
     return this.#living.pace.deferred;
   }

@@ -1,6 +1,7 @@
 /**
- * Reads one store of all nodes' feeds into a view. An author's entries count while membership holds it for alive or suspect; what it writes while it
- * is not, is kept and counts when it is back. An author that changes more than `EntryPace` allows is read later, as it is then.
+ * Reads one store of all nodes' feeds into a view. An author's entries are visible while it is alive or suspect.
+ * Otherwise they are kept hidden, and become visible when the author returns.
+ * If an author writes faster than `EntryPace` allows, its latest entries are read later.
  */
 import type { Clock } from '../../clock.ts';
 import { EntryPace, type PaceRates } from '../../crdt/entry-pace.ts';
@@ -23,11 +24,11 @@ export interface LivingFeedsParts {
   readonly clock: Clock;
   readonly rates?: PaceRates;
   readonly view: FeedView;
-  /** Takes these entries over, as they are in the author's feed now. Called for this node's own as well, at once. */
+  /** Copies the current values of these keys from the author's feed. This node's own entries are never deferred. */
   readonly take: (author: NodeId, keys: readonly string[]) => void;
-  /** Whether anything is kept of an entry, visible or not. If not, and it was deleted before its turn came, it is never read. */
+  /** Reports whether the view holds this entry, even hidden. If not, an entry deleted while deferred is skipped. */
   readonly remembers: (author: NodeId, key: string) => boolean;
-  /** Drops all that is kept of an author: it was forgotten, is quarantined, or has said nothing yet. */
+  /** Drops all data of an author that was forgotten, is quarantined, or has not written anything yet. */
   readonly forget: (author: NodeId) => void;
 }
 
@@ -44,7 +45,7 @@ export class LivingFeeds {
     this.pace = new EntryPace(parts.clock, look, parts.rates);
   }
 
-  /** Reads all that the feeds hold, and what is written from now on. */
+  /** Reads the current contents of the feeds, and subscribes to changes. */
   start(): void {
     const { feeds, store, membership } = this.#parts;
     for (const author of feeds.authors(store)) this.read(author, [...feeds.entries(author, store).keys()]);
@@ -59,7 +60,7 @@ export class LivingFeeds {
     this.pace.stop();
   }
 
-  /** Has these entries taken over, as soon as the author may be read: they have changed, or mean something else now. */
+  /** Passes these keys to `take` as soon as the author's rate allows. Use it when their value or meaning changes. */
   read(author: NodeId, keys: readonly string[]): void {
     const { feeds, store, remembers, take } = this.#parts;
     if (!this.#update(author)) return;
@@ -77,7 +78,7 @@ export class LivingFeeds {
     }
   }
 
-  /** Shows, hides or forgets an author, as it is now. Returns whether it has a feed. */
+  /** Shows, hides or forgets an author according to its current state. Returns whether the author has a feed. */
   #update(author: NodeId): boolean {
     const { view, store, feeds, membership, forget } = this.#parts;
     if (author === feeds.self) return true;
@@ -87,7 +88,7 @@ export class LivingFeeds {
       return false;
     }
     if (!isLive(membership.get(author))) view.hide(author);
-    // An author that comes and goes with all its entries again and again is shown when its debts are paid.
+    // Showing all entries again counts against the author's rate, which limits the cost of a flapping node.
     else if (view.isHidden(author) && this.pace.afford(author, feeds.entries(author, store).size)) view.show(author);
     return true;
   }

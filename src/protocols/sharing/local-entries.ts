@@ -1,4 +1,4 @@
-/** Shared entries of a mesh of one process: its own. A value has the same limit as in a cluster; there is none for all of them together. */
+/** Shared entries for a single-process mesh. Each value has the same size limit as in a cluster; the total has none. */
 import { decodeValue, encodeValue } from '../../codec.ts';
 import { defaultFeedLimits } from '../../crdt/limits.ts';
 import { QuorateError } from '../../errors.ts';
@@ -38,7 +38,7 @@ export class LocalEntries extends ViewedEntries implements SharedEntries {
     }
     const former = this.own(key);
     if (former !== undefined && Buffer.compare(encodeValue(former), bytes) === 0) return;
-    // A copy, as other nodes would read it: later changes to the writer's object have no effect.
+    // Store a decoded copy, as other nodes would see it, so that later changes to the caller's object have no effect.
     const copy = decodeValue(bytes);
     if (!copy.ok) {
       throw new QuorateError('UNSUPPORTED_VALUE', `The value of "${key}" would not be readable elsewhere.`, { key });
@@ -58,7 +58,7 @@ export class LocalEntries extends ViewedEntries implements SharedEntries {
     return [this.self];
   }
 
-  /** One process is never joined by another. */
+  /** Never calls the listener, because no node can join a single-process mesh. */
   onNodes(_listener: () => void): () => void {
     return () => undefined;
   }

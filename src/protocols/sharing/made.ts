@@ -1,8 +1,8 @@
-/** Holds the variables, the breakers, the limits or the monitors of a node by id: asked for again with the same options, it gives the same one. */
+/** Holds a node's variables, breakers, limits or monitors by id. The same id and options return the same instance. */
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../errors.ts';
 
-/** Each that is shared costs an entry, and a timer while it is used. */
+/** The maximum number of instances of one kind. Each shared instance costs an entry, and a timer while in use. */
 const maxMade = 1_000;
 
 export class Made<Thing> {
@@ -10,7 +10,7 @@ export class Made<Thing> {
   readonly #byId = new Map<string, { readonly thing: Thing; readonly options: unknown }>();
   #hasStopped = false;
 
-  /** `kind`: as people read it. */
+  /** `kind` is the name used in error messages. */
   constructor(kind: string) {
     this.#kind = kind;
   }
@@ -28,7 +28,10 @@ export class Made<Thing> {
     throw new QuorateError('STOPPED', `The ${this.#kind} '${id}' is not available: this mesh has stopped.`, { id });
   }
 
-  /** Returns the one with that id, or makes it. `options` tell whether the same is meant. Throws `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`. */
+  /**
+   * Returns the instance with this id, creating it if needed. An existing instance must have equal `options`.
+   * Throws `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`.
+   */
   obtain(id: string, options: unknown, make: () => Thing): Thing {
     const kind = this.#kind;
     this.refuseStopped(id);
@@ -57,7 +60,7 @@ export class Made<Thing> {
     this.#byId.delete(id);
   }
 
-  /** Makes no more, and returns those there were. */
+  /** Rejects further calls of `obtain`, and returns the existing instances. */
   stop(): readonly Thing[] {
     const all = this.all();
     this.#hasStopped = true;

@@ -1,18 +1,21 @@
 /**
- * Chooses the one node that acts for all: raises an alert, probes an agent, tells it of a change, speaks for a zone.
+ * Chooses the one node that acts for all, for example to raise an alert, probe or notify an agent, or represent a zone.
  *
- * Rendezvous hashing (Thaler and Ravishankar, 1996): each node draws a number for the key, and the highest draw wins. Pure.
+ * Uses rendezvous hashing (Thaler and Ravishankar, 1996): the node with the highest hash for the key wins. Pure.
  *
- * Invariants: nodes with the same view choose the same owner, without a message. When the owner goes, the next highest draw
- * succeeds it. A node that comes or goes moves only the keys that it owns itself.
+ * Invariants: nodes with the same view choose the same owner, without messages. When the owner leaves, the node with
+ * the next highest hash takes over. When a node joins or leaves, only the keys that it owns move.
  */
 import { hash } from 'node:crypto';
 
-/** A draw costs a microsecond, and the same ones are asked for again and again. */
+/** The size of the hash cache. A hash costs a microsecond, and the same ones are needed repeatedly. */
 const maxRemembered = 16_384;
 const draws = new Map<string, string>();
 
-/** Returns the owner of `key` among `nodes`, in whatever order they come; undefined when there are none. `turn`: how many owners have had theirs; after the last it is the first again. */
+/**
+ * Returns the owner of `key` among `nodes`, regardless of their order, or undefined if there are none.
+ * `turn` skips that many owners, and wraps around after the last.
+ */
 export function ownerOf<Node extends string>(key: string, nodes: Iterable<Node>, turn = 0): Node | undefined {
   if (turn > 0) {
     const left = new Set(nodes);

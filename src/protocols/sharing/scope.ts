@@ -1,5 +1,5 @@
 import * as v from 'valibot';
 import { oneOf } from '../../arguments.ts';
 
-/** The option that says with which nodes a thing is shared: a `Scope`. */
+/** The schema of the `scope` option, which selects the nodes that share a variable, breaker, limit or monitor. */
 export const scope = v.optional(oneOf('node', 'zone', 'cluster'), 'cluster');

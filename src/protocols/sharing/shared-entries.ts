@@ -1,9 +1,9 @@
 /**
- * Connects variables, breakers, limits and monitors of all nodes: each node writes an entry of its own under a key, and reads the
- * entries of all live nodes under that key. Reads are local and synchronous. There are two implementations, one process (`LocalEntries`)
- * and the signed feeds of a mesh (`FeedEntries`); what is built on this interface behaves alike in both.
+ * The storage shared by variables, breakers, limits and monitors. Each node writes its own entry under a key, and reads
+ * the entries of all live nodes under that key. Reads are local and synchronous. The two implementations behave alike:
+ * `LocalEntries` for one process, and `FeedEntries` for the signed feeds of a cluster.
  *
- * Entries of others are hostile input: only their size is bounded (32 KiB), and their reader checks their shape (`shared-fold.ts`).
+ * Entries of other nodes are untrusted. Only their size is bounded (32 KiB); `shared-fold.ts` checks their shape.
  */
 
 import { EntriesView } from '../../crdt/entries-view.ts';
@@ -11,57 +11,59 @@ import { Emitter } from '../../emitter.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
 
-/** Nodes whose entries count: this one only, and nothing is sent; those of its zone; or all. */
+/** Which nodes share state: only this node (nothing is sent), the nodes of its zone, or all nodes. */
 export type Scope = 'node' | 'zone' | 'cluster';
 
-/** Told of each change of what `of(key)` answers, after it. Must not throw; what it throws is reported. */
+/** Called after each change to the result of `of(key)`. Exceptions are reported, not propagated. */
 export type EntriesListener = (key: string) => void;
 
 /**
- * `live`: alive or suspect. `silent`: does not answer, and may be cut off rather than dead. `gone`: said goodbye, was removed, or its process has ended (its
- * host refuses connections). `unknown`: never heard of, or forgotten.
+ * - `live`: alive or suspect.
+ * - `silent`: not responding; it may be partitioned rather than dead.
+ * - `gone`: left, was removed, or its process has exited (its host refuses connections).
+ * - `unknown`: never seen, or forgotten.
  */
 export type Standing = 'live' | 'silent' | 'gone' | 'unknown';
 
 export interface SharedEntries {
   readonly self: NodeId;
   /**
-   * Writes this node's entry; listeners here hear of it before the call returns, other nodes after replication: at once after a silence,
-   * coalesced within 5 ms otherwise. Writing what is there already costs nothing. Throws `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`,
-   * `UNSUPPORTED_VALUE`, and then has written nothing.
+   * Writes this node's entry. Local listeners are notified before the call returns. Replication starts immediately
+   * after an idle period, and is otherwise coalesced for up to 5 ms. Writing an unchanged value does nothing.
+   * Throws `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE` without writing.
    */
   set(key: string, value: Value): void;
   delete(key: string): void;
   own(key: string): Value;
-  /** The entries of this node and of every node that is alive or suspect. Not to be kept: read it anew after each change. */
+  /** Returns the entries of this node and of all live nodes. The result is valid only until the next change. */
   of(key: string): ReadonlyMap<NodeId, Value>;
-  /** Keys under which this node, or one that is alive or suspect, has an entry. */
+  /** Returns the keys under which this node or another live node has an entry. */
   keys(): Iterable<string>;
-  /** The entries of nodes that do not live now, as each wrote it last. They are kept for an hour, or ten minutes after a goodbye. */
+  /** Returns the last entries of nodes that are not live. They are kept for an hour (ten minutes if the node left). */
   hiddenOf(key: string): Iterable<readonly [node: NodeId, value: Value]>;
-  /** Keys under which such a node has an entry; some more than once. */
+  /** Returns the keys that have hidden entries, possibly with duplicates. */
   hiddenKeys(): Iterable<string>;
-  /** Hears of one key until the returned function is called. */
+  /** Subscribes to changes of one key. Returns a function that unsubscribes. */
   onKey(key: string, listener: EntriesListener): () => void;
   onAnyKey(listener: EntriesListener): () => void;
-  /** Has the entries of all nodes here from now on, where this node holds only those of its zone. They come within moments. */
+  /** Starts replicating the entries of all nodes, if this node holds only those of its zone. They arrive shortly. */
   holdAll(): void;
-  /** Live nodes, this one included: alive or suspect. */
+  /** Returns the live (alive or suspect) nodes, including this one. */
   nodes(): readonly NodeId[];
-  /** Hears that `nodes` or a zone has changed. */
+  /** Subscribes to changes of `nodes` or of a node's zone. */
   onNodes(listener: () => void): () => void;
-  /** As people read it: `Membership.nameOf`. */
+  /** Returns the display name of a node, as `Membership.nameOf` does. */
   nameOf(node: NodeId): string;
   zoneOf(node: NodeId): string | undefined;
   standing(node: NodeId): Standing;
-  /** Whether that node holds what all have written, rather than its zone. */
+  /** Reports whether the node replicates the entries of all nodes, not just those of its zone. */
   knowsAll(node: NodeId): boolean;
-  /** How many entries of other nodes could not be read, since the start. */
+  /** The number of malformed entries received since the start. */
   readonly malformed: number;
   countMalformed(): void;
 }
 
-/** Holds what both implementations have in common: a view that has listeners by key. */
+/** The base of both implementations: a view with listeners per key. */
 export abstract class ViewedEntries extends EntriesView {
   readonly #changes: Emitter<Record<string, string>>;
   readonly #anyChange: Emitter<{ change: string }>;

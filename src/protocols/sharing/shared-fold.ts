@@ -1,12 +1,13 @@
 /**
- * Shares what each live node of a scope says under one key: writes this node's entry, and makes one value of those of the others.
+ * Writes this node's entry under one key, and combines the entries of the other live nodes in scope into one value.
  *
- * Intuition: a shared tunable is a codec and a pure function. `parse` reads the entry of one node, `fold` makes one value of
- * all of them. Everything else is alike for variables, breakers, limits and monitors, and happens here.
+ * A user of this class supplies a codec and a pure function: `parse` decodes one node's entry, and `fold` combines
+ * them. Everything else is the same for variables, breakers, limits and monitors, and is implemented here.
  *
- * Invariants: an entry is parsed once, when it is new. Malformed ones are counted and left out. `value` depends on the entries
- * alone, not on the order of their arrival, and is worked out once after each change. What this node says is written at once as
- * long as it changes seldom. When it changes often, the newest state is written now and then, and those between are not.
+ * Invariants:
+ * - Each entry is parsed once, when it arrives. Malformed entries are counted and ignored.
+ * - `value` depends only on the entries, not on their arrival order. It is computed at most once per change.
+ * - Infrequent writes are applied immediately. Frequent writes are throttled, and only the newest value is written.
  */
 import { Alarm } from '../../alarm.ts';
 import type { Clock } from '../../clock.ts';
@@ -18,26 +19,26 @@ import type { Scope, SharedEntries } from './shared-entries.ts';
 export interface SharedFoldTools {
   readonly entries: SharedEntries;
   readonly clock: Clock;
-  /** Hears why an entry could not be written that no caller waits for. */
+  /** Receives write errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
 }
 
 export interface SharedFoldOptions<Entry, Folded> {
   readonly key: string;
   readonly scope: Scope;
-  /** Reads what another node has written, which is hostile input. Returns undefined when it is malformed. */
+  /** Parses another node's entry, which is untrusted input. Returns undefined if it is malformed. */
   readonly parse: (value: Value, node: NodeId) => Entry | undefined;
-  /** Stands for live nodes that have written nothing. Default: they are left out. */
+  /** The placeholder for live nodes that have no entry. Default: such nodes are omitted. */
   readonly silent?: Entry | undefined;
-  /** Pure. `said` is ordered by node id, unless some are silent. */
+  /** Combines the entries. Must be pure. `said` is ordered by node id, unless `silent` is set. */
   readonly fold: (said: ReadonlyMap<NodeId, Entry>) => Folded;
-  /** Hears that `value` may have changed, and which nodes have written something else or have gone. */
+  /** Called when `value` may have changed, with the nodes whose entries changed or disappeared. */
   readonly onChange: (nodes: readonly NodeId[]) => void;
-  /** Changes that follow the last ones sooner than this, milliseconds, are heard together. Default: each is heard at once. */
+  /** The minimum interval between calls of `onChange`, in milliseconds. Default: each change is reported at once. */
   readonly everyMs?: number | undefined;
 }
 
-/** A loop that writes without end costs the mesh ten entries a second; people and tuners who change something now and then are never held back. */
+/** Limits a runaway loop to ten entries per second. The burst is large enough that occasional changes never wait. */
 const writesPerSecond = 10;
 const writesAtOnce = 200;
 
@@ -45,16 +46,16 @@ export class SharedFold<Entry, Folded> {
   readonly #tools: SharedFoldTools;
   readonly #options: SharedFoldOptions<Entry, Folded>;
   readonly #unsubscribe: (() => void)[] = [];
-  /** What each node has written, and what was read of it (undefined: malformed); ordered by node id. */
+  /** Each node's raw value and parsed entry (undefined if malformed), ordered by node id. */
   #heard = new Map<NodeId, { readonly value: Value; readonly entry: Entry | undefined }>();
   #folded: { readonly value: Folded } | undefined;
-  /** Something besides the entries has changed. */
+  /** Whether `touch` was called since the last `onChange`. */
   #isTouched = false;
   #lookedAt = Number.NEGATIVE_INFINITY;
-  /** Rings when the others may be heard again. */
+  /** Fires when the `everyMs` interval has passed. */
   readonly #hearing: Alarm;
   readonly #writes: Allowance;
-  /** Rings when what waits may be written. */
+  /** Fires when the throttled value may be written. */
   readonly #writing: Alarm;
   #waiting: Value;
   #hasStopped = false;
@@ -75,7 +76,7 @@ export class SharedFold<Entry, Folded> {
     else if (scope === 'zone') this.#unsubscribe.push(entries.onNodes(() => this.#hear()));
   }
 
-  /** Writes this node's entry; in the scope `node` nothing is written. Throws what `SharedEntries.set` throws, when it is written at once. */
+  /** Writes this node's entry, except in scope `node`. An immediate write throws what `SharedEntries.set` throws. */
   write(value: Value): void {
     const { entries, clock } = this.#tools;
     const { key, scope } = this.#options;
@@ -89,7 +90,7 @@ export class SharedFold<Entry, Folded> {
     }
   }
 
-  /** As `write`, for writers that no caller waits for: returns false when it has failed. */
+  /** Writes like `write`, but reports a failure to `onError` and returns false. */
   tryWrite(value: Value): boolean {
     try {
       this.write(value);
@@ -110,32 +111,32 @@ export class SharedFold<Entry, Folded> {
     return this.#folded.value;
   }
 
-  /** Returns the other live nodes of the scope, whether they have written anything or not. */
+  /** Returns the other live nodes in scope, including those without an entry. */
   nodes(): readonly NodeId[] {
     const { entries } = this.#tools;
     return entries.nodes().filter((node) => node !== entries.self && isInScope(entries, this.#options.scope, node));
   }
 
-  /** Returns the nodes that have written under the key and are of another zone, where that matters. */
+  /** Returns the nodes of other zones that have an entry under the key. Empty unless the scope is `zone`. */
   outside(): readonly NodeId[] {
     const { entries } = this.#tools;
     const { key, scope } = this.#options;
     return scope === 'zone' ? [...entries.of(key).keys()].filter((node) => !isInScope(entries, scope, node)) : [];
   }
 
-  /** Has `onChange` called though no entry has changed, because something else that its reader looks at has. */
+  /** Triggers `onChange` although no entry has changed. Use it when another input of the listener has changed. */
   touch(): void {
     this.#isTouched = true;
     this.#hear();
   }
 
-  /** Parses the entry of a node again, for a codec that judges by the time. */
+  /** Parses a node's entry again, for parsers whose result depends on the current time. */
   reread(node: NodeId): void {
     this.#heard.delete(node);
     this.#hear();
   }
 
-  /** `onChange` is not called any more, even by a change that is just being told. */
+  /** Stops all calls of `onChange`, even for a change that is being dispatched. */
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
@@ -160,7 +161,7 @@ export class SharedFold<Entry, Folded> {
     this.#options.onChange(changed);
   }
 
-  /** Parses what is new, and returns the nodes that have changed what they say. */
+  /** Parses new entries, and returns the nodes whose entries changed or disappeared. */
   #take(): readonly NodeId[] {
     const { entries } = this.#tools;
     const { key, scope, parse } = this.#options;
@@ -191,7 +192,7 @@ export class SharedFold<Entry, Folded> {
   }
 }
 
-/** Tells whether what a node writes counts for this one. */
+/** Reports whether `node` is in the same scope as this node. */
 export function isInScope(entries: SharedEntries, scope: Scope, node: NodeId): boolean {
   if (scope === 'cluster' || node === entries.self) return true;
   return scope === 'zone' && entries.zoneOf(node) === entries.zoneOf(entries.self);

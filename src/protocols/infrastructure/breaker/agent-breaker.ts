@@ -1,4 +1,4 @@
-/** The breaker of one agent: feeds the two cores, publishes what this node has to say, and tells of changes. */
+/** The breaker of one agent: drives `NodeBreaker` and `ScopeBreaker`, publishes the report, and emits changes. */
 import { Alarm } from '../../../alarm.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
@@ -13,7 +13,10 @@ import { encodeReport, parseReport, type Report, silentReport } from './report.t
 import { countOf, ScopeBreaker } from './scope-breaker.ts';
 import { noVote, type Vote, voteCap, voteOf } from './tally.ts';
 
-/** A call that was let through: as a probe of the scope, of this node, or as any other. `epoch`: calls of before a closing say nothing after it. */
+/**
+ * An admitted call. `probe` is set if the call is a probe for the scope or for this node only.
+ * `epoch` increases with each closing, so that calls admitted before a closing are not counted after it.
+ */
 export type Passage = { readonly probe: Probe | 'node' | undefined; readonly epoch: number };
 
 export interface AgentBreakerHost {
@@ -60,7 +63,7 @@ export class AgentBreaker {
     this.#onReports();
   }
 
-  /** No counts and nothing shared: it can be made anew when it is needed. */
+  /** Whether the breaker has no counts and no published report, so that it can be dropped and recreated. */
   get isIdle(): boolean {
     const now = this.#host.tools.clock.now();
     const counts = this.#window.failures(now) + this.#window.successes(now);
@@ -72,7 +75,7 @@ export class AgentBreaker {
     return this.#state;
   }
 
-  /** Returns undefined when the call is refused. Costs a comparison for an agent that works. */
+  /** Admits a call, or returns undefined to reject it. Costs almost nothing while the breaker is closed. */
   pass(deadlineAt: number): Passage | undefined {
     const { clock } = this.#host.tools;
     if (this.#state !== 'closed' && this.#alarm.at <= clock.now()) this.#refresh();
@@ -152,11 +155,11 @@ export class AgentBreaker {
     const failed = verdict === 'failure';
     this.#window.add(failed, now);
     if (failed) this.#openNode(now);
-    // A success changes what is shared only while a node accuses the agent.
+    // A success changes the report only while some node reports failures.
     if (failed || this.#published !== undefined || this.#scope.isAccused) this.#refresh();
   }
 
-  /** Enough failures of this node alone keep this node from calling. */
+  /** Opens the breaker for this node if its own failures reach the threshold. */
   #openNode(now: number): void {
     const { failureThreshold, failureRatio } = this.#host.options;
     const failures = this.#window.failures(now);
@@ -186,7 +189,7 @@ export class AgentBreaker {
     this.#epoch += 1;
   }
 
-  /** Brings everything up to date: vote, conclusions, what is published, the timer, and the listeners. */
+  /** Updates the vote, the state, the published report and the timer, and notifies listeners. */
   #refresh(): void {
     if (this.#stopped) return;
     const { clock } = this.#host.tools;
@@ -202,7 +205,7 @@ export class AgentBreaker {
       this.#heedClosing();
     }
     const scopeState = scope.state(wall);
-    // Once it is open for all, all find out together.
+    // Once the breaker is open for the scope, the shared probes replace this node's own.
     if (scopeState !== 'closed') this.#node.close();
     const state = scopeState === 'closed' ? this.#nodeState(now) : scopeState;
     if (isShared) this.#publish(wall);
@@ -227,7 +230,7 @@ export class AgentBreaker {
   #vote(now: number): Vote {
     const { options, tools } = this.#host;
     const limits = { ...options, liars: tools.liars };
-    // No calls, so no new failures; what this node has found out stands nevertheless.
+    // An open node makes no calls, so its failures leave the window. Keep its full vote anyway.
     if (this.#node.isOpen) return { failures: voteCap(limits), successes: 0 };
     const vote = voteOf(this.#window.failures(now), this.#window.successes(now), limits);
     return vote.failures > 0 || this.#scope.isAccused ? vote : noVote;
@@ -248,7 +251,7 @@ export class AgentBreaker {
     if (JSON.stringify(report) === JSON.stringify(this.#published)) return;
     this.#published = report;
     if (report === undefined) this.#reports.withdraw();
-    // When that fails it goes on for this node alone.
+    // If the write fails, the breaker still works for this node.
     else this.#reports.tryWrite(encodeReport(report));
   }
 

@@ -1,4 +1,4 @@
-/** The circuit breakers of a node, and the place where calls pass them. */
+/** Holds a node's circuit breakers and applies them to calls. */
 import { QuorateError } from '../../../errors.ts';
 import type { AgentId } from '../../../value.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds } from '../../messaging/call-policy.ts';
@@ -15,7 +15,7 @@ export class Breakers {
   readonly #byAgent = new Map<AgentId, readonly MeshBreaker[]>();
   #byCriteria: readonly MeshBreaker[] = [];
 
-  /** `onChange`: hears of every breaker, before the listeners of that one. */
+  /** `onChange` receives the changes of every breaker, before that breaker's own listeners. */
   constructor(tools: InfrastructureTools, onChange: (change: BreakerChange) => void = () => undefined) {
     this.#tools = tools;
     this.#onChange = onChange;
@@ -35,7 +35,7 @@ export class Breakers {
     return this.#breakers.get(id);
   }
 
-  /** Before each attempt of a call, cast or stream. Throws `REJECTED`, reason `circuit-open`. */
+  /** Admits one attempt of a call, cast or stream. Throws `REJECTED` with reason `circuit-open`. */
   admit(attempt: AttemptInfo): AttemptEnd | undefined {
     let end: AttemptEnd | undefined;
     const named = this.#byAgent.get(attempt.agent);
@@ -53,7 +53,7 @@ export class Breakers {
     return this.#breakers.all().map((breaker) => breaker.status());
   }
 
-  /** Takes back what was shared. Idempotent. */
+  /** Disposes of all breakers and withdraws their reports. Idempotent. */
   stop(): void {
     for (const breaker of this.#breakers.stop()) breaker[Symbol.dispose]();
   }
@@ -85,7 +85,7 @@ export class Breakers {
   }
 }
 
-/** Passes one breaker more; when that refuses, those passed before are told that nothing was sent. */
+/** Applies one more breaker. If it rejects the attempt, the earlier breakers are notified that nothing was sent. */
 function pass(former: AttemptEnd | undefined, breaker: MeshBreaker, attempt: AttemptInfo): AttemptEnd | undefined {
   try {
     return bothEnds(former, breaker.admit(attempt));

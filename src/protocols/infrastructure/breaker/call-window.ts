@@ -1,8 +1,8 @@
-/** Successes and failures of the last `windowMs`, in ten buckets: what is older than the window has left it, give or take a tenth. Pure. */
+/** Counts the successes and failures of the last `windowMs` in ten buckets, so expiry is accurate to a tenth. Pure. */
 const buckets = 10;
 
 interface Bucket {
-  /** Its number from the beginning of the clock. */
+  /** The index of the bucket, counted from time 0. */
   readonly number: number;
   failures: number;
   successes: number;
@@ -10,7 +10,7 @@ interface Bucket {
 
 export class CallWindow {
   readonly #bucketMs: number;
-  /** Those with calls, oldest first. */
+  /** The non-empty buckets, oldest first. */
   #counts: Bucket[] = [];
 
   constructor(windowMs: number) {
@@ -42,13 +42,13 @@ export class CallWindow {
     this.#counts = [];
   }
 
-  /** When the counts change next by the passing of time; undefined when there are none. */
+  /** Returns the next time at which counts may expire, or undefined if there are none. */
   nextChangeAt(now: number): number | undefined {
     const number = this.#expire(now);
     return this.#counts.length === 0 ? undefined : (number + 1) * this.#bucketMs;
   }
 
-  /** Drops what is too old, and returns the number of the bucket that counts now. */
+  /** Drops expired buckets, and returns the index of the current bucket. */
   #expire(now: number): number {
     const number = Math.floor(now / this.#bucketMs);
     while ((this.#counts[0]?.number ?? number) <= number - buckets) this.#counts.shift();

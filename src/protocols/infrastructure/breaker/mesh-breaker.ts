@@ -13,7 +13,7 @@ import { AgentBreaker, type AgentBreakerHost } from './agent-breaker.ts';
 import type { BreakerChange, BreakerState, BreakerStatus, CallVerdict, CircuitBreaker } from './breaker.ts';
 import type { BreakerTerms } from './options.ts';
 
-/** Agents one breaker keeps apart; those with nothing to remember make room. */
+/** The maximum number of agents that one breaker tracks. Idle agents are evicted first. */
 const maxAgents = 10_000;
 
 export class MeshBreaker implements CircuitBreaker {
@@ -104,7 +104,7 @@ export class MeshBreaker implements CircuitBreaker {
     this.#onDispose();
   }
 
-  /** Names checked; undefined for an agent never called. */
+  /** Validates the agent argument and returns its breaker, creating it if needed. Returns undefined after disposal. */
   #known(agent: AgentId | undefined): AgentBreaker | undefined {
     const { id } = this.agents;
     const name = agent ?? id;
@@ -126,7 +126,7 @@ export class MeshBreaker implements CircuitBreaker {
     return breaker;
   }
 
-  /** Those without any state first, then whichever came first: it is made anew when it is called again. */
+  /** Evicts all idle agents, then the oldest if still full. An evicted agent's state is recreated on its next call. */
   #makeRoom(): void {
     for (const [agent, breaker] of this.#byAgent) if (breaker.isIdle) this.#forget(agent, breaker);
     for (const [agent, breaker] of this.#byAgent) {
@@ -177,7 +177,7 @@ function wrongAgent(why: string): QuorateError {
   return new QuorateError('INVALID_ARGUMENT', `This breaker cannot say that: ${why}.`);
 }
 
-/** Not the agent's doing: the caller gave up, asked for something that is not there, or was held back by its own node. */
+/** Failures that are not the agent's fault: the caller cancelled, made a mistake, or was rejected by its own node. */
 const notDeliveredIgnored: ReadonlySet<unknown> = new Set<NotDeliveredReason>(['cancelled', 'stopped']);
 const rejectedIgnored: ReadonlySet<unknown> = new Set<RejectedReason>([
   'no-such-method',
@@ -188,7 +188,7 @@ const rejectedIgnored: ReadonlySet<unknown> = new Set<RejectedReason>([
 ]);
 const unknownIgnored: ReadonlySet<unknown> = new Set<UnknownReason>(['cancelled', 'stopped', 'stalled']);
 
-/** How the outcome of a call counts, unless its breaker says otherwise. */
+/** Returns the default verdict for the outcome of a call. The `classify` option can override it. */
 export function classifyOutcome(error: unknown): CallVerdict {
   if (error === undefined) return 'success';
   if (!isQuorateError(error)) return 'ignore';
@@ -201,7 +201,7 @@ export function classifyOutcome(error: unknown): CallVerdict {
     case 'UNKNOWN_OUTCOME':
       return unknownIgnored.has(reason) ? 'ignore' : 'failure';
     case 'HANDLER_FAILED':
-      // Asked for one reply where the handler streams: the caller's mistake.
+      // Expecting a single reply from a streaming handler is the caller's mistake.
       return reason === 'streamed-reply' ? 'ignore' : 'failure';
     default:
       return 'ignore';

@@ -1,8 +1,9 @@
 /**
- * The breaker of one node by itself: opens by its own failures, whatever other nodes see. It is all there is with scope `node`, and in a wider scope it
- * keeps a node from calling an agent that fails for this node only.
+ * The breaker of a single node, which opens on that node's own failures. With scope `node` it is the only breaker.
+ * In a wider scope it stops calls to an agent that fails only for this node.
  *
- * Closed → open → (after the recovery time) half-open, one probe at a time → closed, or open again for twice as long (Nygard, "Release It!", 2007). Pure.
+ * Closed → open → half-open after the recovery time, with one probe at a time → closed, or open for twice as long
+ * (Nygard, "Release It!", 2007). Pure.
  */
 export interface RecoveryOptions {
   readonly recoveryTimeMs: number;
@@ -13,12 +14,12 @@ export function recoveryMs(round: number, { recoveryTimeMs, maxRecoveryTimeMs }:
   return Math.min(recoveryTimeMs * 2 ** Math.min(round, 64), maxRecoveryTimeMs);
 }
 
-/** After this time without a call since the recovery time it is as if it had never been open. */
+/** Returns how long a half-open breaker may go without calls before it resets. */
 export function forgottenAfterMs(options: RecoveryOptions): number {
   return 2 * Math.max(options.maxRecoveryTimeMs, longestProbeMs(options));
 }
 
-/** A probe that has not ended after so long is not waited for any more. */
+/** Returns the time after which an unfinished probe no longer blocks the next one. */
 export function longestProbeMs({ recoveryTimeMs }: RecoveryOptions): number {
   return Math.max(recoveryTimeMs, 10_000);
 }
@@ -52,25 +53,25 @@ export class NodeBreaker {
     return this.#recoversAt !== undefined && now >= this.#recoversAt;
   }
 
-  /** True when this call may pass as the probe; `endProbe` or `open` or `close` ends it. */
+  /** Returns true if this call may pass as the probe. `endProbe`, `open` or `close` ends the probe. */
   takeProbe(now: number): boolean {
     if (!this.isHalfOpen(now) || now < this.#probeUntil) return false;
     this.#probeUntil = now + longestProbeMs(this.#options);
     return true;
   }
 
-  /** Its outcome says nothing; another call may probe. */
+  /** Ends a probe whose outcome is ignored, so that another call may probe. */
   endProbe(): void {
     this.#probeUntil = Number.NEGATIVE_INFINITY;
   }
 
-  /** Milliseconds until a call may pass again; while a probe is under way that is not known, and a slot is a guess. */
+  /** Returns the milliseconds until a call may pass. While a probe is running, the estimate is at most one slot. */
   retryAfterMs(now: number): number {
     if (this.#recoversAt === undefined) return 0;
     return Math.max(0, this.#recoversAt - now, Math.min(this.#probeUntil - now, 500));
   }
 
-  /** When time alone changes it: it becomes half-open, or, as nobody calls, is forgotten. */
+  /** Returns the next time at which the breaker becomes half-open, or resets for lack of calls. */
   nextAt(now: number): number | undefined {
     if (this.#recoversAt === undefined) return undefined;
     return now < this.#recoversAt ? this.#recoversAt : this.#forgottenAt;

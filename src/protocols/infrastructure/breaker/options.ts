@@ -29,9 +29,9 @@ const schema = v.strictObject({
 
 export type BreakerTerms = ReturnType<typeof breakerTerms>;
 
-/** Throws `INVALID_ARGUMENT` that names every wrong field, `INVALID_CRITERIA`. */
+/** Validates the options. Throws `INVALID_CRITERIA`, or `INVALID_ARGUMENT` naming every invalid field. */
 export function breakerTerms(options: BreakerOptions) {
-  // Wrong criteria have an error of their own.
+  // Invalid criteria have their own error code.
   if (typeof options?.agent === 'object') compileCriteria(options.agent);
   const terms = checkOptions(
     'breaker',
@@ -48,7 +48,7 @@ export function breakerTerms(options: BreakerOptions) {
   };
 }
 
-/** The id as part of a key: without slashes, and never long. */
+/** Returns the id for use in a key: hashed if it is long or contains `/` or `%`. */
 export function keyPart(id: string): string {
   return !/[/%]/.test(id) && Buffer.byteLength(id) <= 100 ? id : `%${hash('sha256', id, 'base64url')}`;
 }
@@ -59,7 +59,7 @@ function defaultId({ agent, method }: Pick<BreakerOptions, 'agent' | 'method'>):
   return Buffer.byteLength(id) <= maxIdBytes ? id : hash('sha256', id, 'base64url');
 }
 
-/** What JSON does not know, so that criteria that differ have texts that differ. */
+/** Serializes values that JSON does not support, so that different criteria get different ids. */
 function describeOdd(_key: string, value: unknown): unknown {
   if (typeof value === 'bigint') return { bigint: String(value) };
   if (value instanceof Map) return { map: [...value] };

@@ -1,7 +1,7 @@
 /**
- * The probes of an agent while its breaker is open in the whole scope: which node may probe, and whether one does. Pure.
+ * Tracks which node may probe an agent whose breaker is open in the whole scope, and whether a probe is running. Pure.
  *
- * A wish to call makes a node a candidate of the round, and the rota gives each slot to one candidate.
+ * A node that wants to call becomes a candidate for the round. `Rota` assigns each time slot to one candidate.
  */
 import type { NodeId } from '../../../node-id.ts';
 import { ownerOf } from '../../sharing/owner.ts';
@@ -12,16 +12,16 @@ export interface Probe {
   readonly generation: number;
   readonly round: number;
   readonly slot: number;
-  /** When this node had begun to want one, which shows that the slot was its own. */
+  /** When this node became a candidate. Other nodes use it to verify that the slot belonged to this node. */
   readonly since: number;
   readonly until: number;
 }
 
 export interface ProbesOptions extends RecoveryOptions {
   readonly self: NodeId;
-  /** Tells this breaker and agent from all others. */
+  /** Uniquely identifies the pair of breaker and agent. */
   readonly name: string;
-  /** What the other live nodes of the scope say. */
+  /** Returns the reports of the other live nodes in scope. */
   readonly others: () => ReadonlyMap<NodeId, Report>;
 }
 
@@ -29,7 +29,7 @@ export class Probes {
   readonly #options: ProbesOptions;
   #generation = 0;
   #round = 0;
-  /** Undefined while it is closed. */
+  /** Undefined while the breaker is closed. */
   #rota: Rota | undefined;
   #wants: Report['wants'];
   #probe: Probe | undefined;
@@ -46,7 +46,7 @@ export class Probes {
     return { wants: this.#wants, probe: this.#probe };
   }
 
-  /** It is closed, and no wish of the time before counts any more. */
+  /** Records that the breaker has closed, which invalidates all earlier candidacies. */
   close(generation: number): void {
     this.#generation = generation;
     this.#rota = undefined;
@@ -59,7 +59,7 @@ export class Probes {
     this.#rota = new Rota(`${this.#options.name} ${this.#generation} ${round}`, at + recoveryMs(round, this.#options));
   }
 
-  /** Lets this call pass, as the probe, when it is this node's turn. A refused one shows that this node has calls. */
+  /** Returns a probe if it is this node's turn. Either way, it registers this node as a candidate. */
   take(wall: number, until: number): Probe | undefined {
     const rota = this.#rota;
     if (rota === undefined) return undefined;
@@ -77,7 +77,7 @@ export class Probes {
     if (this.#probe === probe) this.#probe = undefined;
   }
 
-  /** Tells whether a slot was that of a node. One that has probed, and is in the next round by now, says since when it had wanted to. */
+  /** Reports whether the slot belonged to `node`. `since` gives its candidacy if it has moved on to the next round. */
   wasTurnOf(node: NodeId, slot: number, since?: number): boolean {
     const former = since === undefined ? undefined : { node, since };
     return slot >= 0 && this.#rota?.prober(slot, this.#candidates(former)) === node;
@@ -87,13 +87,13 @@ export class Probes {
     return this.#rota !== undefined && slot <= this.#rota.slotAt(wall + settleMs);
   }
 
-  /** Brings the end of a probe of that slot into the time in which it can have been. */
+  /** Clamps the reported end of a probe to the interval that is possible for its slot. */
   clampEnd(slot: number, at: number): number {
     const start = this.#rota?.startOf(slot) ?? at;
     return Math.min(Math.max(at, start), start + longestProbeMs(this.#options));
   }
 
-  /** The last time that a node is known to have wanted to call, of wishes up to `latest`: a later one may be a lie. */
+  /** Returns the latest time at which a node became a candidate, capped at `latest` because reports may be false. */
   lastWish(latest: number): number {
     let last = Number.NEGATIVE_INFINITY;
     for (const { since } of this.#candidates()) last = Math.max(last, Math.min(since, latest));
@@ -119,11 +119,11 @@ export class Probes {
     const { self, others } = this.#options;
     if (others().size === 0) return true;
     if (!this.wasTurnOf(self, slot)) return false;
-    // In the second half of a slot the others might not hear of the probe before the next one begins.
+    // A probe started in the second half of a slot might not be visible to other nodes before the next slot begins.
     return wall < rota.startOf(slot) + slotMs - settleMs || this.wasTurnOf(self, slot + 1);
   }
 
-  /** Whether a probe is under way, here or elsewhere. What others say counts only for slots that are theirs, and not for ever. */
+  /** Reports whether any node is probing. Another node's probe counts only in its own slot, and for a bounded time. */
   #isUnderWay(rota: Rota, wall: number): boolean {
     if (this.#probe !== undefined && wall < this.#probe.until) return true;
     for (const [node, { probe, generation }] of this.#options.others()) {
@@ -136,7 +136,7 @@ export class Probes {
 }
 
 export const slotMs = 500;
-/** Guess: clocks kept by NTP are within some ten milliseconds, entries travel some ten; ten times that is left. */
+/** An estimate of clock skew under NTP plus replication delay (each about 10 ms), with a tenfold margin. */
 export const settleMs = 250;
 
 export interface Candidate {
@@ -145,13 +145,13 @@ export interface Candidate {
 }
 
 /**
- * The slots of one round: decides which node may probe, and when, one at a time, without a message. `name` tells the round from all others of all agents.
+ * The probe schedule of one round. It picks one node at a time, without messages. `name` uniquely identifies the round.
  *
- * Intuition: time after the recovery is cut into slots, and each slot has an owner among the nodes that want to call. All nodes know the
- * candidates, since a wish counts only for slots that begin `settleMs` after it. By then every node has heard of it. A slot that is not used is lost.
+ * The time after the recovery time is divided into slots, and each slot belongs to one candidate. A candidacy counts
+ * only for slots that begin at least `settleMs` later, so all nodes have received it by then. An unused slot is lost.
  *
- * Invariant: two honest nodes probe at the same time only when their wall clocks and the delay of entries together are off by more than `settleMs`, or on
- * the two sides of a partition. Then there is one probe for each side.
+ * Invariant: two honest nodes probe concurrently only if clock skew plus replication delay exceeds `settleMs`, or
+ * during a partition. Each side of a partition has its own probe.
  */
 export class Rota {
   readonly startsAt: number;
@@ -170,7 +170,7 @@ export class Rota {
     return this.startsAt + slot * slotMs;
   }
 
-  /** Returns the node that may probe in that slot; undefined when none wanted to call in time. */
+  /** Returns the node that may probe in the slot, or undefined if no node became a candidate in time. */
   prober(slot: number, candidates: Iterable<Candidate>): NodeId | undefined {
     const latest = this.startOf(slot) - settleMs;
     const inTime = [...candidates].filter(({ since }) => since <= latest);

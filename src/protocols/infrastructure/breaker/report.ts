@@ -1,32 +1,32 @@
 /**
- * What a node says of one agent under `breaker/<id>/<agent>`, and how that of others is read: hostile until parsed, and bounded by being made of
- * few numbers. Times are wall-clock milliseconds, the only ones that nodes share.
+ * The report that a node publishes about one agent under `breaker/<id>/<agent>`, and its codec. Reports of other nodes
+ * are untrusted; a parsed report is only a few numbers. Times are wall-clock milliseconds, so nodes can compare them.
  */
 import * as v from 'valibot';
 import type { Value } from '../../../value.ts';
 
 export interface Report {
-  /** How many closings this node knows of; says which opening everything else here is about. */
+  /** The number of closings that the node has seen. The other fields refer to this generation. */
   readonly generation: number;
-  /** Its vote: failures, and successes beside them, both capped (tally.ts). `sequence` rises with each change of it. */
+  /** The node's vote: capped failures and successes (tally.ts). `sequence` increases whenever the vote changes. */
   readonly failures: number;
   readonly successes: number;
   readonly sequence: number;
-  /** It holds the breaker for open in the whole scope: which round (failed probes so far), and since when. */
+  /** Set if the node considers the breaker open in the whole scope: the round (failed probes so far) and its start. */
   readonly open: { readonly round: number; readonly at: number } | undefined;
-  /** It has calls, and takes a probe when it is its turn. */
+  /** Set if the node has calls to make, and is therefore a candidate for probes. */
   readonly wants: { readonly round: number; readonly at: number } | undefined;
-  /** It probes: in which slot, and until when at most. */
+  /** Set while the node is probing: the slot, and the latest end of the probe. */
   readonly probe: { readonly round: number; readonly slot: number; readonly until: number } | undefined;
-  /** Its probe of that round failed. `since`: when it had begun to want one, which shows that the slot was its own. */
+  /** Set if the node's probe failed. `since` is when it became a candidate, which shows that it owned the slot. */
   readonly failed:
     | { readonly round: number; readonly slot: number; readonly since: number; readonly at: number }
     | undefined;
-  /** It closed that generation: by a probe in a slot of a round, or (`byHand`) because an operator or a program said so. */
+  /** Set if the node closed that generation, by a probe in the given slot or by a reset (slot `byHand`). */
   readonly closed:
     | { readonly generation: number; readonly round: number; readonly slot: number; readonly since: number }
     | undefined;
-  /** Until when it was opened by hand on this node: 0 for not at all, Infinity for good. */
+  /** The end of a manual trip on the node: 0 if there is none, Infinity if it is indefinite. */
   readonly trippedUntil: number;
 }
 
@@ -43,10 +43,10 @@ export const silentReport: Report = {
   trippedUntil: 0,
 };
 
-/** Stands in place of a slot when a breaker was closed by hand, not by a probe. */
+/** The slot number that marks a manual reset instead of a probe. */
 export const byHand = -1;
 
-/** As it is stored: lists of numbers under one letter each, absent where there is nothing to say. */
+/** Encodes a report as lists of numbers under one-letter keys. Unset fields are omitted. */
 export function encodeReport(report: Report): { readonly [key: string]: Value } {
   const { generation, failures, successes, sequence, open, wants, probe, failed, closed, trippedUntil } = report;
   return {
@@ -63,7 +63,7 @@ export function encodeReport(report: Report): { readonly [key: string]: Value } 
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(1e9));
-/** A date JavaScript can write. */
+/** A timestamp within the range of `Date`. */
 const time = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
 
 const schema = v.object({
@@ -77,7 +77,7 @@ const schema = v.object({
   t: v.optional(v.union([v.strictTuple([]), v.strictTuple([time])])),
 });
 
-/** Returns undefined when it is malformed. */
+/** Parses another node's report. Returns undefined if it is malformed. */
 export function parseReport(value: Value): Report | undefined {
   const parsed = v.safeParse(schema, value);
   if (!parsed.success) return undefined;

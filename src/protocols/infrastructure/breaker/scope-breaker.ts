@@ -1,14 +1,18 @@
 /**
- * The breaker of all nodes of a scope, as one of them sees it. Pure: reports and time in, a report and a state out.
+ * One node's view of the breaker that all nodes in a scope share. Pure: it maps reports and time to a report and state.
  *
- * Intuition. Each node tells its failures; when the votes open it (tally.ts), every node sees that for itself, and says so. A node that has not seen the votes
- * believes it of more than `liars` nodes (Bracha, "Asynchronous Byzantine agreement protocols", 1987: amplification), so an opening reaches all or, but for liars, none.
- * Since when it is open is the (liars + 1)-th earliest of what they say, which no liar moves beyond what an honest node says. From there on all compute the same
- * turns for probes (probes.ts). A probe that failed begins the next round, twice as long. A closing begins the next generation, and what was said in a former one is void.
+ * Opening. Each node reports its failures. When the votes suffice (tally.ts), each node opens the breaker and reports
+ * that. A node that missed the votes opens it when more than `liars` nodes report it open. This is the amplification
+ * step of Bracha, "Asynchronous Byzantine agreement protocols", 1987: either all honest nodes open, or none does.
+ * The opening time is the (liars + 1)-th earliest reported time, so it is never earlier than an honest node's.
  *
- * Invariants. Up to `liars` nodes neither open it for others nor keep it closed. One probe at a time, as `Rota` says. What a liar can do: waste the slots that
- * are its own (of n nodes that want to call, one n-th), fail its probe, and close what is open; then calls pass, fail, and open it again. A closing that was no
- * probe counts once per recovery time and node.
+ * Recovery. All nodes derive the same probe schedule from the opening time (probes.ts). A failed probe starts the next
+ * round, which is twice as long. Closing starts the next generation, which invalidates all earlier reports.
+ *
+ * Invariants. Up to `liars` malicious nodes can neither open the breaker for others nor keep it closed. Only one probe
+ * runs at a time (see `Rota`). A malicious node can waste its own slots (1/n, with n calling nodes) and fail its probe.
+ * It can also close the breaker, after which calls fail and reopen it. A closing without a probe is accepted only once
+ * per node and recovery time.
  */
 import type { NodeId } from '../../../node-id.ts';
 import { forgottenAfterMs, type RecoveryOptions } from './node-breaker.ts';
@@ -17,25 +21,25 @@ import { byHand, type Report, silentReport } from './report.ts';
 import { highestVouched, lowestVouched, noVote, type Tally, type TallyOptions, tally, type Vote } from './tally.ts';
 
 export interface ScopeOptions extends TallyOptions, RecoveryOptions {
-  /** Tells this breaker and agent from all others. */
+  /** Uniquely identifies the pair of breaker and agent. */
   readonly name: string;
   readonly nameOf: (node: NodeId) => string;
 }
 
-/** A closing that claims to be further ahead is ignored: it would use the numbers up. */
+/** A closing that is more generations ahead is ignored, so that a malicious node cannot exhaust the numbers. */
 const maxGenerationLead = 1_000;
-/** A closing is told for so long. A node that was away for longer finds out by a probe of its own. */
+/** How long a closing stays in this node's report. A node that was away for longer closes after its own probe. */
 const toldForMs = 60_000;
 
 export class ScopeBreaker {
   readonly self: NodeId;
   readonly #options: ScopeOptions;
   readonly #probes: Probes;
-  /** The live nodes of the scope but this one; those that say nothing are silent. */
+  /** The reports of the other live nodes in scope. Nodes without an entry have `silentReport`. */
   #others: ReadonlyMap<NodeId, Report> = new Map();
-  /** Votes of former generations: the sequence they had when this one began. */
+  /** Stale votes from earlier generations, identified by their sequence number when this generation began. */
   readonly #void = new Map<NodeId, number>();
-  /** Closings by hand that count: whose, and until when none of theirs counts again. */
+  /** For each node that closed the breaker without a probe: the time until which further such closings are ignored. */
   readonly #heeded = new Map<NodeId, number>();
   #generation = 0;
   #open: { readonly round: number; readonly at: number } | undefined;
@@ -43,12 +47,12 @@ export class ScopeBreaker {
   #sequence: number;
   #failed: Report['failed'];
   #closed: (NonNullable<Report['closed']> & { readonly toldUntil: number }) | undefined;
-  /** Until when it was opened by hand here; 0 when it was not. */
+  /** The end of a manual trip on this node, or 0 if there is none. */
   #trippedUntil = 0;
   #trusted: NodeId | undefined;
   #reason = '';
 
-  /** `startedAt`: higher at each start of the process, so that no vote of a former life is taken for one of this. */
+  /** `startedAt` must increase with each restart, so that vote sequence numbers are not reused. */
   constructor(self: NodeId, options: ScopeOptions, startedAt: number) {
     this.self = self;
     this.#options = options;
@@ -60,12 +64,12 @@ export class ScopeBreaker {
     return this.#generation;
   }
 
-  /** In words: why it is open, or was closed. */
+  /** Returns a readable reason why the breaker is open or was closed. */
   reason(wall: number): string {
     return this.#tripUntil(wall) === undefined ? this.#reason : 'it was opened by hand';
   }
 
-  /** Whether others have votes against the agent, so that what succeeds here is worth telling. */
+  /** Whether other nodes report failures of the agent. Only then are this node's successes worth publishing. */
   get isAccused(): boolean {
     for (const [node, report] of this.#others) if (this.#voteOf(node, report).failures > 0) return true;
     return false;
@@ -88,7 +92,7 @@ export class ScopeBreaker {
     this.#sequence += 1;
   }
 
-  /** What the others say, and which node the agent is on: that one may open it for all, since it may refuse every call anyway. */
+  /** Sets the other nodes' reports. `agentNode` may trip the breaker for all, since it could reject all calls anyway. */
   setReports(others: ReadonlyMap<NodeId, Report>, agentNode: NodeId | undefined): void {
     this.#others = others;
     this.#trusted = agentNode;
@@ -99,7 +103,7 @@ export class ScopeBreaker {
     }
   }
 
-  /** Draws the conclusions; to be called after every input and whenever `nextAt` is reached. */
+  /** Updates the state. Call it after every input and whenever `nextAt` is reached. */
   update(wall: number): void {
     this.#catchUp();
     for (const [node, report] of this.#others) this.#heedClosing(node, report, wall);
@@ -109,7 +113,7 @@ export class ScopeBreaker {
     if (wall >= this.#forgottenAt) this.#begin(this.#generation + 1, 'it has not been called for a long time');
   }
 
-  /** Lets this call pass as the probe, when it is this node's turn. A refused one shows that this node has calls. */
+  /** Returns a probe if it is this node's turn. Either way, it registers this node as a candidate for probes. */
   takeProbe(wall: number, until: number): Probe | undefined {
     return this.#tripUntil(wall) === undefined ? this.#probes.take(wall, until) : undefined;
   }
@@ -128,7 +132,7 @@ export class ScopeBreaker {
     this.#agreeOnStart();
   }
 
-  /** Closes it by hand, here and, once they hear of it, for all. */
+  /** Closes the breaker manually. Other nodes close it when they receive the report. */
   close(wall: number): void {
     const generation = this.#generation;
     this.#closed = { generation, round: this.#open?.round ?? 0, slot: byHand, since: 0, toldUntil: wall + toldForMs };
@@ -136,7 +140,7 @@ export class ScopeBreaker {
     this.#begin(generation + 1, 'it was reset');
   }
 
-  /** Opens it by hand: here, and for all when this is the agent's node or enough others do. */
+  /** Opens the breaker manually. It opens for all nodes if this is the agent's node, or if enough nodes trip it. */
   trip(until: number): void {
     this.#trippedUntil = until;
   }
@@ -163,14 +167,14 @@ export class ScopeBreaker {
     };
   }
 
-  /** When the passing of time alone changes something; Infinity: never. */
+  /** Returns the next time at which the state changes without any input, or Infinity. */
   nextAt(wall: number): number {
     const times = [this.#probes.startsAt ?? 0, this.#forgottenAt, this.#closed?.toldUntil ?? 0, this.#trippedUntil];
     for (const { trippedUntil } of this.#others.values()) times.push(trippedUntil);
     return Math.min(...times.filter((time) => time > wall));
   }
 
-  /** Milliseconds until a call here may pass, as far as that is known. */
+  /** Returns an estimate of the milliseconds until a call from this node may pass. */
   retryAfterMs(wall: number): number {
     const trip = this.#tripUntil(wall);
     if (trip !== undefined) return Number.isFinite(trip) ? trip - wall : this.#options.recoveryTimeMs;
@@ -178,7 +182,8 @@ export class ScopeBreaker {
   }
 
   /**
-   * A node that calls gets its turn to probe soon, so callers have gone when a round takes so much longer. A wish prolongs it, but not for ever, since it may be a lie.
+   * The time at which an open breaker resets for lack of calls. A calling node gets to probe soon, so a round that
+   * lasts this long has no callers. A probe request extends the time, but only up to a bound, because it may be false.
    */
   get #forgottenAt(): number {
     const { startsAt } = this.#probes;
@@ -187,7 +192,7 @@ export class ScopeBreaker {
     return Math.max(startsAt, this.#probes.lastWish(startsAt + afterMs)) + afterMs;
   }
 
-  /** The end of a trip that counts here: of this node, of the agent's, or of more than `liars` others. */
+  /** Returns the end of the manual trip in effect: by this node, by the agent's node, or by more than `liars` nodes. */
   #tripUntil(wall: number): number | undefined {
     const ends: number[] = [];
     let end = this.#trippedUntil;
@@ -217,7 +222,7 @@ export class ScopeBreaker {
     return claims;
   }
 
-  /** More than `liars` nodes are further: closings were missed here. */
+  /** Catches up on missed closings if more than `liars` nodes are in a later generation. */
   #catchUp(): void {
     const generations = [...this.#others.values()].map(({ generation }) => generation);
     const vouched = highestVouched(generations, this.#options.liars);
@@ -235,7 +240,7 @@ export class ScopeBreaker {
       if (wall < (this.#heeded.get(node) ?? 0)) return;
       this.#heeded.set(node, wall + this.#options.recoveryTimeMs);
     }
-    // What was opened by hand is closed by hand.
+    // Only a manual reset ends a manual trip.
     if (closed.slot === byHand) this.#trippedUntil = 0;
     const how = closed.slot === byHand ? 'it was reset by' : 'a probe succeeded at';
     this.#begin(closed.generation + 1, `${how} node ${this.#options.nameOf(node)}`);
@@ -254,7 +259,7 @@ export class ScopeBreaker {
     }
   }
 
-  /** The furthest round that others hold it open in, as no liar alone can claim, and since when. */
+  /** Returns the latest round that more than `liars` other nodes report as open, and its start time. */
   #toldRound(wall: number): NonNullable<Report['open']> | undefined {
     const { liars } = this.#options;
     const claims = this.#claims();
@@ -298,7 +303,7 @@ export class ScopeBreaker {
     this.#probes.open(round, at);
   }
 
-  /** Since when it is open, as all see it: what liars say lies within what honest nodes say, or does not count. */
+  /** Computes the common start time of the round. Malicious nodes cannot make it earlier than all honest reports. */
   #agreeOnStart(): void {
     const open = this.#open;
     if (open === undefined) return;
@@ -307,7 +312,7 @@ export class ScopeBreaker {
   }
 }
 
-/** For people. */
+/** Formats a number of failures for messages. */
 export function countOf(failures: number): string {
   return failures === 1 ? '1 failure' : `${failures} failures`;
 }

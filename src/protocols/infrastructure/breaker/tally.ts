@@ -1,12 +1,14 @@
 /**
- * When do the votes of many nodes open a breaker for all of them? Pure functions; every node computes them of the same reports.
+ * Decides when the votes of several nodes open a breaker for all of them. Pure: every node gets the same result.
  *
- * Intuition: what fails for several nodes that do not depend on each other is the agent's fault, what fails for one is that node's. With up to `liars`
- * nodes that say anything, no vote weighs more than its share of the threshold, and at least one honest node must have seen failures as well.
+ * Failures on several independent nodes are the agent's fault; failures on one node are that node's fault. To tolerate
+ * `liars` malicious nodes, each vote is capped at its share of the threshold.
  *
- * Invariants, with at most `liars` lying: (1) nothing opens unless an honest node voted for it: there are more than `liars` accusers. (2) What liars claim to
- * have succeeded keeps nothing closed that honest votes would open: the `liars` highest claims are left out, so those that count weigh no more than what
- * honest nodes claim. (3) A node most of whose calls succeed accuses nobody, whatever it counts (behaviour 30).
+ * Invariants, with at most `liars` malicious nodes:
+ * 1. The breaker opens only if an honest node voted for it, because more than `liars` nodes must report failures.
+ * 2. False successes cannot keep it closed. The `liars` highest success counts are dropped, so the rest weigh no more
+ * than those of the honest nodes.
+ * 3. A node whose failure ratio is below `failureRatio` reports no failures, however many it has.
  */
 import type { NodeId } from '../../../node-id.ts';
 
@@ -16,7 +18,7 @@ export interface TallyOptions {
   readonly liars: number;
 }
 
-/** Calls of one node as far as they count for the scope. */
+/** The part of one node's call counts that counts for the scope. */
 export interface Vote {
   readonly failures: number;
   readonly successes: number;
@@ -35,14 +37,14 @@ export function voteCap({ failureThreshold, liars }: TallyOptions): number {
   return Math.ceil(failureThreshold / (liars + 1));
 }
 
-/** What a node with these counts votes: scaled down to the cap with its ratio kept, and no accusation while its ratio is below the limit. */
+/** Returns a node's vote: its counts scaled down to the cap. It has no failures if the ratio is below the limit. */
 export function voteOf(failures: number, successes: number, options: TallyOptions): Vote {
   const cap = voteCap(options);
   const accuses = failures > 0 && failures >= options.failureRatio * (failures + successes);
   if (!accuses) return { failures: 0, successes: Math.min(successes, cap) };
   const counted = Math.min(failures, cap);
   const beside = Math.min(cap, (successes * counted) / failures);
-  // Whole failures and quarters of successes: finer changes are not worth telling.
+  // Round successes to quarters, because finer changes are not worth publishing.
   return { failures: counted, successes: Math.round(beside * 4) / 4 };
 }
 
@@ -65,12 +67,12 @@ export function tally(votes: Iterable<readonly [NodeId, Vote]>, options: TallyOp
   return { opens, failures, successes, reporters };
 }
 
-/** Of values that up to `liars` may have made up, the highest that an honest one reaches at least; undefined when too few speak. */
+/** Returns the (liars + 1)-th highest value, which some honest value reaches. Undefined if there are too few. */
 export function highestVouched(values: readonly number[], liars: number): number | undefined {
   return [...values].sort((a, b) => b - a)[liars];
 }
 
-/** … and the lowest that an honest one goes down to at least. */
+/** Returns the (liars + 1)-th lowest value, which is at or above some honest value. Undefined if there are too few. */
 export function lowestVouched(values: readonly number[], liars: number): number | undefined {
   return [...values].sort((a, b) => a - b)[liars];
 }

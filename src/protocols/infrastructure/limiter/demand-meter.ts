@@ -1,24 +1,25 @@
 /**
- * What a limiter is asked for, in requests per second, said anew only when it has changed for certain.
+ * Estimates the demand on a limiter in requests per second. The estimate changes only when the change is significant.
  *
- * Intuition: arrivals are counted in slots of 100 ms. A change that stands out of the noise within 300 ms is believed at once, a smaller one when two seconds show it. Noise is that of a Poisson
- * process: of n arrivals √n are chance.
+ * Arrivals are counted in 100 ms slots. A large change is accepted after 300 ms, a smaller one within two seconds.
+ * Arrivals are modelled as a Poisson process, so n arrivals have a noise of √n.
  *
- * Invariants: without arrivals the demand is 0 after two seconds; steady arrivals are known to a tenth or to the noise of two seconds, whichever is more.
+ * Invariants: without arrivals, the demand is 0 after two seconds. A steady rate is accurate to 10 % or to the noise of
+ * two seconds, whichever is larger.
  */
 export const slotMs = 100;
 const fastSlots = 3;
 const slots = 20;
-/** Fewer are no ground to believe in small changes. */
+/** The minimum number of slots needed to accept a small change. */
 const leastSlowSlots = 10;
-/** Smaller changes are not worth telling. */
+/** Smaller relative changes are ignored. */
 const materialChange = 0.1;
 
 export class DemandMeter {
   readonly #counts = new Array<number>(slots).fill(0);
   #slot: number;
   #current = 0;
-  /** Slots seen since it began, or since the last sudden change; up to `slots`. */
+  /** The number of slots since the start or the last sudden change, up to `slots`. */
   #seen = 0;
   #demand = 0;
 
@@ -34,7 +35,7 @@ export class DemandMeter {
     return this.#demand;
   }
 
-  /** Arrivals begin after a pause, in which nothing was looked at. */
+  /** Restarts the measurement after an idle period without calls of `look`. */
   begin(now: number): void {
     this.#counts.fill(0);
     this.#slot = Math.floor(now / slotMs);
@@ -46,16 +47,16 @@ export class DemandMeter {
     return this.#current === 0 && this.#demand === 0 && this.#counts.every((count) => count === 0);
   }
 
-  /** To be called about every `slotMs`. `backlog`: requests that wait, to be served within a second. Answers the demand. */
+  /** Updates and returns the demand; call it every `slotMs`. `backlog` is queued requests, due within a second. */
   look(now: number, backlog: number): number {
     const passed = this.#advance(now);
-    // After a standstill it is not known when the requests came; what they are is seen a moment later.
+    // After a process stall the arrival times are unknown, so keep the estimate until the next call.
     if (this.#seen === 0 || passed > fastSlots) return this.#demand;
     const fast = this.#within(fastSlots);
     const slow = this.#within(slots);
     if (this.#differs(fast, backlog, 3)) {
       this.#demand = rateOf(fast) + backlog;
-      // What was before the change says nothing of what is now.
+      // Discard the slots from before the change.
       this.#seen = Math.min(this.#seen, fastSlots);
     } else if (this.#seen >= leastSlowSlots && this.#differs(slow, backlog, 1)) {
       this.#demand = rateOf(slow) + backlog;
@@ -82,7 +83,7 @@ export class DemandMeter {
     const slot = Math.floor(now / slotMs);
     const passed = slot - this.#slot;
     if (passed <= 0) return 0;
-    // What came since the last look is spread evenly over the slots that have passed: a process that stood still has not seen a peak.
+    // Spread the new arrivals evenly over the elapsed slots, so that a process stall does not look like a peak.
     const over = Math.min(passed, slots);
     for (let step = 0; step < over; step++) this.#counts[modulo(slot - 1 - step)] = this.#current / over;
     this.#current = 0;

@@ -1,6 +1,6 @@
 /**
- * One stream of requests through a limiter: all of it, or those of one key. It measures what it is asked for, and holds the callers that wait: first come, first
- * served, and none for ever.
+ * A lane handles the requests of a limiter for one key, or those without a key. It measures their demand, and queues
+ * waiting callers in order, each with a deadline.
  */
 import { Alarm } from '../../../alarm.ts';
 import { duration } from '../../../duration.ts';
@@ -15,30 +15,30 @@ export interface LaneParts {
   readonly terms: LimiterTerms;
   /** Empty for requests without a key. */
   readonly key: string;
-  /** Nothing passes before this time of the monotonic clock. */
+  /** No request passes before this time on the monotonic clock. */
   readonly pause: { readonly until: number };
-  /** The lane was used after a pause: it wants to be ticked. */
+  /** Called when an idle lane is used again and needs ticks. */
   readonly onAwake: (lane: Lane) => void;
 }
 
 export interface WaitOptions {
   readonly tokens: number;
   readonly maxWaitMs: number;
-  /** Wants only what is free now, and waits no longer than it takes to ask for that. */
+  /** Waits only for one response from the validators, not for tokens to become free. */
   readonly isBrief?: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
 interface Waiter extends Pick<WaitOptions, 'tokens' | 'maxWaitMs' | 'isBrief'> {
-  /** When its patience ends, on the monotonic clock. */
+  /** The deadline on the monotonic clock. */
   readonly until: number;
   readonly pass: () => void;
   readonly fail: (error: unknown) => void;
 }
 
-/** Tokens are looked for at least so often while a caller waits, milliseconds. */
+/** The longest interval between checks for tokens while a caller waits, in milliseconds. */
 const longestSleepMs = 1_000;
-/** Said when the wait is not known. */
+/** The `retryAfterMs` reported when the wait is unknown. */
 const unknownRetryMs = 100;
 
 export abstract class Lane {
@@ -46,7 +46,7 @@ export abstract class Lane {
   protected readonly meter: DemandMeter;
   readonly #waiters = new Set<Waiter>();
   protected awaited = 0;
-  /** Rings when there may be tokens for the first in line. */
+  /** Fires when tokens may be available for the first waiter. */
   readonly #alarm: Alarm;
   #isAwake = false;
 
@@ -56,30 +56,30 @@ export abstract class Lane {
     this.#alarm = new Alarm(parts.tools.clock, () => this.wake());
   }
 
-  /** True, and they are taken; or false, and nothing has changed. */
+  /** Takes the tokens and returns true, or changes nothing and returns false. */
   protected abstract take(tokens: number, now: number): boolean;
   abstract atHand(now: number): number;
-  /** Milliseconds until `tokens` could be taken once `ahead` others were; as well as can be told now. Infinity: not known. */
+  /** Estimates the milliseconds until `tokens` are available after `ahead` other tokens. Infinity if unknown. */
   protected abstract waitMs(tokens: number, ahead: number, now: number): number;
-  /** The same, had this node the whole limit from now on. */
+  /** Estimates like `waitMs`, assuming that this node has the whole limit. */
   protected abstract soonestMs(tokens: number, ahead: number, now: number): number;
-  /** Puts back what was taken a moment ago and not used. */
+  /** Returns tokens that were just taken and not used. */
   abstract refund(tokens: number): void;
-  /** Corrects what was taken some time ago. What was used beyond it leaves a debt. */
+  /** Adjusts an earlier reservation to the actual usage. Excess usage leaves a debt. */
   settle(reserved: number, used: number): void {
     if (used !== reserved) this.refund(reserved - used);
   }
-  /** Whether its tokens are as at its beginning. */
+  /** Reports whether the tokens are in their initial state. */
   protected abstract isUnused(now: number): boolean;
-  /** Why there are no tokens, when it is not that all are used up. */
+  /** Returns why no tokens are available, if the cause is not that they are used up. */
   protected obstacle(_now: number): string | undefined {
     return undefined;
   }
-  /** Says what has to end before there are tokens again; undefined where they come all the time. */
+  /** Returns a message if no tokens are available until the period ends. Undefined if tokens refill continuously. */
   protected spentUp(_tokens: number): string | undefined {
     return undefined;
   }
-  /** Something was asked for. `missed`: tokens that were not there for a request that does not wait. */
+  /** Called after each request. `missed` is the number of tokens that a rejected non-waiting request wanted. */
   protected onAsked(_missed: number, _now: number): void {}
   surroundingsChanged(): void {}
 
@@ -87,7 +87,7 @@ export abstract class Lane {
     return this.#waiters.size;
   }
 
-  /** Tells whether it must be kept, however many keys there are. */
+  /** Whether the lane must not be evicted, even beyond `maxKeys`. */
   get isNeeded(): boolean {
     return this.waiting > 0;
   }
@@ -109,7 +109,7 @@ export abstract class Lane {
     return { allowed, retryAfterMs: finiteMs(Math.max(this.#pausedMs(now), this.waitMs(tokens, this.awaited, now))) };
   }
 
-  /** Resolves with the tokens taken. Rejects with `RATE_LIMITED`, or the reason of `signal`. */
+  /** Resolves once the tokens are taken. Rejects with `RATE_LIMITED`, or the reason of `signal`. */
   async wait(options: WaitOptions): Promise<void> {
     const now = this.#count(options.tokens);
     const passed = this.#takeInTurn(options, now);
@@ -131,7 +131,7 @@ export abstract class Lane {
           continue;
         }
         const wait = Math.max(this.#pausedMs(now), this.waitMs(waiter.tokens, 0, now));
-        // A whole millisecond, so that rounding never makes it wake too early and at once again.
+        // Round up, so that the timer never fires too early and has to be set again immediately.
         this.#alarm.set(now + Math.min(longestSleepMs, Math.ceil(wait)));
         return;
       }
@@ -139,12 +139,12 @@ export abstract class Lane {
     }
   }
 
-  /** Of the first in line, those who want only what is free now. */
+  /** Returns the brief waiters among the first `first` in the queue. */
   protected briefAmong(first: number): readonly Waiter[] {
     return [...this.#waiters].slice(0, first).filter(({ isBrief }) => isBrief);
   }
 
-  /** There is nothing for these, but for those who have passed already. */
+  /** Rejects those of the given waiters that are still queued. */
   protected refuse(waiters: readonly Waiter[]): void {
     const left = waiters.filter((waiter) => this.#waiters.has(waiter));
     for (const waiter of left) waiter.fail(this.#tooLate(waiter));
@@ -156,14 +156,14 @@ export abstract class Lane {
     for (const waiter of this.#waiters) waiter.fail(error);
   }
 
-  /** To be called every 100 ms while it is used. False: it has nothing to do until it is used again. */
+  /** Updates the demand; call it every 100 ms. Returns false if the lane needs no ticks until its next use. */
   tick(now: number): boolean {
     this.meter.look(now, this.awaited);
     this.#isAwake = !(this.meter.isIdle && this.waiting === 0);
     return this.#isAwake;
   }
 
-  /** Tells whether nothing is lost when it is made anew. */
+  /** Reports whether the lane can be dropped and recreated without losing state. */
   isFresh(now: number): boolean {
     return !this.#isAwake && this.waiting === 0 && this.isUnused(now);
   }
@@ -205,7 +205,7 @@ export abstract class Lane {
     await this.#enqueue(options, now);
   }
 
-  /** Returns why a request cannot pass in the time that is left for it. Undefined: it may. */
+  /** Returns an error if the request cannot pass in its remaining time, or undefined if it might. */
   #hopeless(
     { tokens, maxWaitMs }: Pick<Waiter, 'tokens' | 'maxWaitMs'>,
     ahead: number,
@@ -215,7 +215,7 @@ export abstract class Lane {
     const { id } = this.parts.terms;
     const pausedMs = this.#pausedMs(now);
     if (pausedMs > leftMs) return refusal(id, pausedMs, 'paused', 'a caller was told to wait, so all do. Try');
-    // The share of this node follows its demand, which includes waiting callers. So the present share does not tell when their turn comes.
+    // Do not estimate from the current share: it grows with this node's demand, which includes waiting callers.
     const soonestMs = this.soonestMs(tokens, ahead, now);
     if (soonestMs <= leftMs) return undefined;
     return (
@@ -255,7 +255,7 @@ export abstract class Lane {
       this.wake();
     };
     const deadline = this.parts.tools.clock.after(maxWaitMs, () => {
-      // What it waits for may be due at this very moment.
+      // The tokens may become available exactly at the deadline.
       this.wake();
       if (this.#waiters.has(waiter)) giveUp(this.#tooLate(waiter));
     });
@@ -270,7 +270,7 @@ export abstract class Lane {
   #tooLate({ tokens, maxWaitMs, isBrief }: Waiter): QuorateError {
     const { id } = this.parts.terms;
     const now = this.parts.tools.clock.now();
-    // A caller that tries again comes after all others that wait.
+    // A caller that retries is queued behind all other waiters.
     const waitMs = Math.max(this.#pausedMs(now), this.waitMs(tokens, this.awaited - tokens, now));
     const obstacle = this.obstacle(now);
     const when = isBrief ? 'now' : `within ${maxWaitMs} ms`;
@@ -287,7 +287,7 @@ type Why = 'busy' | 'queue-full' | 'total-spent' | 'paused' | 'no-answer';
 const usedUp = (id: string, waitMs: number, why: Why, text: string): QuorateError =>
   refusal(id, waitMs, why, `it is used up, and ${text}. Ask for less, raise the limit, or try`);
 
-/** `text` ends with the word before the time. */
+/** Creates a `RATE_LIMITED` error. "again in <time>" is appended to `text`. */
 function refusal(id: string, waitMs: number, why: Why, text: string): QuorateError {
   const retryAfterMs = finiteMs(waitMs);
   return new QuorateError(

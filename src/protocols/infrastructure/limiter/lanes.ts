@@ -1,8 +1,9 @@
 /**
- * The lanes of one limiter: one for requests without a key, one for each key in use, and what they have in common: a tick while any is used, one ear for the nodes of the mesh.
+ * The lanes of one limiter: one for requests without a key, and one for each key in use. They share one timer and one
+ * membership subscription.
  *
- * Keys are bounded twice. Of those a node keeps, the one unused for longest is forgotten. Of those, so many are shared with the others; each further one has an equal part of the rate for this
- * node, and the others are told that there are such (`crowded`), and leave that part alone.
+ * Keys have two bounds. Beyond `maxKeys`, the least recently used key is evicted. Beyond `maxSharedKeys`, a key is not
+ * published and gets an equal part of the rate. The node then sets `crowded`, and the other nodes reserve that part.
  */
 import type { Timer } from '../../../clock.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -16,7 +17,7 @@ import { QuotaLane } from './quota-lane.ts';
 import { SharedLane } from './shared-lane.ts';
 import { SharedShare } from './shared-share.ts';
 
-/** Keys of one limiter that a node tells the others of. */
+/** The maximum number of keys per limiter that a node publishes. */
 const maxSharedKeys = 500;
 const noName = '';
 
@@ -24,20 +25,20 @@ export class Lanes {
   readonly #tools: LimitersTools;
   readonly #terms: LimiterTerms;
   readonly #make: ((parts: LaneParts) => Lane) | undefined;
-  /** By key, the one used last at the end; without key apart. */
+  /** The lanes with a key, least recently used first. */
   readonly #keyed = new Map<string, Lane>();
   readonly #awake = new Set<Lane>();
-  /** Keys that the others are not told of. */
+  /** The keys that are not published. */
   readonly #untold = new Set<string>();
   readonly #unsubscribe: () => void;
   readonly #pause = { until: Number.NEGATIVE_INFINITY };
   #crowded = 0;
   #tick: Timer | undefined;
   readonly whole: Lane;
-  /** Of requests without a key; none where the limit is not shared. */
+  /** The share for requests without a key. Undefined if the limit is not shared. */
   #wholeShare: SharedShare | undefined;
 
-  /** `make`: for lanes that are not about the rate. */
+  /** `make` overrides how lanes are created, for lanes that count a total instead of a rate. */
   constructor(tools: LimitersTools, terms: LimiterTerms, make?: (parts: LaneParts) => Lane) {
     this.#tools = tools;
     this.#terms = terms;
@@ -66,7 +67,7 @@ export class Lanes {
     return [...this.#keyed.values()].reduce((sum, { waiting }) => sum + waiting, this.whole.waiting);
   }
 
-  /** What this node may admit per second of requests without a key; of a strict limit, what it may admit now. */
+  /** This node's rate per second for requests without a key. For a strict limit, the tokens available now. */
   get share(): number {
     if (this.whole instanceof QuotaLane) return this.whole.atHand(this.#tools.clock.now());
     return this.#wholeShare?.share ?? this.#terms.rate;
@@ -77,7 +78,7 @@ export class Lanes {
     return this.#terms.strict ? {} : (this.#wholeShare?.shares() ?? own);
   }
 
-  /** Nothing passes before this time of the monotonic clock. */
+  /** Blocks all requests until this time on the monotonic clock. */
   pause(until: number): void {
     this.#pause.until = Math.max(this.#pause.until, until);
   }
@@ -139,7 +140,7 @@ export class Lanes {
     });
   }
 
-  /** Nodes that have more keys than they tell of may use an equal part of any key. */
+  /** Returns the rate to reserve for crowded nodes, which may use an equal part of any key without publishing it. */
   #usedUntold(heard: ReadonlyMap<NodeId, LimitEntry>): number {
     const others = this.#wholeShare?.heard() ?? new Map<NodeId, LimitEntry>();
     let untold = 0;
@@ -181,7 +182,7 @@ export class Lanes {
     this.#tick = undefined;
     const now = this.#tools.clock.now();
     for (const lane of this.#awake) if (!lane.tick(now)) this.#awake.delete(lane);
-    // What is as at its beginning need not be kept, nor be told of.
+    // Close lanes that are back in their initial state, which also withdraws their entries.
     for (const [key, lane] of this.#keyed) {
       if (this.#awake.has(lane)) break;
       if (lane.isFresh(now)) this.#close(key, lane);

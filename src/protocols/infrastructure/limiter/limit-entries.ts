@@ -1,21 +1,21 @@
-/** What nodes say of a shared limit, on the wire: `limit/<id>`, and `limit/<id>/<key>` for each key in use. */
+/** The wire format of a shared limit: entries under `limit/<id>`, and `limit/<id>/<key>` for each key in use. */
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import type { Value } from '../../../value.ts';
 import { maxTotal, periods } from '../../coordination/quotas/totals-reducer.ts';
 
 export interface LimitEntry {
-  /** What the node may admit per second; it never admits more than what it has said. */
+  /** The rate per second that the node claims. It never admits more. */
   readonly share: number;
-  /** What it is asked for per second. */
+  /** The rate per second that the node's callers request. */
   readonly demand: number;
-  /** It has more keys in use than it tells of; each of those has an equal share. */
+  /** Whether the node has unpublished keys. Each of them uses an equal share. */
   readonly crowded: boolean;
 }
 
-/** Highest rate that is taken seriously, requests per second. */
+/** The highest accepted rate, in requests per second. */
 export const maxRate = 1e9;
-/** Characters of an encoded id or key; longer ones are named by their hash. Both fit in a name of the validators. */
+/** The maximum length of an encoded id or key; longer ones are hashed. Both together fit in a coordination name. */
 const maxPartLength = 120;
 
 const rate = v.pipe(v.number(), v.minValue(0), v.maxValue(maxRate));
@@ -33,12 +33,12 @@ export function encodeLimitEntry({ share, demand, crowded }: LimitEntry): Value 
   return crowded ? { s: share, d: demand, x: true } : { s: share, d: demand };
 }
 
-/** Injective but for the hash of long names: the slash separates, and none is within a part. */
+/** Returns the entry key. It is unique up to hash collisions, because the parts contain no slashes. */
 export function limitKey(id: string, key: string): string {
   return key === '' ? `limit/${part(id)}` : `limit/${part(id)}/${part(key)}`;
 }
 
-/** What all nodes that share a limit must have said alike. */
+/** The options that must be equal on all nodes that share a limit. */
 const termsSchema = v.strictObject({
   id: v.pipe(v.string(), v.minLength(1), v.maxLength(128)),
   requestsPerSecond: v.optional(rate),
@@ -49,7 +49,7 @@ const termsSchema = v.strictObject({
 });
 export type SharedTerms = v.InferOutput<typeof termsSchema>;
 
-/** Names what a node says of the options of a limit. */
+/** Returns the key under which a node publishes the options of a limit. */
 export const termsKey = (id: string): string => `${termsPrefix}${part(id)}`;
 export const termsPrefix = 'terms/';
 
@@ -58,7 +58,7 @@ export function parseTerms(value: Value): SharedTerms | undefined {
   return parsed.success ? parsed.output : undefined;
 }
 
-/** `total is 100 here and 200 there`; empty where both are alike. */
+/** Returns a text such as `total is 100 here and 200 there`, or an empty string if the options are equal. */
 export function differenceOf(here: SharedTerms, there: SharedTerms): string {
   const names = Object.keys(termsSchema.entries) as (keyof SharedTerms)[];
   const differing = names.filter((name) => here[name] !== there[name]);
@@ -67,23 +67,23 @@ export function differenceOf(here: SharedTerms, there: SharedTerms): string {
     .join(', ');
 }
 
-/** Names what nodes say of a pause of the limit. */
+/** Returns the key under which nodes publish pauses of a limit. */
 export const pauseKey = (id: string): string => `pause/${part(id)}`;
 
-/** Longest pause that is heeded. */
+/** The maximum length of a pause. */
 export const maxPauseMs = 24 * 60 * 60_000;
 
-/** What a node has said of a pause, wall-clock milliseconds. */
+/** A pause or resume published by a node, in wall-clock milliseconds. */
 export interface PauseEntry {
-  /** Nobody may pass before. 0: all pauses that were said before `at` are over. */
+  /** No request passes before this time. 0 ends all pauses published before `at`. */
   readonly until: number;
-  /** When it was said; later than all that its writer had heard of. */
+  /** When the entry was published. Always later than every entry that its author had seen. */
   readonly at: number;
 }
 
 const pauseSchema = v.strictTuple([v.pipe(v.number(), v.minValue(0)), v.pipe(v.number(), v.minValue(0))]);
 
-/** Reads the entry of another node; returns undefined when it is malformed. `most`: no later times are believed. */
+/** Parses another node's entry, capping times at `most`. Returns undefined if it is malformed. */
 export function parsePause(value: Value, most: number): PauseEntry | undefined {
   const parsed = v.safeParse(pauseSchema, value);
   if (!parsed.success) return undefined;
@@ -91,7 +91,7 @@ export function parsePause(value: Value, most: number): PauseEntry | undefined {
   return { until: Math.min(until, most), at: Math.min(at, most) };
 }
 
-/** The pause in force. `endedAt`: when somebody last ended one. */
+/** Returns the pause in effect. `endedAt` is the time of the latest resume. */
 export function foldPauses(all: readonly PauseEntry[]): PauseEntry & { readonly endedAt: number } {
   const endedAt = Math.max(0, ...all.filter(({ until }) => until === 0).map(({ at }) => at));
   const open = all.filter(({ until, at }) => until > 0 && at > endedAt);
@@ -105,6 +105,6 @@ export function foldPauses(all: readonly PauseEntry[]): PauseEntry & { readonly 
 function part(name: string): string {
   const encoded = encodeURIComponent(name.toWellFormed());
   if (encoded.length <= maxPartLength) return encoded;
-  // Nothing that was encoded has two percent signs in a row.
+  // An encoded name never contains `%%`, so a hash cannot collide with one.
   return `%%${createHash('sha256').update(name).digest('hex')}`;
 }

@@ -31,7 +31,7 @@ const schema = v.strictObject({
 
 export type LimiterTerms = ReturnType<typeof limiterTerms>;
 
-/** Throws `INVALID_ARGUMENT` with `data.fields`. */
+/** Validates the options. Throws `INVALID_ARGUMENT` with `data.fields`. */
 export function limiterTerms(options: RateLimiterOptions) {
   const { requestsPerSecond, burst, ...terms } = checkOptions('rate limiter', schema, options, problemsBetween);
   const rate = requestsPerSecond ?? maxRate;
@@ -44,7 +44,7 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
   const { strict, total, scope: within = 'cluster', requestsPerSecond: rate = Number.NaN } = options;
   const { burst = usualBurst(rate) } = options;
   const problems: Problems = {};
-  // One that was given and is wrong is not among the options here.
+  // An option that failed validation is absent here, and must not also be reported as missing.
   if ('requestsPerSecond' in options && Number.isNaN(rate) && 'total' in options && total === undefined) {
     problems['requestsPerSecond'] = 'must be given, or a total';
   }

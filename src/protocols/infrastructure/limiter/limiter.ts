@@ -1,42 +1,54 @@
-/** Rate limits: so many requests per second over a whole mesh, decided locally. */
+/** Rate limits that apply across a mesh, with each request decided locally. */
 import type { Criteria } from '../../../crdt/registry-criteria.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
 
-/** Nodes that share a limit make it with the same options: each divides the rate that it was given itself. */
+/** Use the same options on all nodes that share a limit, because each node computes its share from its own options. */
 export interface RateLimiterOptions {
   /** The same on all nodes that share the limit: 1 to 128 characters. */
   readonly id: string;
-  /** The rate for the whole scope (per key, if there are keys). A request counts as many times as it takes tokens. May be left out where there is a `total`. */
+  /** The rate in tokens per second for the whole scope, and for each key. Optional if `total` is set. */
   readonly requestsPerSecond?: number | undefined;
-  /** How many may come at once after a pause, over the whole scope. With `strict` at least a twentieth of `requestsPerSecond`, and no more than comes in a day. Default: a tenth of it, at least 1. */
+  /**
+   * How many tokens may be taken at once after an idle period, across the scope. Default: a tenth of the rate, at
+   * least 1. With `strict`, it must be at least a twentieth of the rate, and at most one day's worth of tokens.
+   */
   readonly burst?: number | undefined;
   /**
-   * How many tokens may be used in a period, of the whole mesh (and of each key). The validators keep it, also while all nodes that use it stop. A request that takes tokens waits for
-   * their answer, some milliseconds. What a call costs beyond its reservation counts, and may exceed the total.
+   * How many tokens the whole mesh may use per period, for each key. The validators keep the count, even while all
+   * nodes that use the limit are stopped. A request waits a few milliseconds for their response.
+   * Usage beyond a reservation is counted too, and may exceed the total.
    */
   readonly total?: number | undefined;
   /** The period of `total`, in UTC. Default `day`. */
   readonly per?: 'hour' | 'day' | 'month' | undefined;
-  /** Default `'cluster'`. A `total` needs that scope. */
+  /** The nodes that share the limit. Default `'cluster'`, which `total` and `strict` require. */
   readonly scope?: Scope | undefined;
   /**
-   * How the rate is divided among live nodes, always so that what one does not need is lent to those that do. `equal`; `weightedByCapacity`: in proportion to the `capacity.cpu` (or
-   * `capacityName`) they announce; `byDemand`: in proportion to what each asks for. Default `byDemand`.
+   * How the rate is divided among live nodes. An unused part is always lent to nodes that need more.
+   * - `byDemand` (default): in proportion to each node's demand.
+   * - `equal`: in equal parts.
+   * - `weightedByCapacity`: in proportion to each node's announced `capacity.cpu`, or the capacity `capacityName`.
    */
   readonly distribution?: 'weightedByCapacity' | 'equal' | 'byDemand' | undefined;
   readonly capacityName?: string | undefined;
-  /** Limits each key separately, e.g. each tenant: the key of a protected call. If you call `tryAcquire` yourself, pass the key there. */
+  /**
+   * Returns the key of a protected call, such as its tenant. Each key is limited separately.
+   * If you call `tryAcquire` yourself, pass the key there instead.
+   */
   readonly key?: ((call: { readonly agent: AgentId; readonly method: string }) => string) | undefined;
-  /** Keys kept at a time on a node; the one unused for longest is forgotten. Default 10,000. */
+  /** The maximum number of keys per node. The least recently used key is evicted. Default 10,000. */
   readonly maxKeys?: number | undefined;
   /** Limits calls to this agent, or to all agents that match these criteria. Default: none; you call the limiter yourself. */
   readonly agent?: AgentId | Criteria | undefined;
   readonly method?: string | undefined;
-  /** What a protected call does when nothing is left: fail with `REJECTED` (`rate-limited`, `data.retryAfterMs`), or wait, in order. Default `reject`. */
+  /**
+   * What a protected call does when no tokens are left: wait in a queue, or fail with `REJECTED` (reason
+   * `rate-limited`, with `data.retryAfterMs`). Default `reject`.
+   */
   readonly whenExceeded?: 'reject' | 'wait' | undefined;
-  /** How many requests may wait. Further ones are refused. Default 1,000. */
+  /** The maximum number of waiting requests. Further requests are rejected. Default 1,000. */
   readonly maxQueue?: number | undefined;
   /**
    * Uses quotas from the validators instead of shares. The limit then holds in every second of agreed time, even with partitions or
@@ -45,7 +57,7 @@ export interface RateLimiterOptions {
   readonly strict?: boolean | undefined;
 }
 
-/** What became of a request: taken, or when to ask again. */
+/** The result of `tryAcquire`: either the tokens were taken, or the caller should retry later. */
 export type RateDecision =
   | { readonly allowed: true /** Tokens left here now. */; readonly remaining: number }
   | {
@@ -58,23 +70,26 @@ export interface RateLimiterStatus {
   readonly id: string;
   readonly scope: Scope;
   readonly strict: boolean;
-  /** Undefined: only the total counts. */
+  /** Undefined if the limit has only a total. */
   readonly requestsPerSecond: number | undefined;
-  /** Of the requests without a key, as the validators said when this node asked them last. */
+  /** The total for requests without a key, as last reported by the validators. */
   readonly total:
     | {
         readonly tokens: number;
         readonly per: 'hour' | 'day' | 'month';
-        /** In this period, by all nodes. */
+        /** The tokens that all nodes have spent in this period. */
         readonly spent: number;
-        /** By calls that run. */
+        /** The tokens reserved by running calls. */
         readonly reserved: number;
       }
     | undefined;
-  /** What this node may admit per second now, without a key; with `strict` what it may admit at this moment. And what it is asked for per second. */
+  /**
+   * This node's rate per second for requests without a key; with `strict`, the tokens available now.
+   * `demand` is the rate that callers on this node request.
+   */
   readonly share: number;
   readonly demand: number;
-  /** As announced by the nodes that take part; none with `strict`. */
+  /** The share that each participating node has published. Empty with `strict`. */
   readonly shares: Readonly<Record<NodeId, number>>;
   readonly admitted: number;
   readonly refused: number;
@@ -82,36 +97,42 @@ export interface RateLimiterStatus {
   readonly keys: number;
   /** The remaining time of a `pause`, in milliseconds; 0 if there is none. */
   readonly pausedMs: number;
-  /** How the options of another node differ from those here. Undefined: all have the same. */
+  /** Describes how another node's options differ from this node's. Undefined if all nodes agree. */
   readonly conflict: string | undefined;
 }
 
-/** A limit that nodes share, whether or not this one has made it. */
+/** A limit that nodes share, whether or not this node has created it. */
 export interface SharedLimit extends Pick<RateLimiterStatus, 'id' | 'strict' | 'requestsPerSecond' | 'total'> {
-  /** Those that have made it. */
+  /** The nodes that have created the limit. */
   readonly nodes: readonly NodeId[];
 }
 
-/** Tokens taken for something whose cost is known only afterwards. */
+/** Tokens reserved for an operation whose cost is known only afterwards. */
 export interface Reservation extends Disposable {
-  /** As estimated. */
+  /** The estimated cost. */
   readonly tokens: number;
   /**
    * Reports the actual cost, 0 or more. Unused tokens are freed at once. If the cost is above the estimate, later requests wait longer.
    * Only the first call counts. Throws `INVALID_ARGUMENT`.
    */
   settle(tokens: number): void;
-  /** Gives all back, unless it was settled. */
+  /** Returns all tokens, unless the reservation was settled. */
   [Symbol.dispose](): void;
 }
 
-/** A limit as this node holds it, until it is disposed of: then its share is free for the others. */
+/** This node's handle on a rate limit. Disposing of it releases this node's share to the other nodes. */
 export interface RateLimiter extends Disposable {
   readonly id: string;
   /**
-   * Takes tokens if there are enough now; local, synchronous, in less than a microsecond. With `strict` only from the quota at hand. The first request of each key of a `total` is refused until the
-   * validators have answered, and so is one for much of it: come again after `retryAfterMs`. Throws `INVALID_ARGUMENT` (more than `burst` at once can never pass; with `strict` more than what the validators hold,
-   * about half of it; a strict `total`, which only `acquire` and `reserve` can ask for), `STOPPED`.
+   * Takes tokens if enough are available now. Local and synchronous; takes less than a microsecond.
+   * With `strict`, it uses only the quota that this node already holds.
+   *
+   * With a `total`, the first request for each key is rejected until the validators have responded. So is a request
+   * for a large part of the total. Retry after `retryAfterMs`.
+   *
+   * Throws `STOPPED`, or `INVALID_ARGUMENT` for:
+   * - more than `burst` tokens (with `strict`, more than the validators hold, which is about half of `burst`);
+   * - a strict `total`, which requires `acquire` or `reserve`.
    *
    * @example
    * const decision = limiter.tryAcquire({ key: tenant });
@@ -119,20 +140,28 @@ export interface RateLimiter extends Disposable {
    */
   tryAcquire(options?: { readonly tokens?: number | undefined; readonly key?: string | undefined }): RateDecision;
   /**
-   * Waits its turn, first come first served. Throws `RATE_LIMITED` (`data.retryAfterMs`, and `data.why`) once `timeoutMs` (default 5,000) has passed; at once only when the queue is full, or when `timeoutMs` would
-   * not suffice even if this node had the whole limit. Also throws the reason of `signal`, `STOPPED`; strict: `NO_VALIDATORS`, `NO_QUORUM` (both after about 2 s; with a shorter `timeoutMs`
-   * `RATE_LIMITED`, which says so).
+   * Waits for tokens, first come first served.
+   *
+   * Throws `RATE_LIMITED` (with `data.retryAfterMs` and `data.why`) after `timeoutMs` (default 5,000). It throws
+   * immediately only if the queue is full, or if `timeoutMs` is too short even with the whole limit on this node.
+   * Also throws `STOPPED`, or the reason of `signal`.
+   *
+   * With `strict`, it throws `NO_VALIDATORS` or `NO_QUORUM` after about 2 s.
+   * If `timeoutMs` is shorter, it throws `RATE_LIMITED` and names that cause.
    */
   acquire(options?: {
     readonly tokens?: number | undefined;
     readonly key?: string | undefined;
     readonly timeoutMs?: number | undefined;
-    /** `false`: only what is free now; otherwise `RATE_LIMITED` at once, or as soon as the validators have answered, who keep the `total`. Default true. */
+    /**
+     * If false, throws `RATE_LIMITED` unless tokens are available now. With a `total`, it still waits for the
+     * validators to respond. Default true.
+     */
     readonly wait?: boolean | undefined;
     readonly signal?: AbortSignal | undefined;
   }): Promise<void>;
   /**
-   * Waits as `acquire` does, for an estimated number of tokens. Throws the same.
+   * Reserves an estimated number of tokens. Waits and throws like `acquire`.
    *
    * @example
    * using reserved = await limiter.reserve({ tokens: 4_000 });
@@ -141,8 +170,9 @@ export interface RateLimiter extends Disposable {
    */
   reserve(options?: Parameters<RateLimiter['acquire']>[0]): Promise<Reservation>;
   /**
-   * Stops all requests in the scope of the limit, because an API told a caller to wait. Takes a number of milliseconds, a date, or the text of a `Retry-After` header. The longest
-   * pause counts, a day at most. Text that is not a time is ignored. Throws `INVALID_ARGUMENT`, `STOPPED`.
+   * Blocks all requests in the limit's scope, for example because an API asked callers to back off.
+   * Accepts milliseconds, a date, or the value of a `Retry-After` header; text that is not a time is ignored.
+   * The longest pause applies, up to one day. Throws `INVALID_ARGUMENT`, `STOPPED`.
    *
    * @example
    * if (response.status === 429) limiter.pause(response.headers.get('retry-after') ?? 1_000);

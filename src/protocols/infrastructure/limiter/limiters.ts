@@ -1,4 +1,4 @@
-/** The rate limits of a node, and the place where protected calls pass them. */
+/** Holds a node's rate limiters and applies them to protected calls. */
 import { isQuorateError, QuorateError } from '../../../errors.ts';
 import { within } from '../../../waiting.ts';
 import type { TotalState } from '../../coordination/quotas/quotas.ts';
@@ -11,10 +11,10 @@ import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, S
 import { limiterTerms } from './limiter-options.ts';
 import { MeshLimiter } from './mesh-limiter.ts';
 
-/** Limits of other nodes that are told of. */
+/** The maximum number of limits that `shared` returns. */
 const maxShared = 100;
 const answerWithinMs = 1_000;
-/** A protected call waits so long at most. */
+/** The longest time that a protected call waits for tokens. */
 const maxWaitMs = 5_000;
 
 interface Token {
@@ -25,9 +25,9 @@ interface Token {
 export class Limiters {
   readonly #tools: LimitersTools;
   readonly #limiters = new Made<MeshLimiter>('rate limiter');
-  /** What the validators are asked of totals that others use. */
+  /** In-flight queries to the validators, for totals that only other nodes use. */
   readonly #asked = new Map<string, Promise<TotalState | undefined>>();
-  /** Those that calls pass. Those that refuse come before those that wait, so that no call waits in vain. */
+  /** The limiters that apply to calls. Rejecting ones come first, so that no call waits only to be rejected. */
   #onCalls: readonly MeshLimiter[] = [];
 
   constructor(tools: LimitersTools) {
@@ -47,7 +47,7 @@ export class Limiters {
     return this.#limiters.get(id);
   }
 
-  /** With what is used of their totals now. */
+  /** Returns the limits that live nodes share, with the current usage of their totals. */
   async shared(): Promise<readonly SharedLimit[]> {
     const { entries } = this.#tools;
     entries.holdAll();
@@ -84,7 +84,10 @@ export class Limiters {
     return known && { tokens, per, spent: known.spent, reserved: known.reserved };
   }
 
-  /** Before each attempt of a call, cast or stream. Throws, or rejects with, `REJECTED` (`rate-limited`). Returns a promise when the attempt waits its turn. */
+  /**
+   * Admits one attempt of a call, cast or stream. Returns a promise if the attempt must wait.
+   * Throws or rejects with `REJECTED` (reason `rate-limited`).
+   */
   admit(attempt: AttemptInfo): Promise<void> | undefined {
     if (this.#onCalls.length === 0) return undefined;
     const wanted: readonly Token[] = this.#onCalls
@@ -114,7 +117,7 @@ export class Limiters {
     return this.#limiters.all().map((limiter) => limiter.status());
   }
 
-  /** Takes back what was shared; those who wait are refused with `STOPPED`. Idempotent. */
+  /** Disposes of all limiters and withdraws their entries. Waiting requests fail with `STOPPED`. Idempotent. */
   stop(): void {
     for (const limiter of this.#limiters.stop()) limiter[Symbol.dispose]();
   }

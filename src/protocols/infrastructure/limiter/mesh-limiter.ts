@@ -28,25 +28,25 @@ import { TotalLane } from './total-lane.ts';
 const takeNames = { tokens: true, key: true } as const;
 const acquireNames = { ...takeNames, timeoutMs: true, wait: true, signal: true } as const;
 const defaultTimeoutMs = 5_000;
-/** The validators keep the totals. Whoever wants only what is free now waits so long for their answer. Milliseconds. */
+/** How long a request with `wait: false` waits for the validators to report the total, in milliseconds. */
 const answerWithinMs = 1_000;
 const maxKeyLength = 256;
 
 export class MeshLimiter implements RateLimiter {
   readonly id: string;
   readonly terms: LimiterTerms;
-  /** Undefined: calls do not pass it. */
+  /** Undefined if the limiter does not apply to calls. */
   readonly agents: ProtectedAgents | undefined;
   readonly #clock: Clock;
   readonly #lanes: Lanes;
-  /** Of the total, if there is one. */
+  /** The lanes that count the total, if there is one. */
   readonly #totals: Lanes | undefined;
-  /** What the others say of pauses. */
+  /** The pause entries of the other nodes. */
   readonly #pauses: SharedFold<PauseEntry, readonly PauseEntry[]>;
   #ownPause: PauseEntry | undefined;
-  /** When the latest was said that is heeded here. */
+  /** The timestamp of the latest pause or resume applied here. */
   #pausedAt = 0;
-  /** The options of other nodes that are not as here. */
+  /** The options of the other nodes, folded into a description of any conflict. */
   readonly #others: SharedFold<SharedTerms, string | undefined>;
   readonly #onDisposed: () => void;
   readonly #most: number;
@@ -85,7 +85,7 @@ export class MeshLimiter implements RateLimiter {
     this.#reportConflict(tools);
   }
 
-  /** Once for each difference. */
+  /** Reports a conflict of options, once per distinct conflict. */
   #reportConflict({ onError }: LimitersTools): void {
     const { value } = this.#others;
     if (value !== undefined && value !== this.#reported) {
@@ -210,14 +210,14 @@ export class MeshLimiter implements RateLimiter {
     this.#lanes.pause(this.#clock.now() + until - this.#clock.wallNow());
   }
 
-  /** Gives back what was taken a moment ago, for a call that another limit then refused. */
+  /** Returns tokens just taken for a call that another limit then rejected. */
   refund(tokens: number, key: string): void {
     if (this.#stopped) return;
     this.#admitted -= tokens;
     this.#lanes.of(key).refund(tokens);
   }
 
-  /** Asks the validators how much of the total is used: `status` tells. Gives up after a second. */
+  /** Fetches the usage of the total from the validators, for `status`. Times out after a second. */
   async refresh(): Promise<void> {
     const total = this.#totals?.whole as TotalLane | undefined;
     if (total !== undefined && !this.#stopped) await within(this.#clock, answerWithinMs, total.ask());
@@ -289,7 +289,7 @@ const sharedTerms = ({ id, hasRate, rate, burst, total, per, strict }: LimiterTe
   ...(total !== undefined && { total, per }),
 });
 
-/** Says how the options of other nodes differ, of the first one that has others. */
+/** Describes the difference from the first node whose options differ. */
 function conflictOf(
   here: SharedTerms,
   others: ReadonlyMap<NodeId, SharedTerms>,
@@ -303,7 +303,7 @@ function conflictOf(
   return undefined;
 }
 
-/** How long a date, or the text of a `Retry-After` header (seconds, or a date), says to wait. 0 for other text: a server wrote it. */
+/** Returns the delay given by a date or a `Retry-After` value. Invalid text yields 0, since it comes from a server. */
 function waitMsOf(time: Date | string, wallNow: number): number {
   if (time instanceof Date) return Math.max(0, time.getTime() - wallNow);
   const ms = /^\s*[\d.]+\s*$/.test(time) ? Number(time) * 1_000 : Date.parse(time) - wallNow;

@@ -1,7 +1,8 @@
 /**
- * A lane of a strict limit: uses quotas that the validators granted, and asks for more a little ahead of need.
+ * A lane of a strict limit. It uses quotas granted by the validators, and requests more slightly ahead of need.
  *
- * A quota is used within its lifetime, counted from before it was asked for, so on no clock later than that after it was granted; what is left of it then is lost.
+ * A quota's lifetime counts from before it was requested, so it never outlasts the same time counted from the grant.
+ * Unused tokens expire with the quota.
  */
 import { Alarm } from '../../../alarm.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
@@ -15,32 +16,35 @@ interface Batch {
   readonly until: number;
 }
 
-/** After a failure the validators are asked again no sooner. */
+/** The delay before the next request after a failure. */
 const pauseAfterFailureMs = 500;
-/** What validators need for an answer, about. */
+/** The approximate minimum response time of the validators. */
 const shortestAnswerMs = 10;
-/** A quota lasts a quarter of a second at most, so a later answer is of use only to those who ask again. Shorter than most wait, so that they hear why. */
+/**
+ * The timeout of a quota request. A quota lasts at most 250 ms, so waiting longer gains nothing.
+ * It is below the default timeout of `acquire`, so that callers learn the cause.
+ */
 const answerWithinMs = 2_000;
-/** Validators that are well answer sooner. */
+/** Healthy validators respond within this time. */
 const patienceMs = 250;
 
 export class QuotaLane extends Lane {
   readonly #quota = quotaTerms(this.parts.terms);
-  /** Names the bucket at the validators. */
+  /** The name of the bucket on the validators. */
   readonly #limit = limitKey(this.parts.terms.id, this.parts.key);
   /** Oldest first. */
   #batches: Batch[] = [];
   readonly #ended = new AbortController();
-  /** Rings when the validators may be asked again. */
+  /** Fires when the next request may be sent. */
   readonly #alarm = new Alarm(this.parts.tools.clock, () => this.#askAhead(this.parts.tools.clock.now()));
   #asking = false;
   #askedAt = 0;
-  /** The last question was not answered. */
+  /** Whether the last request failed. */
   #failing = false;
   #notBefore = 0;
-  /** Wanted and not there, by requests that did not wait. */
+  /** The largest number of tokens that a rejected non-waiting request wanted. */
   #missed = 0;
-  /** Used beyond what was taken: paid from the next quotas. */
+  /** Tokens used beyond their reservation. They are deducted from the next quotas. */
   #owed = 0;
 
   override wait(options: WaitOptions): Promise<void> {
@@ -53,7 +57,7 @@ export class QuotaLane extends Lane {
     this.wake();
   }
 
-  /** What comes back belongs to a second that is over. */
+  /** Records usage beyond the reservation. Unused tokens are not refunded, because their quota has expired. */
   override settle(reserved: number, used: number): void {
     this.#owed += Math.max(0, used - reserved);
     this.#askAhead(this.parts.tools.clock.now());
@@ -74,7 +78,7 @@ export class QuotaLane extends Lane {
     }
   }
 
-  /** An estimate: the validators may hold a full bucket, and what other nodes ask for is not known here. */
+  /** Returns an optimistic estimate: it assumes a full bucket on the validators and no demand from other nodes. */
   protected waitMs(tokens: number, ahead: number, now: number): number {
     const { rate } = this.parts.terms;
     const missing = tokens + ahead - this.atHand(now) + this.#owed;
@@ -82,7 +86,7 @@ export class QuotaLane extends Lane {
     return Math.max(shortestAnswerMs, this.#notBefore - now, ((missing - this.#quota.capacity) * 1_000) / rate);
   }
 
-  /** The estimate is for the whole limit already. */
+  /** Returns `waitMs`, which already assumes the whole limit. */
   protected soonestMs(tokens: number, ahead: number, now: number): number {
     return this.waitMs(tokens, ahead, now);
   }
@@ -116,7 +120,7 @@ export class QuotaLane extends Lane {
     return !this.#asking && this.atHand(now) === 0 && this.#owed === 0;
   }
 
-  /** Asks when what is at hand would not last for half a lifetime, one question at a time. */
+  /** Requests a quota if the available tokens would not last half a lifetime. Only one request is in flight. */
   #askAhead(now: number): void {
     const { quotas } = this.parts.tools;
     if (this.#asking || quotas === undefined || this.#ended.signal.aborted) return;
@@ -151,7 +155,7 @@ export class QuotaLane extends Lane {
       if (!this.#ended.signal.aborted) {
         const failure = isQuorateError(error, 'UNKNOWN_OUTCOME') ? this.#noQuorum(error) : error;
         this.refuseAll(failure);
-        // Once for each time that they are away.
+        // Report once per outage.
         if (!this.#failing) tools.onError(failure, `quotas of '${this.#limit}'`);
         this.#failing = true;
       }
@@ -161,7 +165,7 @@ export class QuotaLane extends Lane {
     this.#askAhead(clock.now());
   }
 
-  /** A quota whose answer was lost is lost too, which harms no node. The callers that waited have certainly got nothing. */
+  /** Converts an unknown outcome to `NO_QUORUM`. A lost quota is harmless, and the waiting callers got no tokens. */
   #noQuorum(cause: QuorateError): QuorateError {
     const text = `The limit '${this.parts.terms.id}' got no quota: too few validators answered within ${answerWithinMs} ms. Nothing was taken; try again once a quorum of them is up.`;
     return new QuorateError('NO_QUORUM', text, cause.data, { cause });

@@ -1,14 +1,15 @@
 /**
- * How long a quota from the validators may be used, and how many tokens they hold.
+ * Computes the lifetime of a quota and the capacity of the validators' bucket.
  *
- * Intuition: tokens granted at one moment of agreed time are used within `lifetimeMs` after it. So what is used within a second was granted within `1 s + lifetime`, and is at most
- * `capacity + rate × (1 + lifetime)`; with a capacity of `burst − rate × lifetime` that is `rate + burst`. Half of the burst goes into the lifetime, as long as a quota need be.
+ * Tokens are used within `lifetimeMs` of their grant in agreed time. So the tokens used in one second were granted
+ * within `1 s + lifetime`, and number at most `capacity + rate × (1 + lifetime)`. With a capacity of
+ * `burst − rate × lifetime`, that is `rate + burst`. Up to half of the burst is spent on the lifetime.
  *
- * A bucket cannot hold less than one token, so where `burst` is below 2 the bound is over by less than half a request.
+ * A bucket holds at least one token, so with `burst` below 2 the bound is exceeded by less than half a request.
  */
-/** Longer than any agreement takes that is not in trouble. */
+/** Longer than a healthy round of agreement. */
 const longestLifetimeMs = 250;
-/** An agreement on one machine takes a few milliseconds, over a wide area several tens. */
+/** Agreement takes a few milliseconds on one machine, and tens of milliseconds over a wide area. */
 export const leastLifetimeMs = 25;
 
 export interface QuotaTerms {

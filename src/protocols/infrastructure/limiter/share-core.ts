@@ -1,65 +1,66 @@
 /**
- * What one node may admit of a limit that many share: a pure state machine over what the others say.
+ * Computes this node's share of a shared rate from the entries of the other nodes. A pure state machine.
  *
- * Intuition: `divide` tells the target of each node from the demands of all. A node that has more than its target gives it up at once; one that has less takes only what the others have let go of, as far
- * as it has heard. So between two nodes with different knowledge a part of the rate is rather unused for a moment than used twice.
+ * `divide` computes each node's target from the demands of all nodes. A node above its target lowers its share at once.
+ * A node below its target takes only what it has seen the others release. So while views differ, part of the rate is
+ * briefly unused instead of used twice.
  *
- * Invariants, for nodes that follow this:
- * - a node's share is never above what it has said;
- * - it raises its share at most to `rate − Σ max(claim, target)` over the others, a claim being what was last heard;
- * - the claim of a node that has gone silent is left alone until the node is known to be gone, because behind a partition it still uses it;
- * - so the sum is at most the rate, but for nodes whose targets differ because a change of demand, of the live nodes or of a share is still under way between them.
+ * Invariants, for honest nodes:
+ * - A node's share never exceeds its claim, which is the share that it last published.
+ * - A node raises its share to at most `rate − Σ max(claim, target)` over the other nodes.
+ * - A silent node's claim stays reserved until the node is known to be gone, because it may be only partitioned.
+ * - So the shares sum to at most the rate, except while a change of demand, membership or share is propagating.
  *
- * A claim above what its node was entitled to within the last five seconds is not believed, so a liar keeps nothing from the others for longer.
+ * A claim is capped at the node's highest target of the last five seconds, so a false claim has no effect for longer.
  */
 import type { NodeId } from '../../../node-id.ts';
 import type { Standing } from '../../sharing/shared-entries.ts';
 import type { LimitEntry } from './limit-entries.ts';
 import { type Claim, type Distribution, divide } from './shares.ts';
 
-/** How long a new node listens before it takes what no node claims, and believes every claim. */
+/** How long a new node waits before it raises its share. During this time it accepts every claim. */
 export const settleMs = 250;
-/** A claim may be as high as any target of its node within so long: longer than it takes to notice that a node does not answer, whose claim was all right when it was last heard. */
+/** How long a former target justifies a claim. Longer than failure detection, so a silent node keeps its claim. */
 const memoryMs = 5_000;
-/** Former targets remembered of one node: one whose demand falls little by little would otherwise leave hundreds. */
+/** The maximum number of former targets per node. A slowly falling demand would otherwise leave hundreds. */
 const maxTargets = 32;
-/** A claim that is over its target by no more is taken to be falling. */
+/** A claim that exceeds its target by at most this fraction is assumed to be falling to the target. */
 const tolerance = 0.02;
-/** Of its share a node bothers to raise by. */
+/** The smallest relative increase for which a node raises its share. */
 export const worthRaising = 0.01;
 
 export interface ShareView {
   readonly now: number;
-  /** Of live nodes in scope, this one left out. */
+  /** The entries of the other live nodes in scope. */
   readonly entries: ReadonlyMap<NodeId, LimitEntry>;
-  /** Live nodes in scope, this one included, whether they take part or not. */
+  /** The number of live nodes in scope, including this one and those without an entry. */
   readonly live: number;
-  /** Of those that use a part of the rate without an entry for it. */
+  /** The rate reserved for nodes that use the limit without publishing an entry. */
   readonly reserved: number;
-  /** This node's demand, as the others were told. */
+  /** This node's published demand. */
   readonly demand: number;
   standing(node: NodeId): Standing;
   capacityOf(node: NodeId): number | undefined;
 }
 
 export interface ShareVerdict {
-  /** What this node may take once it has said so; at least its share. */
+  /** The share that this node may use after publishing it. Never below the current share. */
   readonly allowed: number;
-  /** When something may change though nothing is heard; undefined: never. */
+  /** The milliseconds until the verdict may change without new input. Undefined if it cannot. */
   readonly lookAgainMs: number | undefined;
 }
 
 interface Target {
   readonly share: number;
-  /** When it was replaced; undefined for the present one. */
+  /** When the target was replaced. Undefined for the current target. */
   endedAt: number | undefined;
 }
 
 interface Peer {
   claimed: number;
-  /** Falling, the present one last: those of the last `memoryMs` that no later one exceeds. */
+  /** The targets of the last `memoryMs` that no later target exceeds, in descending order. The last is current. */
   targets: Target[];
-  /** Its claim when it went silent. */
+  /** The node's claim when it went silent. */
   frozen: number | undefined;
 }
 
@@ -82,7 +83,8 @@ export class ShareCore {
   }
 
   /**
-   * Alone, it has everything at once. Where others already share the limit, nothing; where none is heard of, an equal part, as each of the others may take that begins at the same time.
+   * Sets the initial share. A lone node gets the whole rate, and a node that sees other entries gets nothing.
+   * Otherwise it gets an equal part, because the other nodes may be starting at the same time.
    */
   begin(view: ShareView): void {
     this.#startedAt = view.now;
@@ -90,7 +92,7 @@ export class ShareCore {
     else this.#share = view.entries.size > 0 ? 0 : Math.min(this.#budget(view), this.#rate / view.live);
   }
 
-  /** Something was heard, or is this node's own demand. Lowers the share at once where it is above the target; raising waits for `raise`. */
+  /** Re-evaluates after new entries or demand. Lowers the share to the target at once; only `raise` increases it. */
   look(view: ShareView): ShareVerdict {
     const frozen = this.#follow(view);
     const target = this.#retarget(view, frozen);
@@ -105,14 +107,14 @@ export class ShareCore {
     return { allowed, lookAgainMs: settling > 0 ? settling : held ? this.#untilForgotten(view.now) : undefined };
   }
 
-  /** Milliseconds until the first former target is not remembered any more. */
+  /** Returns the milliseconds until the first former target expires. */
   #untilForgotten(now: number): number | undefined {
     let first = Infinity;
     for (const { targets } of this.#peers.values()) first = Math.min(first, targets[0]?.endedAt ?? Infinity);
     return first === Infinity ? undefined : Math.max(1, first + memoryMs - now);
   }
 
-  /** This node has said that it takes so much, at most what it is allowed. */
+  /** Sets the share after this node has published it. It must not exceed `allowed`. */
   raise(share: number): void {
     this.#share = share;
   }
@@ -121,7 +123,7 @@ export class ShareCore {
     return Math.max(0, this.#rate - view.reserved);
   }
 
-  /** Takes over what is heard, and answers what silent nodes keep. */
+  /** Records the current claims, and returns the rate reserved for silent nodes. */
   #follow({ entries, standing }: ShareView): number {
     for (const [node, { share }] of entries) {
       const peer = this.#peers.get(node);
@@ -140,7 +142,7 @@ export class ShareCore {
     return frozen;
   }
 
-  /** Targets of all that take part and are live; answers this node's. */
+  /** Recomputes the targets of all live participants, and returns this node's target. */
   #retarget(view: ShareView, frozen: number): number {
     const nodes = [...view.entries.keys()];
     const claims: Claim[] = nodes.map((node) => ({
@@ -171,7 +173,7 @@ function remember(peer: Peer, share: number, now: number): void {
   const present = peer.targets.at(-1);
   if (present !== undefined) present.endedAt = now;
   const kept = peer.targets.filter((past) => past.share > share && (past.endedAt ?? now) > now - memoryMs);
-  // The higher of the two oldest stands for both, for as long as either would: more is believed rather than less.
+  // Merge the two oldest targets, keeping the higher share and the later end. This errs towards accepting claims.
   if (kept.length >= maxTargets) {
     const [first, second] = kept.splice(0, 2) as [Target, Target];
     kept.unshift({ share: first.share, endedAt: second.endedAt });

@@ -1,4 +1,4 @@
-/** A lane that decides by its own bucket, filled at this node's share of the rate. */
+/** A lane with a local token bucket that fills at this node's share of the rate. */
 import { TokenBucket } from '../../../token-bucket.ts';
 import { Lane } from './lane.ts';
 import type { SharedShare } from './shared-share.ts';
@@ -6,7 +6,7 @@ import type { SharedShare } from './shared-share.ts';
 export class SharedLane extends Lane {
   readonly #bucket = new TokenBucket({ rate: 0, capacity: 0, tokens: 0, now: this.parts.tools.clock.now() });
   #hasShare = false;
-  /** Divides the rate with other nodes. Undefined where the share does not depend on what they ask for. */
+  /** Divides the rate with other nodes. Undefined if the share does not depend on their demand. */
   share: SharedShare | undefined;
 
   protected take(tokens: number, now: number): boolean {
@@ -49,7 +49,10 @@ export class SharedLane extends Lane {
     return this.#bucket.isFull(now);
   }
 
-  /** The burst is divided as the rate is. A share taken later begins with an empty bucket: what is in it was used, or will be, by the node that had the share before. */
+  /**
+   * Sets the rate, and a proportional part of the burst. Only the first share starts with a full bucket.
+   * A later increase adds no tokens, because the node that held that share may have used them.
+   */
   setShare(share: number): void {
     const { rate, burst } = this.parts.terms;
     const now = this.parts.tools.clock.now();

@@ -1,7 +1,8 @@
 /**
- * A node's share of one limit (or of one key of it), over shared entries: hears the others, tells them, and runs timers only while something is under way.
+ * Drives `ShareCore` for one limit or key: reads the other nodes' entries and publishes this node's entry.
  *
- * What is told is little: at once after a pause, then ten times a second at most, and nothing while neither demand nor shares change.
+ * It publishes immediately after an idle period, then at most ten times per second. While demand and shares are
+ * stable, it publishes nothing and runs no timers.
  */
 import { Alarm } from '../../../alarm.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -13,23 +14,23 @@ import type { LimiterTerms } from './limiter-options.ts';
 import { ShareCore, type ShareView, worthRaising } from './share-core.ts';
 import { idleShare } from './shares.ts';
 
-/** What nodes tell of one share: so many entries per second, and so many at once after a pause. */
+/** The publishing rate and burst for one share. */
 const entriesPerSecond = 10;
 const entriesAtOnce = 4;
-/** Entries of others are looked at together when they come closer than this. */
+/** Remote changes within this interval are processed together. */
 const lookEveryMs = 5;
-/** A share that has fallen by less is not worth telling. */
+/** The smallest relative decrease of a share that is published. */
 const worthTelling = 0.02;
 
 export interface ShareParts {
   readonly tools: LimitersTools;
   readonly terms: LimiterTerms;
   readonly key: string;
-  /** Used by nodes that have no entry under this key. */
+  /** Returns the rate used by nodes that have no entry under this key. */
   reservedFor(heard: ReadonlyMap<NodeId, LimitEntry>): number;
-  /** The others take part in another way. */
+  /** Called when the other nodes' entries change. */
   onHeard(): void;
-  /** This node may admit so much from now on. */
+  /** Called with the rate that this node may admit from now on. */
   onShare(share: number): void;
 }
 
@@ -37,7 +38,7 @@ export class SharedShare {
   readonly #parts: ShareParts;
   readonly #core: ShareCore;
   readonly #budget: Allowance;
-  /** Rings when something changes though nothing is heard, or when the others may be told. */
+  /** Fires when the verdict may change without new input, or when publishing is allowed again. */
   readonly #alarm: Alarm;
   readonly #others: SharedFold<LimitEntry, ReadonlyMap<NodeId, LimitEntry>>;
   #said: LimitEntry = { share: 0, demand: 0, crowded: false };
@@ -72,7 +73,7 @@ export class SharedShare {
     return this.#core.share;
   }
 
-  /** As told, this node's own first. */
+  /** Returns the published shares, this node's first. */
   shares(): Record<NodeId, number> {
     const { self } = this.#parts.tools.entries;
     const others = [...this.#others.value].map(([node, { share }]) => [node, share] as const);
@@ -84,7 +85,7 @@ export class SharedShare {
   }
 
   setDemand(demand: number): void {
-    // So little is had without asking; it is not worth an entry.
+    // Every node gets the idle share anyway, so a smaller demand is not worth publishing.
     const idle = (idleShare * this.#parts.terms.rate) / Math.max(1, this.#live);
     const rounded = demand <= idle ? 0 : Number(demand.toPrecision(3));
     if (rounded === this.#demand) return;
@@ -98,7 +99,7 @@ export class SharedShare {
     this.#look();
   }
 
-  /** Something around has changed: nodes, zones, capacities, what is reserved. */
+  /** Schedules a re-evaluation after a change of nodes, zones, capacities or the reserved rate. */
   lookSoon(): void {
     this.#others.touch();
   }
@@ -136,7 +137,7 @@ export class SharedShare {
     const said = { share: Number(allowed.toPrecision(6)), demand: this.#demand, crowded: this.#crowded };
     if (this.#others.tryWrite(encodeLimitEntry(said))) {
       this.#said = said;
-      // Only now: a node does not use what it has not claimed.
+      // Raise only after publishing: a node never uses more than it has claimed.
       this.#core.raise(said.share);
     }
     this.#parts.onShare(this.#core.share);

@@ -1,24 +1,27 @@
 /**
- * How a rate is divided among nodes: a pure function of what they ask for, so that nodes with the same knowledge compute the same.
+ * Divides a rate among nodes. A pure function of their demands, so nodes with the same view get the same result.
  *
- * Intuition: water is poured into vessels, each as wide as its weight and as deep as what it asks for (weighted max-min fairness). Vessels that are full get no more; when all are full,
- * what is left over is lent as headroom, so that a node that suddenly needs more has some already.
+ * It uses weighted max-min fairness (water filling; Bertsekas and Gallager, Data Networks, 6.5.2). Once all demands are
+ * met, the remainder is distributed as headroom for sudden increases.
  *
- * Invariants: the shares are not negative and sum up to the rate; no node gets less than it asks for while another gets more for its weight; no node that asks
- * for more gets less than had it asked for less. One node's claim counts at most `maxClaimFactor` times the median claim or an equal share, whichever is more, so that k liars of n nodes
- * take from honest ones that want all of it together at most `4k / (n + 3k)` of the rate instead of `k / n`. (Bertsekas and Gallager, Data Networks, 6.5.2.)
+ * Invariants:
+ * - The shares are non-negative and sum to the rate.
+ * - No node gets less than its demand while another gets more relative to its weight.
+ * - A higher demand never yields a lower share.
+ * - A demand is capped at `maxClaimFactor` times the median demand or the equal share, whichever is larger. So when the
+ * honest nodes want the whole rate, k malicious nodes out of n get at most `4k / (n + 3k)` of it instead of `k / n`.
  */
 export type Distribution = 'weightedByCapacity' | 'equal' | 'byDemand';
 
 export interface Claim {
   readonly demand: number;
-  /** The announced resource; undefined: none announced, counts as the median. */
+  /** The announced capacity. If undefined, the median is used. */
   readonly capacity: number | undefined;
 }
 
-/** A claim counts up to this many times the usual one. */
+/** A demand or capacity counts up to this multiple of the median. */
 export const maxClaimFactor = 4;
-/** What a node that asks for nothing is given all the same, as a part of an equal share: enough to begin with. */
+/** The fraction of an equal share that an idle node gets, so that its first requests can pass. */
 export const idleShare = 0.02;
 
 export function divide(rate: number, distribution: Distribution, claims: readonly Claim[]): number[] {
@@ -31,7 +34,7 @@ export function divide(rate: number, distribution: Distribution, claims: readonl
   const shares = pour(rate, demands, weights);
   const left = rate - sum(shares);
   if (left <= 0) return shares;
-  // By demand, an idle node is lent as much as one that asks for an equal share: it is the one whose need cannot be foreseen.
+  // An idle node gets as much headroom as a node that demands an equal share, because its need is unpredictable.
   const lent = distribution === 'byDemand' ? weights.map((weight) => Math.max(weight, equal)) : weights;
   const width = sum(lent);
   return shares.map((share, at) => share + (left * (lent[at] as number)) / width);
@@ -50,7 +53,7 @@ function weightsOf(
     case 'weightedByCapacity': {
       const announced = claims.flatMap(({ capacity }) => (isUsable(capacity) ? [capacity] : []));
       const usual = announced.length === 0 ? 1 : lowerMedian(announced);
-      // A node whose processors are all busy for a moment is not cut off.
+      // The lower bound keeps a node from being starved while its processors are briefly busy.
       return claims.map(({ capacity = usual }) =>
         Math.min(
           maxClaimFactor * usual,
@@ -61,11 +64,11 @@ function weightsOf(
   }
 }
 
-/** So little, or so much, that it cannot be computed with is as good as nothing said. */
+/** Reports whether a capacity is in a range that is safe to compute with. Others do not count for the median. */
 const isUsable = (capacity: number | undefined): capacity is number =>
   capacity !== undefined && capacity >= 1e-6 && capacity <= 1e12;
 
-/** Fills each up to its demand, all at the same level for their weight, until the rate is used up or all are full. */
+/** Raises all shares in proportion to their weights, each up to its demand, until the rate is used up. */
 function pour(rate: number, demands: readonly number[], weights: readonly number[]): number[] {
   const depth = (at: number): number => (demands[at] as number) / (weights[at] as number);
   const shallowFirst = demands.map((_, at) => at).sort((a, b) => depth(a) - depth(b));

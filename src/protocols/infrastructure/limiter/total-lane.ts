@@ -1,9 +1,10 @@
 /**
- * A lane of a total: so much in an hour, a day or a month, over all nodes. The validators keep it (`coordination/quotas/totals-reducer.ts`).
+ * A lane that limits the total per hour, day or month across all nodes. The validators keep the count
+ * (`coordination/quotas/totals-reducer.ts`).
  *
- * Intuition: one report is under way at a time. It carries all that was reserved, wanted and spent since the last one, so many callers cost no more than one. Without `strict` a small request
- * need not wait for it: nodes may use a twentieth of the total together before they have heard, as long as there was something left when they heard last. For a larger one that does not
- * wait, tokens are reserved until it comes again.
+ * One report is in flight at a time. It batches all tokens reserved, wanted and spent since the previous report.
+ * Without `strict`, a small request need not wait: together, nodes may use 5 % of the total in advance, if the last
+ * response showed tokens left. For a larger request that does not wait, tokens are reserved until it retries.
  */
 import { Alarm } from '../../../alarm.ts';
 import { isQuorateError } from '../../../errors.ts';
@@ -12,17 +13,17 @@ import { maxTotal, maxWants, type Period, reservedMs } from '../../coordination/
 import { Lane, type LaneParts } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
 
-/** Of the total, what nodes that are not strict may use together without having asked. */
+/** The fraction of the total that all nodes together may use in advance, without `strict`. */
 const unaskedShare = 0.05;
-/** What was spent is reported so often. */
+/** The interval between reports of spent tokens. */
 const reportEveryMs = 250;
-/** What was not granted is asked for again after so long. */
+/** The delay before tokens that were not granted are requested again. */
 const askAgainMs = 500;
-/** What a request that did not wait has missed is kept for it so long: it is told to come again after `askAgainMs`. */
+/** How long tokens stay reserved for a rejected non-waiting request, which should retry after `askAgainMs`. */
 const keptMs = 4 * askAgainMs;
-/** Validators that are well answer sooner. */
+/** Healthy validators respond within this time. */
 const patienceMs = 250;
-/** Tokens that rounding may make up. */
+/** The allowance for rounding errors, in tokens. */
 const tolerance = 1e-6;
 
 export interface TotalTerms {
@@ -34,22 +35,22 @@ export class TotalLane extends Lane {
   readonly #terms: TotalTerms;
   readonly #limit = limitKey(this.parts.terms.id, this.parts.key);
   readonly #alarm = new Alarm(this.parts.tools.clock, () => this.#report());
-  /** Callers who want to know how much is used. */
+  /** Callers of `ask` that wait for the next report. */
   readonly #asking = new Set<() => void>();
-  /** Running calls, and what they have reserved. */
+  /** The number of running calls, and the tokens that they have reserved. */
   #calls = 0;
   #reserved = 0;
-  /** Not reported yet. */
+  /** Tokens spent but not yet reported. */
   #spent = 0;
-  /** What the validators have reserved for this node beyond these two; below 0, what it uses without having asked. */
+  /** Tokens granted to this node beyond `#reserved` and `#spent`. Negative if it has used tokens in advance. */
   #spare = 0;
-  /** What the latest request that did not wait has missed, and until when it may come again. */
+  /** The tokens that the latest rejected non-waiting request wanted, and how long they are kept for its retry. */
   #missed = { tokens: 0, until: 0 };
   #isReporting = false;
-  /** The last report was refused. */
+  /** Whether the last report failed. */
   #isFailing = false;
   #reportedAt = Number.NEGATIVE_INFINITY;
-  /** A caller waits of whom the validators have not heard. */
+  /** Whether a waiting caller has not yet been reported to the validators. */
   #hasNews = false;
   #known: TotalState | undefined;
 
@@ -59,12 +60,12 @@ export class TotalLane extends Lane {
     this.#alarm.set(parts.tools.clock.now());
   }
 
-  /** As the validators said last. */
+  /** The last response of the validators. */
   get known(): TotalState | undefined {
     return this.#known;
   }
 
-  /** Resolves when the validators have said how much is used. */
+  /** Resolves when the next report has finished, and has updated `known` if it succeeded. */
   async ask(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#asking.add(resolve);
@@ -102,19 +103,19 @@ export class TotalLane extends Lane {
     return this.#spare + this.#unasked;
   }
 
-  /** What this node may use without having asked: nothing where all was given out when it heard last. */
+  /** The tokens that this node may use in advance. 0 if the last response showed none left. */
   get #unasked(): number {
     const { tools, terms } = this.parts;
     if (terms.strict || this.#known === undefined || this.#left <= this.#known.reserved) return 0;
     return (this.#terms.total * unaskedShare) / tools.entries.nodes().length;
   }
 
-  /** What is not spent in this period, as heard last. */
+  /** The unspent tokens of this period, according to the last response. */
   get #left(): number {
     return this.#terms.total - (this.#known?.spent ?? 0);
   }
 
-  /** What is reserved may come back at any time; what is spent, not before the period ends. */
+  /** Estimates the wait. Reserved tokens may be freed at any time; spent tokens only when the period ends. */
   protected waitMs(tokens: number, ahead: number): number {
     if (tokens + ahead <= this.atHand()) return 0;
     return Math.max(askAgainMs, this.soonestMs(tokens));
@@ -142,13 +143,13 @@ export class TotalLane extends Lane {
     return 'the validators, who keep its total, do not answer';
   }
 
-  /** What it has heard counts until the period ends: it lets the next request pass at once. */
+  /** Returns false until the period ends, because the last response lets the next request pass immediately. */
   protected isUnused(): boolean {
     const isSettled = !this.#isReporting && this.#calls === 0 && this.#spent === 0 && this.#spare === 0;
     return isSettled && (this.#known?.endsAt ?? 0) <= this.parts.tools.clock.wallNow();
   }
 
-  /** What was not settled counts as estimated. */
+  /** Stops the lane. Unsettled reservations count as fully spent. */
   override stop(error: unknown): void {
     super.stop(error);
     this.#alarm.cancel();
@@ -171,7 +172,10 @@ export class TotalLane extends Lane {
     else if (this.#calls > 0) this.#alarm.setBy(this.#reportedAt + reservedMs / 3);
   }
 
-  /** What is spare is given back, unless a request is about to come again for it; and what is wanted is asked for as a whole. So no node keeps what it cannot use. */
+  /**
+   * Sends a report. Spare tokens are returned, unless a rejected request is about to retry.
+   * Each request is granted in full or not at all, so no node holds tokens that it cannot use.
+   */
   async #report(): Promise<void> {
     const { quotas, clock, onError } = this.parts.tools;
     if (quotas === undefined) return;
@@ -200,7 +204,7 @@ export class TotalLane extends Lane {
       if (isQuorateError(error, 'STOPPED')) return;
       this.#spent += spent;
       this.refuseAll(error);
-      // Once for each time that it fails.
+      // Report once per outage.
       if (!this.#isFailing) onError(error, `reporting '${this.#limit}'`);
       this.#isFailing = true;
     }

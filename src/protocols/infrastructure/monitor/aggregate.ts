@@ -1,11 +1,12 @@
 /**
- * One figure for the measurements of many nodes.
+ * Aggregates the measurements of many nodes.
  *
- * Percentiles are read from one sketch of them all, so they are those of all measurements, not averages of percentiles. How much a node counts
- * there is bounded: none for more than the (liars + 1)-th busiest. A node that claims a billion measurements
- * therefore counts as much as an honest node that really was that busy, or as less, and `liars` of n equally busy nodes hold
- * a share of liars / n; honest nodes lose nothing unless they are among the `liars` busiest. Least, greatest, mean, sum, count and rate have no such bound:
- * one liar moves them at will.
+ * Percentiles come from one merged sketch, so they are true percentiles and not averages of percentiles. Each node's
+ * weight is capped at that of the (liars + 1)-th busiest node. So a node that claims a billion measurements weighs no
+ * more than an honest node, and `liars` of n equally busy nodes hold a share of liars / n. An honest node loses weight
+ * only if it is among the `liars` busiest.
+ *
+ * Minimum, maximum, mean, sum, count and rate have no such protection: one malicious node can set them to anything.
  */
 import { DDSketch } from './ddsketch.ts';
 import type { Aggregation } from './monitor.ts';
@@ -13,15 +14,15 @@ import type { Aggregation } from './monitor.ts';
 /** What one node has measured. */
 export interface Measured {
   readonly sketch: DDSketch;
-  /** How long a time that is from, milliseconds. */
+  /** The time span of the measurements, in milliseconds. */
   readonly coveredMs: number;
 }
 
 const percents = { p50: 50, p90: 90, p95: 95, p99: 99 } as const;
-/** A rate over less than this says nothing. */
+/** The shortest time span used to compute a rate. */
 const shortestMs = 100;
 
-/** How much each measurement of a node counts, for nodes with so many measurements: 1 or less. */
+/** Returns the weight (at most 1) of each node's measurements, given each node's number of measurements. */
 export function weights(counts: readonly number[], liars: number): number[] {
   const most = [...counts].sort((a, b) => b - a)[liars];
   return counts.map((count) => (most === undefined || count <= most ? 1 : most / count));
@@ -32,7 +33,7 @@ export class Aggregate {
   readonly #weighted = new DDSketch();
   readonly #all: readonly Measured[];
 
-  /** Measured ones with at least one measurement each. */
+  /** Each element of `all` must contain at least one measurement. */
   constructor(all: readonly Measured[], liars: number) {
     this.#all = all;
     const counts = all.map(({ sketch }) => sketch.count);
@@ -45,7 +46,7 @@ export class Aggregate {
     return this.#weighted.quantile(percent / 100);
   }
 
-  /** Undefined without measurements, but count, sum and rate of none are 0. */
+  /** Returns the aggregate. Without measurements, count, sum and rate are 0, and all others are undefined. */
   value(aggregation: Aggregation): number | undefined {
     switch (aggregation) {
       case 'count':

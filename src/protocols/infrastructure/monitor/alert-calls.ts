@@ -1,4 +1,4 @@
-/** Calls the agents that want to hear of alerts: each in order, and each again until it has answered or is given up. */
+/** Delivers alerts to agents in order, and retries each until the agent replies or the attempts run out. */
 import type { AgentId, Value } from '../../../value.ts';
 import {
   AgentNotifier,
@@ -18,10 +18,10 @@ interface Waiting extends Notice {
   readonly onEnd: () => void;
 }
 
-/** Attempts for one agent; with the pauses between them about a minute. */
+/** The maximum attempts per alert and agent. With backoff, they take up to about a minute. */
 const maxAttempts = 7;
 const pauses = { firstPauseMs: 500, longestPauseMs: 15_000 };
-/** Alerts that wait for an agent to answer an earlier one; the oldest is dropped first. */
+/** The maximum number of alerts queued behind the one in flight. The oldest is dropped first. */
 const longestQueue = 64;
 
 export class AlertCalls {
@@ -31,7 +31,10 @@ export class AlertCalls {
     this.#agents = options.agents.map((agent) => new AlertedAgent(options, agent));
   }
 
-  /** `idempotencyKey` is the same for the same alert, whichever node sends it. `onDone` is called when all agents have answered or are given up. */
+  /**
+   * Sends an alert to all agents. `idempotencyKey` must be the same on every node that sends this alert.
+   * `onDone` is called when every delivery has succeeded or been abandoned.
+   */
   send(message: Value, idempotencyKey: string, onDone: () => void): void {
     let left = this.#agents.length;
     const onEnd = (): void => {
@@ -62,7 +65,7 @@ class AlertedAgent implements Outbox {
 
   send(alert: Waiting): void {
     this.#waiting.push(alert);
-    // The first one is being sent.
+    // Keep the first alert, which is in flight.
     if (this.#waiting.length > longestQueue + 1) this.#waiting.splice(1, 1);
     this.#notifier.wake();
   }

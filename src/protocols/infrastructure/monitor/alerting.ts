@@ -1,6 +1,6 @@
 /**
- * Raises the alerts of one monitor while this node is its owner, and hears those of the owner while it is not. What a state means and which of two is
- * the later is decided in `incident.ts`; here is when to judge, what to write and which agents to call.
+ * Raises a monitor's alerts while this node is its owner, and otherwise receives them from the owner.
+ * `incident.ts` defines and orders the alert states. This file schedules evaluation, publishes, and notifies agents.
  */
 import { hash } from 'node:crypto';
 import { Alarm } from '../../../alarm.ts';
@@ -16,11 +16,11 @@ import { alertKey, alertValue, parseAlertEntry } from './monitor-entries.ts';
 import type { MonitorTerms } from './monitor-options.ts';
 import { publishPauseMs, type SharedMeasurements } from './shared-measurements.ts';
 
-/** A new owner first hears what the one before it has said: it judges after this, milliseconds. */
+/** How long a new owner waits for its predecessor's state before it evaluates, in milliseconds. */
 const settleMs = 500;
-/** Measurements that come together are judged once. */
+/** Measurements within this interval are evaluated together. */
 const gatherMs = 25;
-/** Words of others are heard so often: an owner judges no more often, so a node that says more is not honest. Milliseconds. */
+/** The minimum interval between reads of remote states, in milliseconds. An honest owner publishes no faster. */
 const hearEveryMs = 50;
 
 export class Alerting {
@@ -33,13 +33,13 @@ export class Alerting {
   readonly #judges: boolean;
   readonly #pauseMs: number;
   readonly #madeAt: number;
-  /** Rings when there is something to judge. */
+  /** Fires when an evaluation is due. */
   readonly #alarm: Alarm;
   readonly #others: SharedFold<AlertState, AlertState | undefined>;
   #state: AlertState | undefined;
   #ownerSince = Number.POSITIVE_INFINITY;
   #judgedAt = Number.NEGATIVE_INFINITY;
-  /** There are measurements that were not judged yet; the alarm is set then. */
+  /** Whether there are unevaluated measurements. If so, the alarm is set. */
   #isNew = false;
   #written: AlertState | undefined;
   #calling: AlertState | undefined;
@@ -74,7 +74,7 @@ export class Alerting {
       onChange: () => this.#hear((alert) => this.#onAlert(alert)),
       everyMs: hearEveryMs,
     });
-    // An incident that is under way already is known, but is no news.
+    // Adopt an ongoing incident without emitting an alert.
     this.#hear(() => undefined);
     this.onMembers();
   }
@@ -93,7 +93,7 @@ export class Alerting {
     this.#arm(this.#tools.clock.now() + gatherMs);
   }
 
-  /** Other nodes have the monitor now. */
+  /** Recomputes the owner after the set of nodes with this monitor has changed. */
   onMembers(): void {
     if (!this.#judges) return;
     const { entries, clock } = this.#tools;
@@ -110,7 +110,7 @@ export class Alerting {
     } else this.onMeasurements();
   }
 
-  /** `forget`: the monitor is gone here, while the node goes on. */
+  /** Stops alerting. `forget` also withdraws the entry, for a monitor that is disposed of while the node runs. */
   stop(forget: boolean): void {
     this.#stopped = true;
     this.#others.stop();
@@ -124,7 +124,7 @@ export class Alerting {
   }
 
   get #settledAt(): number {
-    // A node judges what is only its own at once.
+    // With scope `node` there is no predecessor to wait for.
     return this.#ownerSince + (this.#options.scope === 'node' ? 0 : settleMs);
   }
 
@@ -134,7 +134,7 @@ export class Alerting {
 
   #onAlarm(dueAt: number): void {
     const now = this.#tools.clock.now();
-    // After a standstill of the process the others may have judged meanwhile: it begins as a new owner does.
+    // After a process stall another node may have taken over, so wait like a new owner.
     if (now - dueAt > settleMs && this.#isOwner) this.#ownerSince = now;
     this.#judge();
   }
@@ -165,16 +165,16 @@ export class Alerting {
     this.#arm(Math.min(until, silenceAt));
   }
 
-  /** Undefined where there is too little to judge by. */
+  /** Returns the value to evaluate, or undefined if there are too few measurements. */
   #value(aggregate: Aggregate, now: number): number | undefined {
     const { minSamples, aggregation, windowMs } = this.#options;
     if (aggregate.samples < minSamples) return undefined;
-    // Before a whole window has passed, silence is only the beginning.
+    // A lack of measurements is meaningful only after a whole window has passed.
     if (aggregate.samples === 0 && now < this.#madeAt + windowMs) return undefined;
     return aggregate.value(aggregation);
   }
 
-  /** Takes over what the other nodes say. Only their last word counts; what lay before it came and went unheard. */
+  /** Adopts the latest state of the other nodes. Intermediate states are skipped. */
   #hear(onAlert: (alert: Alert) => void): void {
     const latest = this.#others.value;
     if (latest !== undefined) this.#take(latest, onAlert);
@@ -188,7 +188,8 @@ export class Alerting {
     this.#state = state;
     for (const change of changes) {
       const alert = this.#alertOf(change);
-      // Its own incident has been replaced by another's: no other node will tell the agents that it is over. An incident that another node only claims this one has raised need not be ended.
+      // If another incident replaces this node's own, no other node will notify the agents that it ended.
+      // Check `#written` too, because another node may falsely claim that this node raised an incident.
       const isOwn = before?.raisedBy === this.#tools.entries.self && this.#written?.incident === change.incident;
       if (isOwn && change.incident !== said.incident) {
         this.#calls?.send(alert as unknown as Value, callKey(change), () => undefined);
@@ -197,7 +198,7 @@ export class Alerting {
     }
   }
 
-  /** The owner's entry holds the latest state, whichever node found it: it is what a later owner goes on from. */
+  /** Publishes the latest state, whichever node raised it, for later owners. Notifies the agents if still needed. */
   #carry(): void {
     const state = this.#state;
     if (state === undefined || this.#stopped) return;
@@ -216,7 +217,7 @@ export class Alerting {
     if (this.#isOwner) this.#carry();
   }
 
-  /** Deletes the word of a node that is not the owner any more, once another says the same or something later. */
+  /** Withdraws a former owner's entry once another node has published the same or a later state. */
   #withdraw(): void {
     const latest = this.#others.value;
     if (this.#written === undefined || latest === undefined || isLater(this.#written, latest)) return;
@@ -230,7 +231,7 @@ export class Alerting {
   }
 }
 
-/** The same for the same change of level, whichever owner calls. */
+/** Returns the idempotency key of a level change. It is the same for every owner. */
 function callKey({ incident, change }: AlertState): string {
   return `alert/${hash('sha256', incident, 'hex').slice(0, 32)}/${change}`;
 }

@@ -1,42 +1,42 @@
 /**
- * Percentiles of many measurements in little room, mergeable: DDSketch (Masson, Rim, Lee: "DDSketch: a fast and fully-mergeable quantile sketch with relative-error guarantees", VLDB 2019).
+ * A compact, mergeable sketch for percentiles. Masson, Rim, Lee: "DDSketch: a fast and fully-mergeable quantile sketch
+ * with relative-error guarantees", VLDB 2019.
  *
- * Intuition: buckets whose borders grow by the same factor γ = (1 + α) / (1 − α). Whatever value falls into a bucket, the bucket's
- * representative is within α of it, relatively; so a percentile read from the counts is within α of the true one. Adding the counts of two sketches
- * gives the sketch of all their measurements.
+ * Bucket boundaries grow by the factor γ = (1 + α) / (1 − α). Each bucket's representative is within the relative error
+ * α of all its values, so a percentile is too. Adding the counts of two sketches merges them.
  *
  * Invariants:
- * - `quantile(q)` is within `relativeError` of the measurement of rank ⌊q · (n − 1)⌋, for values whose magnitude is at least
- *   a 10⁸·⁸th of the greatest of their sign (section 3: buckets are collapsed from below), and within 1e-9 absolutely;
- * - merging is commutative and associative, and equals adding all measurements to one sketch (sums up to rounding);
- * - count, sum, least and greatest are exact; memory is bounded by two times `maxBins` counters.
+ * - `quantile(q)` is within `relativeError` of the measurement of rank ⌊q · (n − 1)⌋, and within 1e-9 near zero. This
+ * holds down to 10^-8.8 times the largest magnitude of the same sign; lower buckets are collapsed (section 3).
+ * - Merging is commutative and associative, and equals adding all measurements to one sketch (sums up to rounding).
+ * - Count, sum, minimum and maximum are exact. Memory is bounded by 2 × `maxBins` counters.
  */
 
 export const relativeError = 0.01;
 const gamma = (1 + relativeError) / (1 - relativeError);
 const logGamma = Math.log(gamma);
-/** Nearer to zero than this counts as zero. */
+/** Smaller magnitudes count as zero. */
 const smallest = 1e-9;
 
-/** Buckets of the smallest and the greatest number there is. */
+/** The lowest and highest possible bucket. */
 export const bucketRange = {
   low: bucketOf(smallest),
   high: bucketOf(Number.MAX_VALUE),
 } as const;
 
-/** The bucket (γ^(i−1), γ^i] that a positive number falls into. */
+/** Returns the index i of the bucket (γ^(i−1), γ^i] that contains a positive number. */
 function bucketOf(magnitude: number): number {
   return Math.ceil(Math.log(magnitude) / logGamma);
 }
 
-/** The number within α of all that fall into a bucket: 2γ^i / (γ + 1). */
+/** Returns the bucket's representative, 2γ^i / (γ + 1), which is within α of all its values. */
 function middleOf(bucket: number): number {
   return Math.exp(bucket * logGamma + Math.log(2 / (gamma + 1)));
 }
 
 export class DDSketch {
   readonly positive = new SketchBins();
-  /** By magnitude. */
+  /** Negative values, counted by magnitude. */
   readonly negative = new SketchBins();
   zeros = 0;
   sum = 0;
@@ -47,7 +47,7 @@ export class DDSketch {
     return this.positive.total + this.negative.total + this.zeros;
   }
 
-  /** `value` is finite. */
+  /** Adds a value, which must be finite. */
   add(value: number): void {
     if (value >= smallest) this.positive.add(bucketOf(value), 1);
     else if (value <= -smallest) this.negative.add(bucketOf(-value), 1);
@@ -66,7 +66,7 @@ export class DDSketch {
     if (other.max > this.max) this.max = other.max;
   }
 
-  /** `share` from 0 to 1; undefined without measurements. */
+  /** Returns the quantile for `share` (0 to 1), or undefined if the sketch is empty. */
   quantile(share: number): number | undefined {
     const { count } = this;
     if (count === 0) return undefined;
@@ -79,7 +79,7 @@ export class DDSketch {
 
   #atRank(rank: number): number {
     let before = 0;
-    // From the greatest magnitude down, as the numbers themselves go up.
+    // For negative values, ascending order means descending magnitude.
     for (const [bucket, count] of this.negative.sorted().reverse()) {
       before += count;
       if (before > rank) return -middleOf(bucket);
@@ -95,14 +95,14 @@ export class DDSketch {
   }
 }
 
-/** At 1 % of relative error these span nearly nine powers of ten: a microsecond to a quarter of an hour. */
+/** At a relative error of 1 %, this spans nearly nine orders of magnitude: a microsecond to a quarter of an hour. */
 export const maxBins = 1_024;
 
 /**
- * Counts by bucket of a logarithmic scale, over at most `maxBins` neighbouring buckets.
+ * Counts per logarithmic bucket, for at most `maxBins` adjacent buckets.
  *
- * What lies further below the highest bucket is counted in the lowest one that is kept, the floor: the highest magnitudes stay exact to the bucket, the lowest lose precision.
- * The floor depends on the highest bucket only and never falls, so the result is the same in whatever order and grouping counts are added.
+ * Lower values are counted in the lowest retained bucket, the floor, so only the smallest magnitudes lose precision.
+ * The floor depends only on the highest bucket and never falls, so the order of additions does not affect the result.
  */
 export class SketchBins {
   readonly #counts = new Map<number, number>();

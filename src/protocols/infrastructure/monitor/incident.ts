@@ -1,15 +1,15 @@
 /**
- * What is known of the alert of one monitor, and how the knowledge of several nodes comes together. Pure.
+ * The alert state of one monitor, and how the states of several nodes are merged. Pure.
  *
- * Intuition: one node, the owner, judges the merged measurements and writes what follows as a new state; all nodes, the next owner included, keep
- * the latest state it has seen. An owner that takes over continues from that state, so an incident is not raised again.
+ * One node, the owner, evaluates the merged measurements and publishes each new state. Every node keeps the latest
+ * state that it has seen. A new owner continues from that state, so an incident is not raised twice.
  *
  * Invariants:
- * - states are totally ordered by stamp, then by the node that raised them; what is kept never goes back, whatever the order of arrival;
- * - an incident is named after the end of the one before it (after the monitor's birth for the first), so two owners that raise the
- *   same incident without knowing of each other, after a cut or while views differ, give it the same name;
- * - listeners hear of an incident only in changes of level, never twice of the same one in a row; an incident that another one
- *   has replaced is told to be over first.
+ * - States are totally ordered by timestamp, then by the raising node. A node never returns to an earlier state.
+ * - An incident's id derives from the end of the previous incident, or from the monitor's creation time. So two owners
+ * that raise the same incident independently, for example during a partition, give it the same id.
+ * - Listeners receive only changes of level, never the same level twice in a row. If one incident replaces another,
+ * they first receive the end of the old one.
  */
 import type { NodeId } from '../../../node-id.ts';
 import type { AlertLevel } from './monitor.ts';
@@ -18,17 +18,17 @@ import type { Thresholds } from './monitor-options.ts';
 export interface AlertState {
   readonly incident: string;
   readonly level: AlertLevel;
-  /** The level before, as the owner knew it. */
+  /** The previous level, as seen by the owner. */
   readonly previous: AlertLevel;
-  /** Counts the changes of level within the incident, the first being 1; begins anew after 65,535. */
+  /** Numbers the level changes within the incident, starting at 1. Wraps around after 65,535. */
   readonly change: number;
   /** Undefined when it ended for lack of measurements. */
   readonly value: number | undefined;
   readonly threshold: number | undefined;
-  /** Wall clock of the node that raised it, always later than the state before. */
+  /** The wall-clock time on the raising node. Always later than that of the previous state. */
   readonly at: number;
   readonly raisedBy: NodeId;
-  /** All agents that are to be called with it have been, or are given up. */
+  /** Whether delivery to every agent in `notify` has succeeded or been abandoned. */
   readonly told: boolean;
 }
 
@@ -51,7 +51,7 @@ export interface Judgement {
 }
 
 export interface IncidentSource {
-  /** Begins the names of incidents: the monitor, and what its scope is confined to. */
+  /** The prefix of incident ids: the monitor's id, plus the zone or node for a narrower scope. */
   readonly prefix: string;
   readonly birth: number;
   readonly self: NodeId;
@@ -59,7 +59,7 @@ export interface IncidentSource {
   readonly told: boolean;
 }
 
-/** What the owner writes when it finds another level than the one known; `birth` names the first incident. */
+/** Returns the state that the owner publishes when the level changes. `birth` determines the first incident's id. */
 export function nextState(
   current: AlertState | undefined,
   { level, value, threshold }: Judgement,
@@ -68,7 +68,7 @@ export function nextState(
   const isOpen = current !== undefined && current.level !== 'ok';
   const incident = isOpen ? current.incident : `${by.prefix}/${Math.floor(current?.at ?? by.birth).toString(36)}`;
   const change = isOpen ? (current.change + 1) % changesPerIncident : 1;
-  // Later than what it follows, even where the clock here is behind.
+  // Keep timestamps increasing, even if this node's clock is behind.
   const at = Math.max(by.wallNow, (current?.at ?? 0) + 1);
   const { self: raisedBy, told } = by;
   return { incident, level, previous: current?.level ?? 'ok', change, value, threshold, at, raisedBy, told };
@@ -76,11 +76,11 @@ export function nextState(
 
 export interface Adoption {
   readonly state: AlertState | undefined;
-  /** In the order they are to be heard; `previous` is what was known here. */
+  /** The changes to emit, in order. `previous` is the level as seen by this node. */
   readonly changes: readonly AlertState[];
 }
 
-/** The later of what is known and what another says, and what listeners here hear of it. */
+/** Returns the later of the current and the received state, and the changes to emit to listeners. */
 export function adopt(current: AlertState | undefined, said: AlertState): Adoption {
   if (!isLater(said, current)) {
     const isSame = current !== undefined && said.at === current.at && said.raisedBy === current.raisedBy;
@@ -100,8 +100,8 @@ const severities: readonly AlertLevel[] = ['ok', 'warning', 'critical'];
 export const severity = (level: AlertLevel): number => severities.indexOf(level);
 
 /**
- * From a value to a level, with hysteresis: a level is entered at its threshold, and left only when the value is better than that by a share of it. So a value that
- * hovers around a threshold raises one alert. An undefined value: nothing is known, and what is not known to be bad is `ok`.
+ * Returns the level for a value, with hysteresis. A level starts at its threshold, and ends only when the value is
+ * better by a margin. So a value that hovers around a threshold raises one alert. An undefined value yields `ok`.
  */
 export function levelAfter(current: AlertLevel, value: number | undefined, thresholds: Thresholds): AlertLevel {
   if (value === undefined) return 'ok';
@@ -111,7 +111,7 @@ export function levelAfter(current: AlertLevel, value: number | undefined, thres
   return severity(relaxed) < severity(current) ? relaxed : current;
 }
 
-/** The threshold that a change of level has crossed: that of the worse of the two levels. */
+/** Returns the threshold that a level change crossed, which is that of the more severe level. */
 export function crossed(
   level: AlertLevel,
   previous: AlertLevel,

@@ -89,7 +89,7 @@ export class MeshMonitor implements Monitor {
     return this.#emitter.on('alert', listener);
   }
 
-  /** `forget`: tells the other nodes that this one has the monitor no longer; not needed when the node itself goes. */
+  /** Stops the monitor. `forget` also withdraws its entries, which is unnecessary when the whole node stops. */
   stop(forget: boolean): void {
     if (this.#stopped) return;
     this.#stopped = true;

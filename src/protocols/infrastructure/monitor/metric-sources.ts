@@ -1,6 +1,6 @@
 /**
- * Where built-in metrics come from, and what this process can measure of itself. `callLatency` is not among them, for `Monitors.admit` measures that. Nothing
- * here runs before a monitor needs it.
+ * The sources of built-in metrics, including those of this process. `Monitors.admit` measures `callLatency` instead.
+ * A source runs only while a monitor needs it.
  */
 import { availableParallelism } from 'node:os';
 import { type Clock, every } from '../../../clock.ts';
@@ -8,8 +8,8 @@ import type { AgentId } from '../../../value.ts';
 import type { BuiltInMetric } from './monitor.ts';
 
 /**
- * `told`: the source calls `record` with each measurement, from `start` until the returned function is called.
- * `sampled`: asked now and then what it is at that moment; undefined when there is nothing to measure.
+ * `told`: the source pushes each measurement to `record`, from `start` until the returned function is called.
+ * `sampled`: the source is polled for its current value, and returns undefined if it has none.
  */
 export type MetricSource =
   | { readonly kind: 'told'; start(record: (value: number) => void): () => void }
@@ -17,10 +17,10 @@ export type MetricSource =
 
 export type SourcedMetric = Exclude<BuiltInMetric, 'callLatency'>;
 
-/** A metric left out has no measurements here: `replicationLag` in a mesh of one process, say. */
+/** An omitted metric has no measurements on this node, such as `replicationLag` in a single-process mesh. */
 export type MetricSources = { readonly [Metric in SourcedMetric]?: MetricSource | undefined };
 
-/** How often the event loop is probed: a loop that stands still for so long is seen, at ten short wake-ups a second. */
+/** The interval between event loop probes. Any longer stall is detected, at the cost of ten wake-ups per second. */
 const lagProbeMs = 100;
 const cpuPeriodMs = 1_000;
 
@@ -35,12 +35,12 @@ export function processMetrics(clock: Clock): Required<Pick<MetricSources, 'even
   };
 }
 
-/** How late timers fire, milliseconds. */
+/** Measures how late timers fire, in milliseconds. */
 export function eventLoopLag(clock: Clock): MetricSource {
   return { kind: 'told', start: (record) => every(clock, lagProbeMs, record) };
 }
 
-/** `usedMs`: processor time used so far. Told as the share of all cores, 0 to 1. */
+/** Measures CPU use as a fraction of all cores, from 0 to 1. `usedMs` returns the processor time used so far. */
 export function cpuShare(clock: Clock, usedMs: () => number, cores = availableParallelism()): MetricSource {
   return {
     kind: 'told',

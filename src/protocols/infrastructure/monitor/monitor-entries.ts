@@ -1,6 +1,9 @@
 /**
- * What monitors write into the store `counters`, and its validation. Under `monitor/<id>`: that a node has the monitor, and what it has measured.
- * Under `alert/<id>`: the state of the alert, as the node that raises it last knew it. Entries of others become an accepted type within bounds, or undefined.
+ * The entries that monitors write to the `counters` store, and their validation.
+ * - `monitor/<id>`: shows that the node has the monitor, and holds its measurements.
+ * - `alert/<id>`: the latest alert state known to the owner.
+ *
+ * Parsing another node's entry yields a bounded value, or undefined.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -12,7 +15,7 @@ import { decodeSketch, encodeSketch } from './sketch-bytes.ts';
 export const monitorKey = (id: string): string => `monitor/${id}`;
 export const alertKey = (id: string): string => `alert/${id}`;
 
-/** Of the stamps of others that are ahead of this node's clock, milliseconds. */
+/** How far another node's timestamp may be ahead of this node's clock, in milliseconds. */
 export const maxAheadMs = 60_000;
 
 const finite = v.pipe(v.number(), v.finite());
@@ -42,17 +45,17 @@ const alertSchema = v.object({
   v: v.optional(finite),
   t: v.optional(finite),
   at: stamp,
-  // A claim like the rest: a node that carries on the alert of another repeats its name.
+  // Not necessarily the author: a node that takes over an alert keeps the name of the node that raised it.
   r: text(128),
   told: v.boolean(),
 });
 
 export interface MonitorEntry {
-  /** `measureDigest`: only equal ones are put together. */
+  /** The result of `measureDigest`. Only entries with equal digests are merged. */
   readonly digest: string;
-  /** Wall clock when the first of the nodes that know each other made the monitor. */
+  /** The earliest known wall-clock time at which a node created the monitor. */
   readonly birth: number;
-  /** Undefined: nothing within the window. */
+  /** Undefined if the window is empty. */
   readonly measured: Measured | undefined;
 }
 
@@ -63,7 +66,7 @@ export function monitorValue({ digest, birth, measured }: MonitorEntry): Value {
   return { d: digest, b: birth, s: encodeSketch(sketch), sum, min, max, ms: coveredMs };
 }
 
-/** `wallNow` is this node's. A stamp too far ahead of it could never be followed by an honest one. */
+/** Parses an entry. Rejects timestamps far ahead of this node's `wallNow`, which no honest one could supersede. */
 export function parseMonitorEntry(value: Value, wallNow: number): MonitorEntry | undefined {
   const parsed = v.safeParse(monitorSchema, value);
   if (!parsed.success || parsed.output.b > wallNow + maxAheadMs) return undefined;
@@ -79,7 +82,7 @@ function parseMeasured(value: Value): Measured | undefined {
   const { s: bytes, sum, min, max, ms: coveredMs } = parsed.output;
   const sketch = decodeSketch(bytes);
   if (sketch === undefined || sketch.count === 0 || min > max) return undefined;
-  // Sums may be rounded; one that is further off cannot be a sum of such numbers.
+  // The sum must lie between count × min and count × max, allowing for rounding.
   const give = 1e-6 * sketch.count * Math.max(Math.abs(min), Math.abs(max));
   if (sum < min * sketch.count - give || sum > max * sketch.count + give) return undefined;
   return { sketch: Object.assign(sketch, { sum, min, max }), coveredMs };

@@ -16,7 +16,7 @@ const schema = v.strictObject({
   thresholds: v.optional(v.strictObject({ warning: v.optional(finite), critical: v.optional(finite) }), {}),
   direction: v.optional(oneOf('above', 'below'), 'above'),
   hysteresis: v.optional(numberFrom(0, 1), 0.1),
-  // Shorter ones would be sent more often than they are worth, longer ones are what logs are for.
+  // A shorter window would be published too often. For a longer one, use logs.
   windowMs: v.optional(numberFrom(1_000, 86_400_000), 60_000),
   minSamples: v.optional(wholeFrom(0, 1e9), 1),
   scope,
@@ -35,7 +35,7 @@ const schema = v.strictObject({
 export type MonitorTerms = ReturnType<typeof monitorTerms>;
 export type Thresholds = MonitorTerms['thresholds'];
 
-/** Throws `INVALID_ARGUMENT` with every wrong field in `data.fields`. */
+/** Validates the options. Throws `INVALID_ARGUMENT` with every invalid field in `data.fields`. */
 export function monitorTerms(options: MonitorOptions) {
   const { thresholds, direction, hysteresis, ...terms } = checkOptions('monitor', schema, options, problemsBetween);
   return { ...terms, thresholds: { ...thresholds, direction, hysteresis } };
@@ -54,7 +54,7 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
   return problems;
 }
 
-/** Equal for monitors whose measurements may be put together; thresholds concern only the node that raises alerts. */
+/** Returns a digest that is equal for monitors whose measurements can be merged. Thresholds are not part of it. */
 export function measureDigest({ metric, agent, windowMs, scope }: MonitorTerms): string {
   return hash('sha256', JSON.stringify([metric, agent ?? null, windowMs, scope]), 'hex').slice(0, 16);
 }

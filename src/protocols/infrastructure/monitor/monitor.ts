@@ -1,12 +1,18 @@
-/** Monitors: a measured quantity over a whole mesh, with percentiles that are those of all measurements, and alerts raised once. */
+/** Monitors: a metric aggregated across a mesh, with percentiles over all measurements and alerts raised only once. */
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
 
 /**
- * Milliseconds unless said: `coordinationLatency` (ordered commands of a node), `callLatency` (calls sent, by `agent` when given), `eventLoopLag`, `cpu` (share of all cores this process uses, 0 to 1), `memory` (resident bytes),
- * `mailboxDepth` (messages waiting, by `agent` when given), `variableSkew` (age difference of contributions), `replicationLag` (neighbours whose feeds differ, a count). Anything else is measured by the
- * application: `record`.
+ * The metrics that the mesh measures itself. For any other metric, the application calls `record`.
+ * - `coordinationLatency`: the duration of a node's ordered commands, in milliseconds.
+ * - `callLatency`: the duration of outgoing calls in milliseconds, optionally for one `agent`.
+ * - `eventLoopLag`: how late timers fire, in milliseconds.
+ * - `cpu`: the fraction of all cores that this process uses, from 0 to 1.
+ * - `memory`: the resident set size, in bytes.
+ * - `mailboxDepth`: the number of queued messages, optionally for one `agent`.
+ * - `variableSkew`: the age difference between contributions to a variable, in milliseconds.
+ * - `replicationLag`: the number of neighbours whose feeds differ from this node's.
  */
 export type BuiltInMetric = (typeof builtInMetrics)[number];
 export const builtInMetrics = [
@@ -20,62 +26,65 @@ export const builtInMetrics = [
   'replicationLag',
 ] as const;
 
-/** `rate`: measurements per second, over the window, or since the monitor was made on their node where that is less. Percentiles are within 1 % of the true value (relative). */
+/**
+ * How measurements are combined. Percentiles have a relative error of at most 1 %.
+ * `rate` is measurements per second over the window, or since a node created the monitor if that is shorter.
+ */
 export type Aggregation = (typeof aggregations)[number];
 export const aggregations = ['p50', 'p90', 'p95', 'p99', 'mean', 'min', 'max', 'sum', 'count', 'rate'] as const;
 
-/** How bad it is; `ok` ends an incident. */
+/** The severity of an alert. `ok` ends an incident. */
 export type AlertLevel = 'ok' | 'warning' | 'critical';
 
-/** The same on all nodes that take part: measurements of one id with another metric, agent, window or scope are not put together. */
+/** Use the same options on all nodes. Measurements are merged only if id, metric, agent, window and scope are equal. */
 export interface MonitorOptions {
   /** The same on all nodes that take part: 1 to 128 characters. */
   readonly id: string;
   readonly metric: BuiltInMetric | (string & {});
   /** Default `p95`. */
   readonly aggregation?: Aggregation | undefined;
-  /** With `callLatency` and `mailboxDepth`: of this agent only. */
+  /** Restricts `callLatency` or `mailboxDepth` to this agent. */
   readonly agent?: AgentId | undefined;
   /** In the unit of the metric. Either may be left out. */
   readonly thresholds?: { readonly warning?: number | undefined; readonly critical?: number | undefined } | undefined;
-  /** Whether too much or too little is bad. Default `above`. */
+  /** Whether values above or below a threshold raise an alert. Default `above`. */
   readonly direction?: 'above' | 'below' | undefined;
-  /** A level is left only when the value is better than its threshold by this share. Default 0.1. */
+  /** A level ends only when the value is better than its threshold by this fraction. Default 0.1. */
   readonly hysteresis?: number | undefined;
-  /** Measurements of the last so many milliseconds count. Default 60,000. */
+  /** The length of the sliding window, in milliseconds. Default 60,000. */
   readonly windowMs?: number | undefined;
   /**
-   * With fewer measurements in the scope the level is `ok`. Default 1. With 0, `count`, `sum` and `rate` of nothing are judged as well, from one
-   * window after the monitor was made: to hear of silence.
+   * With fewer measurements in the scope, the level is `ok`. Default 1. Use 0 to alert on missing measurements:
+   * `count`, `sum` and `rate` are then evaluated as 0, starting one window after the monitor was created.
    */
   readonly minSamples?: number | undefined;
   /** Default `'cluster'`. */
   readonly scope?: Scope | undefined;
-  /** Agents called with each alert (method `alert` unless said), once per incident and level in the whole scope. */
+  /** Agents to call with each alert, once per level change in the whole scope. The default method is `alert`. */
   readonly notify?: { readonly agents: readonly AgentId[]; readonly method?: string | undefined } | undefined;
 }
 
-/** A change of level, as told to listeners, to the event `alert` and to the agents of `notify`. */
+/** A change of level. Passed to listeners, to the `alert` event and to the agents in `notify`. */
 export interface Alert {
   readonly monitor: string;
-  /** The same on all nodes; one from the first warning until all is well. */
+  /** The id of the incident, which lasts from the first alert until the level is `ok`. The same on all nodes. */
   readonly incident: string;
   readonly level: AlertLevel;
   readonly previous: AlertLevel;
-  /** Undefined when it is over for lack of measurements. */
+  /** Undefined if the incident ended for lack of measurements. */
   readonly value: number | undefined;
   /** The threshold crossed. */
   readonly threshold: number | undefined;
   readonly metric: string;
   readonly aggregation: Aggregation;
   readonly scope: Scope;
-  /** The node that raised it, as said by the node that carries it on. */
+  /** The node that raised the alert, as reported by the node that published it. */
   readonly raisedBy: NodeId;
-  /** Wall clock there, milliseconds since 1970. */
+  /** The wall-clock time on that node, in milliseconds since 1970. */
   readonly at: number;
 }
 
-/** What a monitor shows at this moment. */
+/** The current state of a monitor. */
 export interface MonitorStatus {
   readonly id: string;
   readonly metric: string;
@@ -83,26 +92,26 @@ export interface MonitorStatus {
   readonly scope: Scope;
   readonly value: number | undefined;
   readonly level: AlertLevel;
-  /** Measurements that count, over the scope; nodes they are from. */
+  /** The number of measurements in the window across the scope, and the nodes that they come from. */
   readonly samples: number;
   readonly nodes: readonly NodeId[];
   readonly incident: string | undefined;
-  /** Another node measures something else under this id: which one, and what to do. */
+  /** Set if another node uses this id with different options. Names the node and the remedy. */
   readonly conflict: string | undefined;
 }
 
-/** Measures, or is given measurements, until it is disposed of. */
+/** Collects measurements and raises alerts until it is disposed of. */
 export interface Monitor extends Disposable {
   readonly id: string;
-  /** Adds a measurement; for metrics of the application, and for built-in ones too. Throws `INVALID_ARGUMENT` unless `value` is a finite number. */
+  /** Adds a measurement, even to a built-in metric. Throws `INVALID_ARGUMENT` unless `value` is a finite number. */
   record(value: number): void;
-  /** Aggregated over the scope, as far as this node has heard; undefined without measurements. */
+  /** The aggregate over the scope, from the data that this node has received. Undefined without measurements. */
   readonly value: number | undefined;
-  /** Any percentile, 0 to 100. */
+  /** Returns any percentile from 0 to 100, or undefined without measurements. */
   percentile(percent: number): number | undefined;
   readonly level: AlertLevel;
   status(): MonitorStatus;
-  /** Each alert, once per node; an incident's start, its changes of level, its end (`ok`). */
+  /** Calls `listener` when an incident starts, changes level or ends (`ok`). Each node receives each alert once. */
   onAlert(listener: (alert: Alert) => void): () => void;
   [Symbol.dispose](): void;
 }

@@ -1,6 +1,6 @@
 /**
- * The monitors of a node: makes them, connects them with what they measure, and measures calls itself. A source runs only while
- * a monitor needs it.
+ * Creates a node's monitors, connects them to their metric sources, and measures call latency.
+ * A source runs only while a monitor needs it.
  */
 import { every } from '../../../clock.ts';
 import { isQuorateError } from '../../../errors.ts';
@@ -15,13 +15,13 @@ import { type MonitorTerms, monitorTerms } from './monitor-options.ts';
 
 export interface MonitorsOptions extends InfrastructureTools {
   readonly metrics: MetricSources;
-  /** Each alert of each monitor of this node, once: for events of the mesh. */
+  /** Called once for each alert of each monitor on this node, to emit the mesh event. */
   readonly onAlert?: ((alert: Alert) => void) | undefined;
 }
 
 type Recorder = (value: number) => void;
 
-/** A source is sampled about twenty times in each window, but no more often than this, and no less often. */
+/** The bounds of the sampling interval. Within them, a source is sampled twenty times per window. */
 const shortestSampleMs = 100;
 const longestSampleMs = 1_000;
 
@@ -47,7 +47,7 @@ export class Monitors {
     });
   }
 
-  /** The meter of `callLatency`: undefined unless a monitor measures calls to that agent. */
+  /** Starts measuring `callLatency` for an attempt. Returns undefined if no monitor measures calls to the agent. */
   admit(attempt: AttemptInfo): AttemptEnd | undefined {
     if (this.#callMeters.size === 0) return undefined;
     const ofAgent = this.#callMeters.get(attempt.agent);
@@ -67,7 +67,7 @@ export class Monitors {
     return this.#monitors.all().map((monitor) => monitor.status());
   }
 
-  /** Ends all timers; idempotent. Entries stay for as long as this node's feeds do. */
+  /** Stops all monitors. Their entries remain as long as this node's feeds do. Idempotent. */
   stop(): void {
     for (const monitor of this.#monitors.stop()) monitor.stop(false);
   }
@@ -79,7 +79,7 @@ export class Monitors {
     const source: MetricSource | undefined = Object.hasOwn(metrics, metric)
       ? metrics[metric as SourcedMetric]
       : undefined;
-    // A source that has nothing yet may say so by NaN, which a monitor refuses.
+    // A source may return NaN before it has data, and `record` would reject that.
     const recordFinite = (value: number | undefined): void => {
       if (value !== undefined && Number.isFinite(value)) record(value);
     };
@@ -105,8 +105,8 @@ export class Monitors {
 }
 
 /**
- * How long an agent takes is known when it has answered, if only with a failure, and when it was waited for in vain. A refusal
- * comes at once, and what never left took no time at all: those would make an overloaded agent look quick.
+ * Reports whether an outcome shows the agent's latency: a reply, a handler failure or a timeout. Rejected and
+ * undelivered calls end immediately, and would make an overloaded agent look fast.
  */
 function tellsLatency(error: unknown): boolean {
   if (error === undefined || isQuorateError(error, 'HANDLER_FAILED')) return true;

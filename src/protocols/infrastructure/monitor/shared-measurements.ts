@@ -1,6 +1,6 @@
 /**
- * The measurements of one monitor over its scope: those of this node, published now and then while they change, and
- * what the live nodes of the scope have published. Nothing is sent and no timer runs while nothing is measured.
+ * The measurements of one monitor across its scope. Publishes this node's measurements periodically while they change,
+ * and merges those of the other live nodes. Without measurements, it sends nothing and runs no timers.
  */
 import { Alarm } from '../../../alarm.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -13,14 +13,14 @@ import { type MonitorEntry, monitorKey, monitorValue, parseMonitorEntry } from '
 import { type MonitorTerms, measureDigest } from './monitor-options.ts';
 import { SlidingSketch } from './sliding-sketch.ts';
 
-/** Measurements made at the same time go out together, milliseconds. */
+/** Measurements within this many milliseconds are published together. */
 const gatherMs = 20;
-/** Between two publications of a node, at least. */
+/** The minimum interval between a node's publications. */
 const shortestPauseMs = 250;
-/** For each node that has the monitor: where the window allows it, all of them together say something ten times a second at most. */
+/** The interval per participating node. If the window allows, all nodes together publish at most ten times a second. */
 const pausePerNodeMs = 100;
 
-/** Between two publications of a node: a twentieth of the window; of many nodes more, up to a quarter of it. */
+/** Returns the interval between a node's publications: a twentieth of the window, up to a quarter with many nodes. */
 export function publishPauseMs(windowMs: number, nodes: number): number {
   return Math.max(shortestPauseMs, windowMs / 20, Math.min(windowMs / 4, nodes * pausePerNodeMs));
 }
@@ -29,18 +29,18 @@ interface Heard extends MonitorEntry {
   readonly at: number;
 }
 
-/** What counts now. */
+/** The measurements that are currently in the window. */
 export interface CurrentMeasurements {
   readonly aggregate: Aggregate;
   readonly nodes: readonly NodeId[];
-  /** When this changes without a new measurement, because one gets too old. Infinity when none can. */
+  /** When the first measurement expires, or Infinity if there is none. */
   readonly until: number;
 }
 
 interface Others {
-  /** Those that measure the same. */
+  /** The nodes with matching options. */
   readonly alike: ReadonlyMap<NodeId, Heard>;
-  /** One that does not. */
+  /** A node with conflicting options, if any. */
   readonly odd: NodeId | undefined;
 }
 
@@ -52,15 +52,18 @@ export class SharedMeasurements {
   readonly #others: SharedFold<Heard, Others>;
   readonly #onChange: (members: boolean) => void;
   #birth: number;
-  /** Rings when something is to be published, or gets too old. */
+  /** Fires when a publication is due or measurements expire. */
   readonly #alarm: Alarm;
-  /** Something is to be published; the alarm is set then. */
+  /** Whether there are unpublished changes. If so, the alarm is set. */
   #dirty = false;
   #publishedAt = Number.NEGATIVE_INFINITY;
   #cached: CurrentMeasurements | undefined;
   #toldOfConflict = false;
 
-  /** `onChange` hears of new measurements, and whether `members` may have changed. May throw as `SharedEntries.set` does. */
+  /**
+   * `onChange` is called for new measurements; its argument is true if `members` may have changed.
+   * Throws what `SharedEntries.set` throws.
+   */
   constructor(tools: InfrastructureTools, options: MonitorTerms, onChange: (members: boolean) => void) {
     this.#tools = tools;
     this.#options = options;
@@ -88,7 +91,7 @@ export class SharedMeasurements {
     }
   }
 
-  /** Wall clock when the first of the nodes that know each other made this monitor. */
+  /** The earliest known wall-clock time at which a node created this monitor. */
   get birth(): number {
     return this.#birth;
   }
@@ -100,25 +103,25 @@ export class SharedMeasurements {
     this.#onChange(false);
   }
 
-  /** Says which live node measures something else under this id; undefined when none does. */
+  /** A message that names a live node with conflicting options, or undefined if there is none. */
   get conflict(): string | undefined {
     const { odd } = this.#others.value;
     return odd && this.#conflict(odd).message;
   }
 
-  /** Live nodes of the scope that measure the same, this one included. */
+  /** Returns the live nodes in scope with matching options, including this one. */
   members(): NodeId[] {
     return [this.#tools.entries.self, ...this.#others.value.alike.keys()];
   }
 
-  /** `forget`: says to others that this node has the monitor no longer. */
+  /** Stops publishing. `forget` also withdraws this node's entry. */
   stop(forget: boolean): void {
     this.#others.stop();
     this.#alarm.cancel();
     if (forget) this.#others.withdraw();
   }
 
-  /** All of one moment: asked twice, the second answer may lack what was too old by then. */
+  /** Returns a consistent snapshot. A second call may differ, because measurements expire. */
   current(): CurrentMeasurements {
     const now = this.#tools.clock.now();
     if (this.#cached !== undefined && now < this.#cached.until) return this.#cached;
@@ -136,7 +139,7 @@ export class SharedMeasurements {
       take(this.#tools.entries.self, own, this.#own.nextExpiry() as number);
     }
     for (const [node, { measured: theirs, at }] of this.#others.value.alike) {
-      // All it holds was measured before it came. An honest node says so itself by then.
+      // All of an entry's measurements predate its arrival. An honest node replaces it within one window.
       const expiresAt = at + this.#options.windowMs;
       if (theirs !== undefined && expiresAt > now) take(node, theirs, expiresAt);
     }
@@ -146,12 +149,12 @@ export class SharedMeasurements {
 
   #onOthers(): void {
     this.#cached = undefined;
-    // Incidents are named after the earliest birth that any node knows.
+    // Publish the earliest creation time, because incident ids derive from it.
     if (this.#learnBirth()) this.#markDirty();
     this.#onChange(true);
   }
 
-  /** True when another node has had the monitor for longer than was known. */
+  /** Adopts the earliest creation time of all nodes. Returns true if it changed. */
   #learnBirth(): boolean {
     const before = this.#birth;
     for (const { birth } of this.#others.value.alike.values()) this.#birth = Math.min(this.#birth, birth);
@@ -186,7 +189,7 @@ export class SharedMeasurements {
     if (this.#options.scope === 'node') return;
     const dueAt = this.#dirty ? Math.max(now + gatherMs, this.#publishedAt + this.#pauseMs) : Number.POSITIVE_INFINITY;
     const at = Math.min(dueAt, this.#own.nextExpiry() ?? Number.POSITIVE_INFINITY);
-    // By rounding a measurement may not be too old yet when its time has come.
+    // Wait at least 1 ms: because of rounding, a measurement may not have expired at its expiry time.
     this.#alarm.set(Math.max(now + 1, at));
   }
 
@@ -201,7 +204,7 @@ export class SharedMeasurements {
     this.#dirty = false;
     this.#publishedAt = now;
     const own = { sketch: this.#own.merged(), coveredMs: this.#own.coveredMs(now) };
-    // A failure is made good with the next measurement; those of this node count here meanwhile.
+    // A failed write is repaired by the next publication. Local measurements still count on this node.
     this.#others.tryWrite(this.#value(this.#own.isEmpty ? undefined : own));
   }
 

@@ -1,8 +1,9 @@
 /**
- * A sketch as bytes, and back from bytes that may be anything.
+ * Encodes a sketch, and decodes one from untrusted bytes.
  *
- * `1 | zeros | negative bins | positive bins`; bins are `number of buckets with a count | the lowest bucket, zigzag | then for each: distance from the one before it,
- * count`. All numbers are varints. Sum, least and greatest travel beside them as numbers.
+ * Format: `1 | zeros | negative bins | positive bins`. All numbers are varints.
+ * Bins: `number of non-empty buckets | lowest bucket (zigzag) | for each bucket: distance from the previous, count`.
+ * Sum, minimum and maximum are sent separately.
  */
 import { Reader, Writer } from '../../../byte-fields.ts';
 import { bucketRange, DDSketch, maxBins, type SketchBins } from './ddsketch.ts';
@@ -10,7 +11,7 @@ import { bucketRange, DDSketch, maxBins, type SketchBins } from './ddsketch.ts';
 const version = 1;
 /** Enough for full bins with counts in the billions; the entry's own limit is 32 KiB. */
 export const maxSketchBytes = 16_384;
-/** Of one bucket: more than anybody measures in a window, and sums of a thousand nodes stay exact. */
+/** The maximum count per bucket. It exceeds any real count, and sums over a thousand nodes stay exact. */
 const maxCount = 2 ** 40;
 
 export function encodeSketch(sketch: DDSketch): Uint8Array {
@@ -32,7 +33,7 @@ function writeBins(writer: Writer, bins: SketchBins): void {
   }
 }
 
-/** Without sum, least and greatest, which the caller has; undefined for what `encodeSketch` does not write. */
+/** Decodes a sketch, or returns undefined if it is malformed. The caller sets sum, minimum and maximum. */
 export function decodeSketch(bytes: Uint8Array): DDSketch | undefined {
   if (bytes.length > maxSketchBytes) return undefined;
   const reader = new Reader(bytes);
@@ -58,7 +59,7 @@ function readBins(reader: Reader, bins: SketchBins): boolean {
     if (distance > 0 !== n > 0) return false;
     bucket += distance;
     if (bucket > bucketRange.high || bucket - lowest >= maxBins) return false;
-    // After the end of the bytes all is 0.
+    // This also catches truncated input, because the reader returns 0 past the end.
     if (count < 1 || count > maxCount) return false;
     bins.add(bucket, count);
   }

@@ -1,6 +1,6 @@
 /**
- * The measurements of the last so many milliseconds: a ring of sketches, one for each tenth of the window, the oldest dropped whole. So between nine tenths
- * and all of the window is covered, and never anything older.
+ * A sliding window of measurements: a ring with one sketch for each tenth of the window. The oldest sketch expires as a
+ * whole, so the ring covers 90 to 100 % of the window and nothing older.
  */
 import { DDSketch } from './ddsketch.ts';
 
@@ -28,7 +28,7 @@ export class SlidingSketch {
     last.sketch.add(value);
   }
 
-  /** Drops what is too old; true when that was anything. */
+  /** Drops expired sketches. Returns true if there were any. */
   expire(now: number): boolean {
     const oldest = this.#slotAt(now) - parts + 1;
     const { length } = this.#ring;
@@ -40,19 +40,19 @@ export class SlidingSketch {
     return this.#ring.length === 0;
   }
 
-  /** When the oldest measurements will have to go; undefined without any. */
+  /** Returns when the oldest measurements expire, or undefined if there are none. */
   nextExpiry(): number | undefined {
     const oldest = this.#ring[0];
     return oldest === undefined ? undefined : this.#startedAt + (oldest.slot + parts) * this.#partMs;
   }
 
-  /** How long a time the measurements are from: for rates. */
+  /** Returns the time span that the ring covers, for computing rates. */
   coveredMs(now: number): number {
     const start = this.#startedAt + Math.max(0, this.#slotAt(now) - parts + 1) * this.#partMs;
     return Math.max(0, now - start);
   }
 
-  /** All of them in one sketch, the caller's own. */
+  /** Returns a new sketch of all measurements in the window. */
   merged(): DDSketch {
     const all = new DDSketch();
     for (const { sketch } of this.#ring) all.merge(sketch);
