@@ -1,10 +1,10 @@
 /**
- * Takes part in variables that other nodes have defined: as an observer that writes nothing, or by defining them alike.
+ * Lets a node use variables that other nodes defined: by observing them, or by adopting their definition.
  *
- * What other nodes announce of a variable is all there is to know of it, unless a part of it is code: a schema, a rule of the application. So a variable made from
- * an announcement is like theirs, or is not made at all.
+ * An announcement describes a variable completely, unless the definition includes code (a schema or a custom rule).
+ * So a variable created from an announcement either matches the original, or cannot be created.
  *
- * An observed variable is an ordinary one over entries that it cannot write: what it shows is what it would show if it were defined here.
+ * An observed variable is an ordinary variable over read-only entries, so it has the value that a defined one would.
  */
 import { QuorateError } from '../../errors.ts';
 import type { Value } from '../../value.ts';
@@ -18,7 +18,7 @@ import type { AnnouncedVariable, ObservedVariable, Variable, Variables } from '.
 const termsOfAll = ['kind', 'scope', 'sync', 'rule', 'maxWeight', 'default', 'affects'];
 const kinds = { float: numbers('float'), integer: numbers('integer'), boolean: booleans, choice: choices() };
 
-/** Where variables are defined: by a node, or over read-only entries for those that are only observed. */
+/** A place to define variables: the node's own set, or the read-only set of observed variables. */
 export type Definable = Pick<Variables, 'float' | 'integer' | 'boolean' | 'choice' | 'get'>;
 
 interface Observation {
@@ -30,7 +30,7 @@ interface Observation {
 export interface AdoptionOptions {
   readonly announcements: Announcements;
   readonly own: Definable;
-  /** Over entries that are only read; called when the first variable is observed. */
+  /** Creates the read-only set. Called when the first variable is observed. */
   readonly observed: () => Definable;
 }
 
@@ -74,7 +74,7 @@ export class Adoption {
     });
   }
 
-  /** The node defines the name itself from now on, whether by the program or by adoption. Observers hear no more of it; agreements have one listener each. */
+  /** Ends any observation of a name that this node now defines or adopts, because agreements allow one listener. */
   onDefined(name: string): void {
     this.#adopted.delete(name);
     const observation = this.#observations.get(name);
@@ -114,7 +114,7 @@ export class Adoption {
   }
 }
 
-/** Why this node cannot make a variable of it; undefined when it may. */
+/** Returns why this node cannot create the announced variable, or undefined if it can. */
 function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefined {
   if (zone !== undefined) return `it belongs to zone '${zone}'`;
   if (kind === 'composite') return 'the schema of a composite is code, so define it in a program on this node';
@@ -129,26 +129,26 @@ function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefin
   return undefined;
 }
 
-/** Terms of others, so every option is checked again as if it came from a program. Throws `INVALID_ARGUMENT`, `DEFINITION_CONFLICT`. */
+/** Defines an announced variable, validating every option again. Throws `INVALID_ARGUMENT`, `DEFINITION_CONFLICT`. */
 function define(variables: Definable, { name, kind, rule, definedVersion, terms }: Announcement): Variable<Value> {
   const { kind: _kind, rule: _rule, ...rest } = terms;
   const options = { ...rest, resolve: rule, version: definedVersion } as unknown;
   if (kind === 'boolean') return variables.boolean(name, options as VariableOptions<boolean>) as Variable<Value>;
   if (kind === 'choice') return variables.choice(name, options as ChoiceOptions<string>) as Variable<Value>;
-  // What becomes of a number out of range is each node's own affair; a person who types one should hear of it.
+  // `outOfRange` is local to each node. Use `reject`, so that an operator who mistypes a number gets an error.
   const ofNumber = { ...(options as NumberOptions), outOfRange: 'reject' } as const;
   const variable = kind === 'integer' ? variables.integer(name, ofNumber) : variables.float(name, ofNumber);
   return variable as Variable<Value>;
 }
 
-/** The shape that definitions are announced in; the criteria themselves are checked where agents are told. */
+/** Checks the shape of an announced `affects`. The criteria are validated later, by the audience. */
 function isAffects(affects: Value): boolean {
   if (typeof affects !== 'object' || affects === null || Array.isArray(affects) || !('agents' in affects)) return false;
   const { agents, method } = affects as { readonly agents: Value; readonly method?: Value };
   return typeof agents === 'object' && agents !== null && (method === undefined || typeof method === 'string');
 }
 
-/** Read-only, and disposed of once whatever its holder does. */
+/** Returns a read-only handle that calls `onDispose` at most once. */
 function observedOf(variable: Variable<Value>, onDispose: () => void): ObservedVariable {
   let isHeld = true;
   return {

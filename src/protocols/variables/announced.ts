@@ -1,9 +1,9 @@
 /**
- * The variables of the mesh as live nodes announce them, also those that this node has not defined.
+ * Lists the variables that live nodes announce, including those that this node has not defined.
  *
- * Announcements are hostile input: what is malformed, or stamped too far ahead, is nothing; names and lists are bounded. Of several versions of a name the
- * one shown is that which most live nodes have, so that a single node cannot hide a variable behind a version of its own; of several definitions at a version that which
- * stands everywhere. Nothing is kept between calls but what was read of entries that are still the same objects.
+ * Announcements are untrusted. Malformed ones and those with a timestamp too far ahead are ignored; names and lists are
+ * bounded. The version shown is the one that most live nodes have, so one node cannot hide a variable behind its own
+ * version. Within a version, the prevailing definition is shown. The only state is a cache of parsed entries.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../node-id.ts';
@@ -15,11 +15,11 @@ import { agreedHintKey, type DefinitionEntry, definitionKey, readDefinition } fr
 import type { VariablesTools } from './tools.ts';
 import { type AnnouncedVariable, variableKinds } from './variables.ts';
 
-/** Names shown at most; a mesh of one application has about as many as a node. */
+/** The maximum number of names listed. A mesh that runs one application has about as many names as one node. */
 const maxNames = 10_000;
-/** Names shown because of one node alone: as many as a node may define. */
+/** The maximum number of names listed on behalf of one node. It equals the number that a node may define. */
 const maxNamesOfNode = 1_000;
-/** Nodes in conflict, and other versions, named at most; the first few tell what is wrong. */
+/** The maximum number of conflicting nodes, and of other versions, listed per variable. */
 const maxNamed = 16;
 const maxRuleLength = 4_000;
 
@@ -32,16 +32,16 @@ interface Terms {
 
 interface Said extends DefinitionEntry, Terms {
   readonly node: NodeId;
-  /** Whose variable it is, where the scope is a zone. */
+  /** The zone of the variable, if it belongs to a zone other than this node's. */
   readonly zone: string | undefined;
 }
 
-/** An announced variable without what only its node knows. */
+/** An announced variable without the fields that are specific to this node. */
 export type Announcement = Omit<AnnouncedVariable, 'here' | 'obstacle'>;
 
 export class Announcements {
   readonly #tools: Pick<VariablesTools, 'entries' | 'hlc'>;
-  /** What was read of an entry: its digest is the costly part. */
+  /** Caches parsed entries, because their digests are expensive. */
   readonly #read = new WeakMap<object, (DefinitionEntry & Terms) | undefined>();
 
   constructor(tools: Pick<VariablesTools, 'entries' | 'hlc'>) {
@@ -62,7 +62,7 @@ export class Announcements {
     return names.sort().flatMap((name) => this.of(name));
   }
 
-  /** A cluster's or this zone's first, and one for each other zone that has a variable of that name to itself. */
+  /** Returns the name's announcement for the cluster or this zone first, then one for each other zone that has it. */
   of(name: string): Announcement[] {
     const { entries } = this.#tools;
     const isAgreed = entries.of(agreedHintKey(name)).size > 0;
@@ -75,7 +75,7 @@ export class Announcements {
     const { entries, hlc } = this.#tools;
     for (const [node, entry] of entries.of(definitionKey(name))) {
       const definition = this.#definitionOf(entry);
-      // As for a definition of its own: a clock too far ahead has defined nothing yet.
+      // As in `OwnDefinition`, ignore a definition whose timestamp is too far ahead.
       if (definition === undefined || !hlc.observe(definition.at)) continue;
       const zone = entries.zoneOf(node);
       const isOfOtherZone = !isInScope(entries, definition.scope, node);
@@ -129,17 +129,17 @@ function announcement(name: string, zone: string | undefined, group: readonly Sa
   };
 }
 
-/** Undefined for what no definition says. */
+/** Extracts the common terms. Returns undefined if they are invalid. */
 function termsOf({ kind, scope, sync, rule }: DefinitionEntry['facts']): Terms | undefined {
   const known = variableKinds.find((one) => one === kind);
-  // One of scope 'node' is never announced.
+  // A variable with scope 'node' is never announced.
   if (known === undefined || (scope !== 'zone' && scope !== 'cluster')) return undefined;
   if ((sync !== 'eventual' && sync !== 'strong') || typeof rule !== 'string') return undefined;
   if (rule.length === 0 || rule.length > maxRuleLength) return undefined;
   return { kind: known, scope, sync, rule };
 }
 
-/** Whether one of these nodes may have one name more, counted for all of them: so that no node hides the names of others behind its own. */
+/** Counts a name against each node, and reports whether any is within its quota. So no node can crowd out others. */
 function isAllowed(nodes: Iterable<NodeId>, ofNode: Map<NodeId, number>): boolean {
   let isOne = false;
   for (const node of nodes) {

@@ -1,7 +1,9 @@
 /**
- * Judges the contributions of all nodes to a variable: which count, and why the others do not. Pure, but for the stamps that the clock takes over.
+ * Decides which contributions to a variable count, and why the others do not. Pure, except that it advances the hybrid
+ * clock to the timestamps that it reads.
  *
- * Invariant: `counted` is ordered by node id, and depends only on the entries, this node's own contribution, the zones and the time of the agreement.
+ * Invariant: `counted` is ordered by node id. It depends only on the entries, this node's contribution, the zones and
+ * the time of the agreement.
  */
 import type { HybridClock } from '../../hlc.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -12,30 +14,30 @@ import type { Checked } from './kinds/kind.ts';
 import type { Held } from './switching.ts';
 import type { Contribution } from './variable-options.ts';
 
-/** An entry that was read: a contribution, or why it does not count. */
+/** A parsed entry: a valid contribution, or the reason why it does not count. */
 export type Verdict<T> =
   | { readonly contribution: Contribution<T>; readonly held: Held<T> | undefined }
   | {
       readonly reason: string;
-      /** Its stamp, when that is too far ahead; the entry is to be judged again when it is not any more. */
+      /** The timestamp, if it is too far ahead. The entry is evaluated again once the clock has caught up. */
       readonly prematureAt?: number;
     };
 
 export interface Said<T> {
-  /** Of the other nodes, ordered by node id. */
+  /** The verdicts of the other nodes, ordered by node id. */
   readonly others: ReadonlyMap<NodeId, Verdict<T>>;
   readonly self: NodeId;
   readonly own: Verdict<T> | undefined;
-  /** Contributions up to this stamp do not count. */
+  /** Contributions up to this timestamp do not count. */
   readonly baseline: number;
 }
 
 export interface Reading<T> {
   readonly counted: readonly Contribution<T>[];
   readonly ignored: readonly { readonly node: NodeId; readonly reason: string }[];
-  /** What the nodes whose contributions count say they hold. */
+  /** The held choices published with the counted contributions. */
   readonly held: readonly Held<T>[];
-  /** The first entry that is to be judged again, since its stamp is too far ahead. */
+  /** The earliest entry whose timestamp is too far ahead, which must be evaluated again later. */
   readonly premature: { readonly node: NodeId; readonly at: number } | undefined;
 }
 
@@ -67,7 +69,7 @@ export function readContributions<T>({ others, self, own, baseline }: Said<T>): 
   return { counted, ignored, held, premature };
 }
 
-/** Returns the node that was the last to write, of those that have changed what they say. */
+/** Returns the changed node with the latest contribution. */
 export function causeAmong<T>(changed: Iterable<NodeId>, others: ReadonlyMap<NodeId, Verdict<T>>): NodeId | undefined {
   let cause: NodeId | undefined;
   let causedAt = -1;
@@ -106,7 +108,7 @@ export function readValue<T>(
   return digest === definition.digest ? definition.kind.check(value) : { ok: false, reason: 'defined differently' };
 }
 
-/** A wrong claim about what is held does not make the contribution beside it invalid. */
+/** Returns the held choice if it is valid. An invalid one does not invalidate the contribution. */
 function heldOf<T>(
   definition: Definition<T>,
   hlc: HybridClock,
@@ -123,7 +125,7 @@ function migrated<T>({ kind, migrate }: Definition<T>, value: Value, fromVersion
     const checked = kind.check(migrate(value, fromVersion));
     return checked.ok ? checked : { ok: false, reason: `of version ${fromVersion}, and not translated` };
   } catch {
-    // The translator of the application, given what another node wrote: the entry does not count, and `explain` says so.
+    // The application's `migrate` threw on remote input. Ignore the entry; `explain` shows the reason.
     return { ok: false, reason: `of version ${fromVersion}, and \`migrate\` failed on it` };
   }
 }

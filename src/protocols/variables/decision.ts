@@ -1,4 +1,4 @@
-/** From contributions and agreements to the one value: a pure function, but for what is remembered of a choice (`switching.ts`). */
+/** Computes a variable's value from contributions and the agreement. Pure, given the held choice (`switching.ts`). */
 import type { NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
 import type { Reading } from './contributions.ts';
@@ -17,7 +17,7 @@ export interface AgreedValue<T> {
 export interface Decision<T> {
   readonly value: T;
   readonly source: VariableExplanation<T>['source'];
-  /** Of a choice with a threshold or a cooldown. */
+  /** Set for a choice with a threshold or a cooldown. */
   readonly shown: Shown<T> | undefined;
 }
 
@@ -57,7 +57,7 @@ export function decide<T>(definition: Definition<T>, reading: Reading<T>, memory
   return { value: shown.held.value, source: 'contributions', shown };
 }
 
-/** Undefined where a choice is left for a better one at once. */
+/** Returns the threshold and cooldown, or undefined if the variable has neither. */
 function hysteresisOf<T>({
   kind,
 }: Definition<T>): { readonly threshold: number; readonly cooldownMs: number } | undefined {
@@ -92,7 +92,7 @@ export function explain<T>(
   return { ...base, counted: withShares, summary: `${textOf(value as Value)}: ${rule} of ${from}, ${most}${left}` };
 }
 
-/** A choice that is held may not be the one with most votes: then its own voters have decided it. */
+/** Returns each contribution's share. If the held choice is not the leading one, its own voters get all shares. */
 function sharesFor<T>(
   { rule, kind }: Definition<T>,
   counted: readonly Contribution<T>[],

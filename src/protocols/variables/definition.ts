@@ -1,9 +1,10 @@
 /**
- * What a node says a variable is. The part that must be alike everywhere is plain data, sent to others and compared by its digest; code (a
- * schema, a rule of the application, `migrate`) stays here and is represented by its name.
+ * A node's definition of a variable. The part that must be equal everywhere is plain data, which nodes exchange and
+ * compare by digest. Code (a schema, a custom rule, `migrate`) stays local, and is represented at most by its name.
  *
- * Of definitions that differ at the same version the one that most nodes have stands; of several that as many have, the earliest, by hybrid logical time and then by node id: every node that
- * has heard of the same picks the same. A member can back-date what it says, and so take a name from one other node, though not from two that agree; or be there first.
+ * If definitions of the same version differ, the one that most nodes have prevails. Ties go to the earliest, by hybrid
+ * logical time and then node id, so nodes with the same view agree. A malicious member can claim a name first, or
+ * back-date its definition to override one other node. It cannot override two nodes that agree.
  */
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
@@ -20,10 +21,10 @@ import type { Rule } from './rules/rule.ts';
 import { type RuleChoice, ruleProblem, selectRule } from './rules/select.ts';
 import { type AffectedAgents, areIds, hasMethod, type VariableOptions } from './variable-options.ts';
 
-/** A key has 512 bytes at most; there is room for a prefix. */
+/** A key has at most 512 bytes, so this leaves room for a prefix. */
 export const variableName = text(256);
 const maxDescriptionLength = 1_000;
-/** Fields named in an error about two definitions: the first few tell what is wrong. */
+/** The maximum number of differing fields listed in an error. */
 const maxDifferences = 20;
 const maxTextLength = 200;
 
@@ -71,7 +72,10 @@ export interface Difference {
   readonly there: string;
 }
 
-/** Throws `INVALID_ARGUMENT` with every wrong field in `data.fields`. `onFault` is told of a rule of the application that fails. */
+/**
+ * Validates the options and builds a definition. `onFault` receives failures of a custom rule.
+ * Throws `INVALID_ARGUMENT` with every invalid field in `data.fields`.
+ */
 export function defineVariable<T, Options extends object>(
   name: string,
   { name: kindName, options: ownOptions, between, make }: KindDefinition<T, Options>,
@@ -116,7 +120,7 @@ function commonProblems(
 function acceptDefault<T>(name: string, kind: Kind<T>, given: unknown): T {
   let why: string;
   try {
-    // A schema may complete what it is given; anything else must be allowed as it is.
+    // A schema may fill in defaults. For other kinds, the default must be valid without normalization.
     const checked = kind.name === 'composite' ? { ok: true as const, value: kind.accept(given) } : kind.check(given);
     if (checked.ok) return checked.value;
     why = `must be an allowed value, and is ${checked.reason}`;
@@ -133,8 +137,8 @@ export interface Claim {
 }
 
 /**
- * Of definitions at one version that which most nodes have, by its earliest; of several that as many have, the earliest. So one member that back-dates its own takes a name from one other
- * node, and not from two that agree. `said` is not empty.
+ * Returns the earliest claim of the definition that most nodes have. Ties go to the earliest definition.
+ * `said` must be non-empty and of one version.
  */
 export function standingOf<C extends Claim>(said: readonly C[]): C {
   const groups = [...Map.groupBy(said, ({ digest }) => digest).values()].map((alike) => ({
@@ -155,12 +159,12 @@ export function isEarlier(
   return a.at < b.at || (a.at === b.at && a.node < b.node);
 }
 
-/** 96 bits: two definitions that share a digest harm only the application that made them. */
+/** Returns a 96-bit digest. That is enough, because a collision harms only the application that caused it. */
 export function digestOf(facts: Facts): string {
   return createHash('sha256').update(encodeValue(facts)).digest('base64url').slice(0, 16);
 }
 
-/** Fields that differ, with both sides as text; a field that is missing shows as `undefined`. `there` may have thousands, so no more are looked at than are shown. */
+/** Returns the first `maxDifferences` differing fields, with both values as text. A missing value is `undefined`. */
 export function differences(here: Facts, there: Facts): readonly Difference[] {
   const found: Difference[] = [];
   const additional = Object.keys(there).filter((field) => !Object.hasOwn(here, field));
@@ -172,7 +176,7 @@ export function differences(here: Facts, there: Facts): readonly Difference[] {
   return found.sort((a, b) => (a.field < b.field ? -1 : 1));
 }
 
-/** `there` is what stands, defined by `node`, which people call `name`. */
+/** Creates a `DEFINITION_CONFLICT` error. `there` is the prevailing definition, and `definer` its node if remote. */
 export function definitionConflict(
   { name, version, facts }: Pick<Definition<unknown>, 'name' | 'version' | 'facts'>,
   definer: { readonly node: NodeId; readonly name: string } | undefined,
@@ -191,7 +195,7 @@ export function definitionConflict(
   );
 }
 
-/** Returns ids sorted: two lists that name the same agents are the same fact. */
+/** Returns `affects` with sorted ids, so that lists of the same agents compare equal. */
 function affectsFacts(affects: AffectedAgents): Value {
   const { agents, method } = hasMethod(affects) ? affects : { agents: affects, method: undefined };
   return {
@@ -200,12 +204,12 @@ function affectsFacts(affects: AffectedAgents): Value {
   };
 }
 
-/** For people. */
+/** Formats a value for messages. */
 export function textOf(value: Value): string {
   try {
     return shortened(JSON.stringify(value) ?? String(value));
   } catch {
-    // A bigint has no JSON.
+    // `JSON.stringify` throws on a bigint.
     return '(a structured value)';
   }
 }

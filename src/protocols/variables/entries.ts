@@ -1,8 +1,8 @@
 /**
- * What nodes write about variables, and how others read it. Under `d/<name>` a node's definition, under `c/<name>` its contribution, under `a/<name>` that there
- * is an agreed value to ask the validators for.
+ * The entries that a node writes for a variable, and their codecs: its definition under `d/<name>`, its contribution
+ * under `c/<name>`, and under `a/<name>` a hint that the validators hold an agreed value.
  *
- * All of it is hostile until it was read here: what has not exactly this shape is nothing. Unknown fields are passed over, for versions to come.
+ * Entries are untrusted, and malformed ones are ignored. Unknown fields are skipped, for forward compatibility.
  */
 import * as v from 'valibot';
 import type { FormerFeed } from '../../crdt/feed-file.ts';
@@ -16,7 +16,7 @@ export const contributionKey = (name: string): string => `c/${name}`;
 const agreedHintPrefix = 'a/';
 export const agreedHintKey = (name: string): string => agreedHintPrefix + name;
 
-/** Returns the keys under which some node said, when this one last ran, that there is an agreed value. */
+/** Returns the keys of the agreement hints that any node had published when this node last ran. */
 export function formerHints(former: readonly FormerFeed[]): ReadonlySet<string> {
   const keys = former.flatMap(({ store, entries }) => (store === 'variables' ? [...entries.keys()] : []));
   return new Set(keys.filter((key) => key.startsWith(agreedHintPrefix)));
@@ -36,7 +36,7 @@ export interface ContributionEntry {
   readonly at: number;
   readonly version: number;
   readonly digest: string;
-  /** The choice that its node shows, and since when. */
+  /** The node's current choice, and when it was adopted. */
   readonly held: { readonly value: Value; readonly since: number } | undefined;
 }
 
@@ -58,7 +58,7 @@ export function writeDefinition({ version, facts, at }: Omit<DefinitionEntry, 'd
   return { n: version, s: facts, t: at };
 }
 
-/** Returns undefined when it is malformed. The digest is worked out here, not taken from the writer. */
+/** Parses a definition, or returns undefined if it is malformed. The digest is computed here, never trusted. */
 export function readDefinition(entry: Value): DefinitionEntry | undefined {
   const parsed = v.safeParse(definitionSchema, entry);
   if (!parsed.success) return undefined;
@@ -66,7 +66,7 @@ export function readDefinition(entry: Value): DefinitionEntry | undefined {
   try {
     return { version, facts, at, digest: digestOf(facts) };
   } catch {
-    // What was decoded but cannot be encoded has no digest, so no other node could share it.
+    // Facts that decode but cannot be encoded have no digest, so no honest node can have them.
     return undefined;
   }
 }

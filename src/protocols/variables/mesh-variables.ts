@@ -1,4 +1,4 @@
-/** The variables of one node, over shared entries: in one process as in a cluster. */
+/** The variables of one node, built on shared entries. The same code serves one process and a cluster. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Value } from '../../value.ts';
 import { Made } from '../sharing/made.ts';
@@ -19,7 +19,7 @@ export class MeshVariables implements Variables {
   readonly #tools: VariablesTools;
   readonly #variables = new Made<SharedVariable<unknown>>('variable');
   readonly #adoption: Adoption;
-  /** Variables that are only looked at, over entries that they cannot write. */
+  /** The observed variables, which use read-only entries. */
   #observed: MeshVariables | undefined;
 
   constructor(tools: VariablesTools) {
@@ -29,7 +29,7 @@ export class MeshVariables implements Variables {
       own: this,
       observed: () => {
         const entries = readOnly(tools.entries);
-        // The nodes that define a variable tell the agents.
+        // Observers have no audience: only nodes that define a variable notify agents.
         this.#observed = new MeshVariables({ ...tools, entries, audience: undefined, onConflict: () => undefined });
         return this.#observed;
       },
@@ -60,7 +60,7 @@ export class MeshVariables implements Variables {
   }
 
   get(name: string): Variable<Value> | undefined {
-    // What has been accepted can travel, whatever its kind.
+    // Every accepted value is a serializable `Value`, whatever its kind.
     return this.#variables.get(name) as Variable<Value> | undefined;
   }
 
@@ -82,7 +82,7 @@ export class MeshVariables implements Variables {
     return this.#adoption.adopt(name);
   }
 
-  /** Ends all watches and timers. Idempotent. What this node has contributed goes with its feed; the handles show their last values. */
+  /** Ends all watches and timers. Handles keep their last values. Entries stay in this node's feed. Idempotent. */
   stop(): void {
     this.#observed?.stop();
     for (const variable of this.#variables.stop()) variable.stop();

@@ -1,4 +1,4 @@
-/** Says what this node takes a variable for, and compares it with what other nodes say. */
+/** Publishes this node's definition of a variable, and compares it with those of other nodes. */
 
 import type { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -16,8 +16,8 @@ export class OwnDefinition<T> {
   #conflict: QuorateError | undefined;
 
   /**
-   * Throws `DEFINITION_CONFLICT` when another definition stands. `onChange`: other nodes define the variable now, or define it otherwise;
-   * `hadConflict` tells whether `conflict` was set before.
+   * Throws `DEFINITION_CONFLICT` if a different definition prevails. `onChange` is called when the definitions of other
+   * nodes change; `hadConflict` is true if `conflict` was set before.
    */
   constructor(definition: Definition<T>, tools: VariablesTools, onChange: (hadConflict: boolean) => void) {
     this.#definition = definition;
@@ -42,7 +42,7 @@ export class OwnDefinition<T> {
     return this.#conflict;
   }
 
-  /** Tells other nodes. Throws what `SharedEntries.set` throws. */
+  /** Publishes the definition. Throws what `SharedEntries.set` throws. */
   start(): void {
     const { version, facts } = this.#definition;
     this.#others.write(writeDefinition({ version, facts, at: this.#at }));
@@ -52,14 +52,14 @@ export class OwnDefinition<T> {
     this.#others.stop();
   }
 
-  /** Takes the definition back; after `stop`. */
+  /** Deletes the published definition. Call it after `stop`. */
   withdraw(): void {
     this.#others.withdraw();
   }
 
   /**
-   * Returns live nodes with this definition, or one of another version; this one unless another definition stands. Nodes that know only the agents of their zone are left out,
-   * where there are others.
+   * Returns the live nodes that have this definition or another version of it, including this node unless it is in
+   * conflict. For a cluster-wide variable, nodes that replicate only their zone are omitted if there are others.
    */
   definers(): readonly NodeId[] {
     const all = this.#definers();
@@ -80,13 +80,13 @@ export class OwnDefinition<T> {
     this.#onChange(hadConflict);
   }
 
-  /** What other nodes have defined. A clock too far ahead cannot have defined anything before this node. */
+  /** Returns the other nodes' definitions, except those with a timestamp too far ahead. */
   #claims(): (DefinitionEntry & Claim)[] {
     const claims = [...this.#others.value].map(([node, entry]) => ({ ...entry, node }));
     return claims.filter(({ at }) => this.#tools.hlc.observe(at));
   }
 
-  /** The difference to the definition that stands at this version. `at`: when this node made its own; undefined before it has. */
+  /** Returns an error if a different definition prevails. `at` is the timestamp of this node's, if it has one yet. */
   #conflictOf(at: number | undefined): QuorateError | undefined {
     const { entries } = this.#tools;
     const { version, digest, facts } = this.#definition;

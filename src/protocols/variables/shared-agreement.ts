@@ -1,8 +1,8 @@
 /**
- * What the validators have put in order for one variable: heard, checked, and proposed from here.
+ * Receives, validates and proposes the agreed value of one variable.
  *
- * Strong variables listen from the beginning. The others ask the validators only when there is something to hear: a node that knows an agreement says so by an
- * entry (`a/<name>`), which is only a hint.
+ * Strong variables follow the validators from the start. Other variables do so only once some node publishes a hint
+ * (`a/<name>`) that an agreement exists.
  */
 import type { Value } from '../../value.ts';
 import type { OrderingOptions } from '../coordination/ordering.ts';
@@ -19,7 +19,7 @@ export interface SharedAgreementOptions<T> {
   readonly definition: Definition<T>;
   readonly agreements: MapAgreements;
   readonly entries: SharedEntries;
-  /** `agreed` is another, or none any more. Not called after `stop`. */
+  /** Called when `agreed` changes or is cleared. Never called after `stop`. */
   readonly onAgreed: () => void;
 }
 
@@ -38,7 +38,7 @@ export class SharedAgreement<T> {
     this.#unwatch = entries.onKey(this.#hintKey, () => this.#follow());
   }
 
-  /** Begins to listen, if there may be something to hear. */
+  /** Starts following the agreement, if one may exist. */
   start(): void {
     const { definition, entries } = this.#options;
     if (definition.sync === 'strong' || entries.of(this.#hintKey).size > 0) this.#follow();
@@ -48,7 +48,7 @@ export class SharedAgreement<T> {
     return this.#agreed;
   }
 
-  /** One ordered command. When it resolves, `onAgreed` has been called. Throws what `MapAgreements.propose` throws. */
+  /** Proposes a value. `onAgreed` is called before the promise resolves. Throws what `MapAgreements.propose` throws. */
   async propose(
     value: T,
     at: number,
@@ -67,7 +67,7 @@ export class SharedAgreement<T> {
     this.#unfollow?.();
   }
 
-  /** Takes back what this node says of it; after `stop`. */
+  /** Deletes this node's hint. Call it after `stop`. */
   withdraw(): void {
     if (this.#options.entries.own(this.#hintKey) !== undefined) this.#options.entries.delete(this.#hintKey);
   }
@@ -87,7 +87,7 @@ export class SharedAgreement<T> {
     const read = agreed === undefined ? undefined : this.#read(agreed);
     const isAgreed = agreed !== undefined && read?.ok === true;
     this.#agreed = isAgreed ? { value: read.value, version: agreed.version, at: agreed.at } : undefined;
-    // Each node that knows it says so, so that it is not lost with the node that proposed it.
+    // Every node that receives the agreement publishes the hint, so that it outlives the proposing node.
     if (isAgreed && this.#options.definition.sync !== 'strong') this.#options.entries.set(this.#hintKey, true);
     this.#options.onAgreed();
   }

@@ -14,7 +14,7 @@ import { ShownValue } from './shown-value.ts';
 import type { VariablesTools } from './tools.ts';
 import type { CoordinateOptions, SetOptions, Variable, VariableStatus, VariableWrite } from './variables.ts';
 
-/** Time for agreeing and for the affected agents together, unless said. As of coordination. */
+/** The default timeout for the agreement and the agents' acknowledgements together. The same as in coordination. */
 const defaultTimeoutMs = 10_000;
 const setNames: OptionNames<SetOptions> = { signal: true, timeoutMs: true, weight: true, ifVersion: true };
 const coordinateNames: OptionNames<CoordinateOptions<unknown>> = {
@@ -24,7 +24,7 @@ const coordinateNames: OptionNames<CoordinateOptions<unknown>> = {
   value: true,
   ifVersion: true,
 };
-/** A definition that comes and goes is reported so often at most. */
+/** The minimum interval between reports of a conflict that comes and goes. */
 const conflictPauseMs = 10_000;
 
 export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
@@ -37,7 +37,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   readonly #audience: Audience | undefined;
   #conflictToldAt = Number.NEGATIVE_INFINITY;
 
-  /** Throws `DEFINITION_CONFLICT`, and what `SharedEntries.set` and `Audience` throw; then nothing was begun. */
+  /** Throws `DEFINITION_CONFLICT`, or what `SharedEntries.set` and `Audience` throw, and then leaves nothing running. */
   constructor(definition: Definition<T>, tools: VariablesTools, onDispose: () => void) {
     super(definition, tools);
     this.name = definition.name;
@@ -133,11 +133,11 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#onDispose();
   }
 
-  /** Ends everything here; entries stay as they are. Idempotent. */
+  /** Stops all local activity, and leaves the entries unchanged. Idempotent. */
   override stop(): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
-    // There is none when another definition stood already.
+    // Undefined if the constructor failed with a definition conflict.
     this.#ownDefinition?.stop();
     this.#agreement?.stop();
     this.#audience?.stop();

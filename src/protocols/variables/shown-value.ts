@@ -1,8 +1,8 @@
 /**
- * The value that this node shows of a variable: worked out whenever something changes, never when it is read.
+ * This node's current value of a variable. It is recomputed when an input changes, never when it is read.
  *
- * Inputs are this node's own contribution, those of other nodes, what the validators agreed on, and a timer where a choice must stay for a
- * while. Each ends in `decide`, the only place where the value changes. `SharedVariable` adds the rest of a variable.
+ * The inputs are this node's contribution, those of other nodes, the agreed value, and a cooldown timer. Each of them
+ * calls `decide`, the only place where the value changes. `SharedVariable` adds the rest of the public interface.
  */
 import { Alarm } from '../../alarm.ts';
 import { Cursor } from '../../cursor.ts';
@@ -19,7 +19,7 @@ import type { VariablesTools } from './tools.ts';
 import type { Contribution } from './variable-options.ts';
 import type { VariableChange, VariableExplanation } from './variables.ts';
 
-/** The wall clock, which stamps are held against, may jump. So it is looked at again after this at the latest. */
+/** The longest timer. Timestamps are compared with the wall clock, which may jump, so it is checked again hourly. */
 const longestWaitMs = 3_600_000;
 
 export abstract class ShownValue<T> {
@@ -27,15 +27,15 @@ export abstract class ShownValue<T> {
   readonly #tools: VariablesTools;
   readonly #others: SharedFold<Verdict<T>, ReadonlyMap<NodeId, Verdict<T>>>;
   #own: Contribution<T> | undefined;
-  /** The choice that was written beside this node's contribution. */
+  /** The held choice that was published with this node's contribution. */
   #written: Held<T> | undefined;
-  /** Rings at the end of a cooldown, or when a stamp is no longer too far ahead. */
+  /** Fires at the end of a cooldown, or when a timestamp is no longer too far ahead. */
   readonly #alarm: Alarm;
   readonly #history: VariableChange<T>[] = [];
   readonly #cursors = new Set<ChangeCursor<VariableChange<T>>>();
   value: T;
   version = 0;
-  /** The choice shown, and since when. */
+  /** The current choice, and when it was adopted. */
   #held: Held<T> | undefined;
   protected reading: Reading<T> = { counted: [], ignored: [], held: [], premature: undefined };
   protected decision: Decision<T>;
@@ -56,9 +56,9 @@ export abstract class ShownValue<T> {
     });
   }
 
-  /** What the validators agreed on last, as far as this node has heard. */
+  /** The latest agreed value that this node has received. */
   protected abstract readonly agreement: AgreedValue<T> | undefined;
-  /** True while another definition of the variable stands: the value then stays as it is. */
+  /** True while a conflicting definition prevails. The value does not change during that time. */
   protected abstract readonly isContested: boolean;
   protected abstract onShown(): void;
 
@@ -70,7 +70,7 @@ export abstract class ShownValue<T> {
     return this.#own !== undefined && this.#own.at > this.#baseline;
   }
 
-  /** Throws what `SharedEntries.set` throws, and then nothing has changed. */
+  /** Publishes this node's contribution. Throws what `SharedEntries.set` throws, and then changes nothing. */
   protected contribute(own: Contribution<T>): void {
     const former = this.#own;
     this.#own = Object.freeze(own);
@@ -123,7 +123,7 @@ export abstract class ShownValue<T> {
     return explain(this.definition, reading, this.decision, (node) => this.#tools.entries.nameOf(node));
   }
 
-  /** Reads what all say and works out the value anew. `cause`: the node that made the change, when it is known. */
+  /** Recomputes the value from all inputs. `cause` is the node that caused the change, if known. */
   protected decide(cause?: NodeId): void {
     const { entries, hlc, clock } = this.#tools;
     this.reading = readContributions({
@@ -147,7 +147,7 @@ export abstract class ShownValue<T> {
     if (shown?.write === true) this.#writeHeld(shown.held);
   }
 
-  /** Writes nothing more; the entry stays. */
+  /** Stops all updates and watches. This node's entry remains. */
   stop(): void {
     this.hasEnded = true;
     this.#others.stop();
@@ -155,7 +155,7 @@ export abstract class ShownValue<T> {
     for (const cursor of [...this.#cursors]) cursor.end();
   }
 
-  /** Deletes this node's entry; after `stop`. */
+  /** Deletes this node's entry. Call it after `stop`. */
   protected forget(): void {
     this.#others.withdraw();
   }
@@ -164,7 +164,7 @@ export abstract class ShownValue<T> {
     return this.agreement?.at ?? 0;
   }
 
-  /** Writes this node's contribution, and the choice that it shows. Throws what `SharedEntries.set` throws. */
+  /** Publishes this node's contribution and held choice. Throws what `SharedEntries.set` throws. */
   #write(): void {
     const { version, digest } = this.definition;
     if (this.#own === undefined) return;
@@ -221,7 +221,7 @@ export abstract class ShownValue<T> {
 
 const maxWaiting = 1_000;
 
-/** One reader's changes of a variable. What it has not taken waits, bounded: a reader that is too slow misses the oldest. */
+/** Buffers a variable's changes for one reader. The buffer is bounded: a slow reader misses the oldest changes. */
 class ChangeCursor<Change> extends Cursor<Change> {
   #waiting: Change[] = [];
 

@@ -1,18 +1,20 @@
 /**
- * Which choice is shown when a better one must be better by a threshold, and the present one stay for a while.
+ * Selects the current choice of a variable that has a threshold or a cooldown.
  *
- * Intuition: hysteresis has memory, and nodes that remember differently would show different choices for ever. So the memory is shared: a node that leaves one choice for another
- * writes down what it shows and since when (`held`), beside its contribution; the others take over the latest that is plausible to them.
+ * Hysteresis depends on history, so nodes with different histories could disagree forever. The history is therefore
+ * shared. A node that switches publishes its choice and the time (`held`) with its contribution, and the other nodes
+ * adopt the latest plausible one.
  *
- * Invariants, once nothing changes any more and all cooldowns are over:
- * - all nodes that see the same contributions show the same choice: the latest plausible `held` is a function of what all see, and a node that remembers a later one has written it;
- * - the choice shown has a score that the best one does not exceed by more than the threshold. So a node that lies about what it holds can decide between
- *   near-ties, and nothing else.
+ * Invariants, once the inputs are stable and all cooldowns have ended:
+ * - Nodes that see the same contributions have the same choice. The latest plausible `held` depends only on published
+ * entries, and a node with a later one has published it.
+ * - The best score exceeds that of the current choice by at most the threshold. So a false `held` can only decide a
+ * near-tie.
  */
 import { stampToMs } from '../../hlc.ts';
 import type { KeyOf, Score } from './rules/choices.ts';
 
-/** A choice that a node shows, and since when (hybrid logical time of the switch). */
+/** A node's current choice, and the hybrid logical time of the switch to it. */
 export interface Held<T> {
   readonly value: T;
   readonly since: number;
@@ -25,24 +27,24 @@ export interface SwitchingTerms<T> {
 }
 
 export interface Situation<T> {
-  /** Merit behind each choice, by its key; and the greatest of them. */
+  /** The total merit of each choice by key, and the highest of them. */
   readonly scores: ReadonlyMap<string | number | boolean, Score<T>>;
   readonly best: Score<T>;
-  /** What the nodes that contribute say they hold, this one's last written word included. */
+  /** The held choices published by contributing nodes, including this one. */
   readonly said: readonly Held<T>[];
   readonly mine: Held<T> | undefined;
-  /** Whether this node contributes, and so can write down what it holds. */
+  /** Whether this node contributes, and can therefore publish its held choice. */
   readonly contributes: boolean;
   readonly wallNowMs: number;
-  /** A new stamp, for a switch made here. */
+  /** Returns a new timestamp for a switch on this node. */
   readonly stamp: () => number;
 }
 
 export interface Shown<T> {
   readonly held: Held<T>;
-  /** True when no node has written it down yet, and this one should. */
+  /** True if no node has published this held choice yet, and this node should. */
   readonly write: boolean;
-  /** Time after which to decide anew; undefined when only news can change anything. */
+  /** The delay before deciding again. Undefined if only new input can change the result. */
   readonly againInMs: number | undefined;
 }
 
@@ -53,7 +55,7 @@ export function decideShown<T>(terms: SwitchingTerms<T>, situation: Situation<T>
   const restMs = ({ since }: Held<T>): number => stampToMs(since) + terms.cooldownMs - situation.wallNowMs;
   const isWritten = (held: Held<T>): boolean =>
     said.some((one) => one.since === held.since && terms.keyOf(one.value) === terms.keyOf(held.value));
-  // A node that does not contribute cannot write down what it remembers, so it only remembers what others have written.
+  // A node that does not contribute cannot publish its held choice, so it keeps only one that others have published.
   const mine = situation.mine !== undefined && (contributes || isWritten(situation.mine)) ? situation.mine : undefined;
   const keep = (held: Held<T>): Shown<T> => {
     const rest = isPlausible(held) ? undefined : restMs(held);
@@ -70,7 +72,7 @@ export function decideShown<T>(terms: SwitchingTerms<T>, situation: Situation<T>
 
   const newer = latest(said.filter((held) => isPlausible(held) && (mine === undefined || isLater(held, mine))));
   if (mine === undefined) {
-    // A newcomer respects a cooldown that runs, as the nodes do that saw it begin.
+    // A new node respects a running cooldown, like the nodes that saw it start.
     const newest = latest(said);
     if (newest !== undefined && newest !== newer && restMs(newest) > 0) return keep(newest);
   }

@@ -1,4 +1,4 @@
-/** What the variables of a node work with. */
+/** The dependencies of a node's variables. */
 import type { Clock } from '../../clock.ts';
 import type { QuorateError } from '../../errors.ts';
 import type { HybridClock } from '../../hlc.ts';
@@ -11,12 +11,12 @@ export interface VariablesTools {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly clock: Clock;
-  /** Undefined: no agents are told. */
+  /** If undefined, no agents are notified. */
   readonly audience: AudienceTools | undefined;
-  /** Undefined: `sync: 'strong'` and `coordinate` are refused. */
+  /** If undefined, `coordinate` and writes to strong variables fail. */
   readonly agreements: MapAgreements | undefined;
-  /** Hears of failures that no caller waits for: for logs. */
+  /** Logs errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
-  /** Another node's earlier definition of a variable of this process differs. */
+  /** Called when another node's differing definition prevails over a local one. */
   readonly onConflict: (name: string, error: QuorateError) => void;
 }

@@ -1,4 +1,4 @@
-/** How a variable is defined: its kind, its bounds, whose contributions count, and the rule that makes one value of them. */
+/** The options of a variable: its kind, bounds and scope, and the rule that combines contributions into one value. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -6,42 +6,52 @@ import type { AgentId, Value } from '../../value.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 
 /**
- * What becomes of a number out of range, or off the grid of `step`. `clamp`: the nearest allowed one. `reject`: `OUT_OF_RANGE`. `wrap`: counted on from
- * the other end; of a `float` both ends are the same point, as of an angle, of an `integer` the last is followed by the first, as of an hour. It concerns what this node sets; contributions of others out of range never count.
+ * What happens when this node sets a number that is out of range or not a multiple of `step` from `min`.
+ * - `clamp`: uses the nearest allowed number.
+ * - `reject`: throws `OUT_OF_RANGE`.
+ * - `wrap`: continues from the other end. For a `float`, `min` and `max` are the same point, as with angles.
+ * For an `integer`, `min` follows `max`, as with hours.
+ *
+ * Out-of-range contributions from other nodes are always ignored.
  */
 export type RangePolicy = 'clamp' | 'reject' | 'wrap';
 
-/** The contribution of one live node, already checked. */
+/** The validated contribution of one live node. */
 export interface Contribution<T> {
   readonly node: NodeId;
   readonly value: T;
-  /** What the contributor asks for, 0 to `maxWeight`; 1 unless said. */
+  /** The weight chosen by the contributor, from 0 to `maxWeight`. Default 1. */
   readonly weight: number;
-  /** How well it did with this value, 0 (worst) to 1 (best), as it says; undefined before its first report. */
+  /** The node's self-reported performance with this value, from 0 (worst) to 1 (best). Undefined until reported. */
   readonly performance: number | undefined;
   /** Hybrid logical time of the contribution: larger is later. */
   readonly at: number;
 }
 
 /**
- * - `weightedAverageByPerformance` (numbers; the default for them): the mean, weighted by `weight` × `performance`. Contributions without a report count as the
- *   median of those reported, 1 when there are none. Linear: a liar moves it in proportion to its share of the weight.
- * - `median`, `trimmedMean` (numbers): by `weight`, whatever the performance; under half (a quarter) of the weight cannot move them past the honest values.
- * - `max`, `min` (numbers), `lastWriter` (any): a single liar decides them within the bounds.
- * - `majority` (booleans and choices; the default for them): the value with the greatest sum of `weight` × `performance`.
+ * The built-in rules for combining contributions.
+ * - `weightedAverageByPerformance` (default for numbers): the mean, weighted by `weight` × `performance`. A missing
+ * performance counts as the median of the reported ones, or 1. A malicious node has influence according to its weight.
+ * - `median`, `trimmedMean` (numbers): weighted by `weight` only. Malicious nodes with less than half of the weight
+ * (a quarter for `trimmedMean`) cannot move the result outside the honest values.
+ * - `max`, `min` (numbers), `lastWriter` (any kind): one malicious node can control the result, within the bounds.
+ * - `majority` (any kind; default for booleans and choices): the value with the highest sum of `weight` × `performance`.
  */
 export type BuiltInRule =
   'weightedAverageByPerformance' | 'lastWriter' | 'max' | 'min' | 'median' | 'trimmedMean' | 'majority';
 
-/** A rule of the application: pure, and the same on every node; `name` is compared instead of the code. What it throws or gives that is not allowed is reported, and
- * replaced by the latest contribution; a number is brought to the nearest allowed one. */
+/**
+ * A rule supplied by the application. It must be pure and identical on every node; nodes compare only its `name`.
+ * A numeric result is moved to the nearest allowed number. If the rule throws or returns an invalid value, the error
+ * is reported and the latest contribution is used.
+ */
 export interface CustomRule<T> {
   readonly name: string;
   /** `contributions` is not empty, and ordered by node id. */
   readonly resolve: (contributions: readonly Contribution<T>[]) => T;
 }
 
-/** Which agents are told of each change: ids, or all that match the criteria, also those that appear later. */
+/** The agents to notify of each change: a list of ids, or criteria. Agents that appear later are notified too. */
 export type AffectedAgents =
   | readonly AgentId[]
   | Criteria
@@ -51,15 +61,18 @@ export type AffectedAgents =
       readonly method?: string | undefined;
     };
 
-/** Tells the form with `agents` from ids and criteria by themselves. */
+/** Reports whether `affects` is the object form with `agents`, rather than plain ids or criteria. */
 export const hasMethod = (affects: AffectedAgents): affects is Extract<AffectedAgents, { readonly agents: unknown }> =>
   !Array.isArray(affects) && Object.hasOwn(affects, 'agents');
 
-/** An empty list means no agents, not criteria that all agents meet. */
+/** Reports whether `agents` is a list of ids. An empty list means no agents, not criteria that match all. */
 export const areIds = (agents: unknown): agents is readonly AgentId[] =>
   Array.isArray(agents) && agents.every((id) => typeof id === 'string');
 
-/** What all kinds have in common. What must be alike on all nodes: everything but `description`, `migrate`, `historySize` and `outOfRange`. */
+/**
+ * The options common to all kinds. All options must be equal on all nodes, except `description`, `migrate`,
+ * `historySize` and `outOfRange`.
+ */
 export interface VariableOptions<T> {
   readonly default: T;
   /** Default `'cluster'`. */
@@ -68,59 +81,59 @@ export interface VariableOptions<T> {
   /** `'strong'`: one value, changed by compare-and-set through the validators. Default `'eventual'`. */
   readonly sync?: 'eventual' | 'strong' | undefined;
   readonly resolve?: BuiltInRule | CustomRule<T> | undefined;
-  /** Most a contribution may weigh. Default 1, so that no node outweighs others by asking for it. */
+  /** The maximum weight of a contribution. Default 1, so that no node can give itself more weight than the others. */
   readonly maxWeight?: number | undefined;
   readonly description?: string | undefined;
   /**
-   * Whole number from 1, the default. All nodes that define a name at the same version must define it alike. Contributions of an older version
-   * count as far as `migrate` translates them; those of a newer one do not count here.
+   * The version of the definition, an integer from 1 (the default). Definitions with the same name and version must be
+   * equal. Contributions of an older version count if `migrate` converts them; those of a newer version are ignored.
    */
   readonly version?: number | undefined;
-  /** Translates a value of an older version into one of this version; returns undefined when it cannot. Pure. */
+  /** Converts a value of an older version to this version, or returns undefined if it cannot. Must be pure. */
   readonly migrate?: ((value: Value, fromVersion: number) => T | undefined) | undefined;
-  /** Changes kept for `history`. Default 100. */
+  /** The number of changes kept for `history`. Default 100. */
   readonly historySize?: number | undefined;
 }
 
-/** Numbers between `min` and `max`, both included. */
+/** Options for numbers from `min` to `max`, inclusive. */
 export interface NumberOptions extends VariableOptions<number> {
   readonly min: number;
   readonly max: number;
-  /** Values are `min` plus a multiple of it. Default: any (`float`), 1 (`integer`). */
+  /** Allows only `min` plus multiples of the step. Default: no step for `float`, 1 for `integer`. */
   readonly step?: number | undefined;
-  /** For people: `'°C'`, `'tokens'`. */
+  /** The unit to display, such as `'°C'` or `'tokens'`. */
   readonly unit?: string | undefined;
   /** Default `'clamp'`. */
   readonly outOfRange?: RangePolicy | undefined;
 }
 
-/** One of a list of texts. */
+/** Options for a choice from a list of strings. */
 export interface ChoiceOptions<T extends string> extends VariableOptions<T> {
   readonly choices: readonly T[];
   /** One of `choices`. */
   readonly default: NoInfer<T>;
   /**
-   * With `resolve: 'majority'`: the choice shown is left for another only when that one's score is greater by this share, 0.1 for 10 %. Default 0. A switch made by one node
-   * is taken over by all, so that the mesh does not flutter.
+   * With `resolve: 'majority'`: another choice replaces the current one only if its score is higher by this fraction
+   * (0.1 for 10 %). When one node switches, all nodes follow, so the value does not oscillate. Default 0.
    */
   readonly threshold?: number | undefined;
-  /** How long the present choice is shown before another one may replace it, milliseconds. Default 0. */
+  /** The minimum time before another choice may replace the current one, in milliseconds. Default 0. */
   readonly cooldownMs?: number | undefined;
 }
 
-/** Structured values, checked by a schema. */
+/** Options for structured values that are validated by a schema. */
 export interface CompositeOptions<S extends StandardSchemaV1>
   extends Omit<VariableOptions<StandardSchemaV1.InferOutput<S>>, 'resolve'> {
   /**
-   * Any Standard Schema whose check is synchronous and leaves what it has returned itself as it is. Contributions that do not pass it never count. At most
-   * 16 KiB encoded (`PAYLOAD_TOO_LARGE`). Not compared between nodes.
+   * Any Standard Schema that validates synchronously and leaves its own output unchanged. Contributions that fail it
+   * are ignored. Nodes do not compare schemas. An encoded value may take up to 16 KiB (`PAYLOAD_TOO_LARGE`).
    */
   readonly schema: S;
-  /** Conditions across fields, by name; each must hold. Pure. */
+  /** Named conditions across fields, all of which must hold. They must be pure. */
   readonly constraints?: { readonly [name: string]: (value: StandardSchemaV1.InferOutput<S>) => boolean } | undefined;
   /**
-   * A rule for the whole (default `lastWriter`), or one for each top-level field, resolved separately; a result that breaks the schema or a
-   * constraint is replaced by the latest contribution.
+   * A rule for the whole value (default `lastWriter`), or a rule for each top-level field.
+   * If the result violates the schema or a constraint, the latest contribution is used.
    */
   readonly resolve?:
     | Extract<BuiltInRule, 'lastWriter' | 'majority'>

@@ -1,12 +1,12 @@
 /**
- * The variables protocol: tunables that a whole fleet of agents shares ("cognitive variables").
+ * Variables: tunable settings that a fleet of agents shares ("cognitive variables").
  *
- * Every node may contribute a value of its own, with a weight and with how well it did; the value that all read is a pure
- * function (`resolve`) of the contributions of live nodes. So there is no writer to wait for and no conflict to lose: nodes that have
- * heard the same contributions show the same value. With `sync: 'strong'` there is one value instead, changed by compare-and-set
+ * Each node may contribute a value, with a weight and a performance score. The variable's value is a pure function
+ * (`resolve`) of the contributions of live nodes. Writes never wait or conflict, and nodes that have received the same
+ * contributions have the same value. With `sync: 'strong'` there is a single value instead, changed by compare-and-set
  * through the validators.
  *
- * Implementations: one process, and the signed feeds of a mesh (`sharing/`); the same core over both.
+ * The same code runs in one process and over the signed feeds of a cluster (`sharing/`).
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { NodeId } from '../../node-id.ts';
@@ -21,61 +21,64 @@ import type {
   VariableOptions,
 } from './variable-options.ts';
 
-/** What an affected agent is called with. */
+/** The message that an affected agent receives. */
 export interface VariableNotice<T = Value> {
   readonly variable: string;
   readonly value: T;
   /**
-   * Rises with each notice from one node. The same one may come again (at least once), and around an agreement or when another node takes over the telling an
-   * agent may hear of one value twice, under two versions that need not rise.
+   * Increases with each notice from one node. Delivery is at least once, so a version may repeat. After an agreement,
+   * or when another node takes over the notifications, a value may arrive twice with versions that do not increase.
    */
   readonly version: number;
-  /** True when everybody agreed on this value (`coordinate`, or `sync: 'strong'`). */
+  /** True if the value was agreed through the validators (`coordinate`, or `sync: 'strong'`). */
   readonly agreed: boolean;
-  /** Changes left out before this one, because the agent was too slow for all of them; 0 as a rule. */
+  /** The number of changes skipped before this one because the agent was too slow. Usually 0. */
   readonly skipped: number;
 }
 
 /** The weight of a contribution, or the condition for setting a strong variable. */
 export interface SetOptions extends OrderingOptions {
-  /** 0 to `maxWeight`. Default 1, or what this node's last contribution had. Not for strong variables. */
+  /** From 0 to `maxWeight`. Default: the weight of this node's last contribution, or 1. Not for strong variables. */
   readonly weight?: number | undefined;
-  /** Strong variables: only if this is still the version. `CONFLICT` otherwise. */
+  /** For strong variables: sets the value only if this is the current version, and otherwise throws `CONFLICT`. */
   readonly ifVersion?: number | undefined;
 }
 
-/** What `set` and `coordinate` resolve with. */
+/** The result of `set` and `coordinate`. */
 export interface VariableWrite<T> {
-  /** The value as it was taken: clamped or wrapped, say. */
+  /** The value that was stored, after any clamping or wrapping. */
   readonly value: T;
   readonly version: number;
-  /** Affected agents that have acknowledged, and those that have not, with why. Empty for eventual variables: their agents are notified in the background. */
+  /**
+   * The affected agents that acknowledged the value, and those that did not, with the reason.
+   * Both are empty after `set` on an eventual variable, whose agents are notified in the background.
+   */
   readonly acknowledged: readonly AgentId[];
   readonly unacknowledged: readonly { readonly agent: AgentId; readonly reason: string }[];
 }
 
-/** What is to be agreed on, and for how long to wait (`timeoutMs`, `signal`). */
+/** The value to agree on, and how long to wait (`timeoutMs`, `signal`). */
 export interface CoordinateOptions<T> extends OrderingOptions {
   readonly consistency: 'strong';
-  /** What to agree on. Default: what this node shows now. */
+  /** The value to agree on. Default: this node's current value. */
   readonly value?: T | undefined;
-  /** Only if this is the version agreed on last (`agreed.version`; 0: none). `CONFLICT` otherwise. Default: whatever was agreed on before. */
+  /** Throws `CONFLICT` unless this is the current `agreed.version` (0 if there is none). Default: no condition. */
   readonly ifVersion?: number | undefined;
 }
 
-/** One step of the value that this node showed. */
+/** A change of the value on this node. */
 export interface VariableChange<T> {
   readonly value: T;
   readonly previous: T;
   /** Rises with each change seen on this node. Not comparable between nodes, except for strong variables. */
   readonly version: number;
-  /** Wall clock here, milliseconds since 1970. */
+  /** This node's wall-clock time, in milliseconds since 1970. */
   readonly at: number;
-  /** Whose contribution, departure or agreement changed it; undefined when it was an agreement or a new definition. */
+  /** The node whose contribution or departure caused the change. Undefined for an agreement or a new definition. */
   readonly cause: NodeId | undefined;
 }
 
-/** Why the value is what it is. */
+/** Explains how the current value was determined. */
 export interface VariableExplanation<T> {
   readonly value: T;
   readonly rule: string;
@@ -83,60 +86,73 @@ export interface VariableExplanation<T> {
   readonly source: 'default' | 'contributions' | 'agreed';
   /** Each contribution that counted, and its share of the decision, 0 to 1. */
   readonly counted: readonly (Contribution<T> & { readonly share: number })[];
-  /** Entries that did not count, and why: out of range, another version or definition, before the agreement, another zone. */
+  /** The ignored entries with reasons: out of range, another version, definition or zone, or predating the agreement. */
   readonly ignored: readonly { readonly node: NodeId; readonly reason: string }[];
-  /** In words, one line. */
+  /** A readable one-line summary. */
   readonly summary: string;
 }
 
 export type VariableKind = (typeof variableKinds)[number];
 export const variableKinds = ['float', 'integer', 'boolean', 'choice', 'composite'] as const;
 
-/** A variable as this node has it. Make it once and keep it: reading it costs what a field does. */
+/** This node's handle on a variable. Create it once and keep it; reading it is as cheap as reading a field. */
 export interface Variable<T> extends Disposable {
   readonly name: string;
   readonly kind: VariableKind;
   /**
-   * The current value, equal on all nodes that have the same contributions. Reading it is local, synchronous, about as cheap as a `Map.get`. Structured values are frozen; set another one to change them. Bytes and
-   * dates in them cannot be frozen; do not change them.
+   * The current value, which is equal on all nodes that have the same contributions. Reading it is local and
+   * synchronous. Structured values are frozen, so call `set` to change them. Do not modify byte arrays or dates inside
+   * them, which cannot be frozen.
    */
   readonly value: T;
   /** Version of the last change seen here; 0 before the first. */
   readonly version: number;
-  /** What was agreed on last (`coordinate`, `sync: 'strong'`), as far as this node has heard. */
+  /** The latest agreed value that this node has received (`coordinate`, `sync: 'strong'`). */
   readonly agreed: { readonly value: T; readonly version: number } | undefined;
-  /** Set when another node defined the name differently and before us: this node's contributions count nowhere. `DEFINITION_CONFLICT`. */
+  /** A `DEFINITION_CONFLICT` error while a different definition prevails. This node's contributions are then ignored. */
   readonly conflict: Error | undefined;
   /**
-   * Contributes a value (eventual: counts here at once, elsewhere within milliseconds), or sets the one value (strong: through the validators; resolves
-   * when the affected agents have acknowledged or the time is up). Its performance is unknown until the next `report`.
-   * Throws `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `INVALID_ARGUMENT`, `STOPPED`; of composites `PAYLOAD_TOO_LARGE`; strong: `CONFLICT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`.
+   * Sets this node's contribution, or the value of a strong variable.
+   *
+   * A contribution counts on this node immediately, and on others within milliseconds. It has no performance until the
+   * next `report`. A strong variable is set through the validators, and the promise resolves when the affected agents
+   * have acknowledged or the timeout expires.
+   *
+   * Throws `OUT_OF_RANGE`, `DEFINITION_CONFLICT`, `INVALID_ARGUMENT`, `STOPPED`, and for composites
+   * `PAYLOAD_TOO_LARGE`. Strong variables also throw `CONFLICT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`.
    *
    * @example
    * await temperature.set(temperature.value + 0.1, { weight: 0.5 });
    */
   set(value: T, options?: SetOptions): Promise<VariableWrite<T>>;
   /**
-   * Reports how well this node did with its value: 0 (worst) to 1 (best). If the node has not contributed a value, it contributes the present one.
-   * Throws `INVALID_ARGUMENT` (also of a strong variable, whose one value is not weighed), `DEFINITION_CONFLICT`, `STOPPED`.
+   * Reports how well this node performed with its value, from 0 (worst) to 1 (best). If the node has no contribution,
+   * it contributes the current value.
+   * Throws `INVALID_ARGUMENT` (always, for a strong variable), `DEFINITION_CONFLICT`, `STOPPED`.
    */
   report(performance: number): void;
-  /** Takes this node's contribution back. */
+  /** Removes this node's contribution. */
   withdraw(): void;
-  /** Begins with the next change, in order; a reader too slow for the buffer (1,000) misses the oldest. Ends with `signal`, the loop, or the mesh. */
+  /**
+   * Yields each future change in order. A reader that falls more than 1,000 changes behind misses the oldest.
+   * Ends when `signal` aborts, the loop exits, or the mesh stops.
+   */
   watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<VariableChange<T>>;
-  /** The last `count` changes seen here, oldest first. Default: all that are kept. */
+  /** Returns the last `count` changes on this node, oldest first. Default: all that are kept. */
   history(count?: number): readonly VariableChange<T>[];
-  /** Contributions that count, ordered by node id. */
+  /** Returns the contributions that count, ordered by node id. */
   contributions(): readonly Contribution<T>[];
   explain(): VariableExplanation<T>;
   /**
-   * Fixes one value for all through the validators, by compare-and-set on the version agreed on before; contributions made before count no more, those made after do again.
-   * Resolves when all affected agents have acknowledged it, or with the list of those that have not when the time is up.
-   * Throws `CONFLICT`, `OUT_OF_RANGE`, `INVALID_ARGUMENT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`, `DEFINITION_CONFLICT`, `STOPPED`.
+   * Sets one value for all nodes through the validators, as a compare-and-set if `ifVersion` is given.
+   * Earlier contributions no longer count; later ones do.
+   * Resolves when all affected agents have acknowledged, or at the timeout with a list of those that have not.
+   *
+   * Throws `CONFLICT`, `OUT_OF_RANGE`, `INVALID_ARGUMENT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`,
+   * `DEFINITION_CONFLICT`, `STOPPED`.
    */
   coordinate(options: CoordinateOptions<T>): Promise<VariableWrite<T>>;
-  /** Takes this node's contribution and definition back; the handle shows its last value from then on. */
+  /** Removes this node's contribution and definition. The handle keeps its last value. */
   [Symbol.dispose](): void;
 }
 
@@ -152,45 +168,45 @@ export interface VariableStatus {
   readonly version: number;
   readonly contributions: number;
   readonly ignored: number;
-  /** Spread of the contributions that count, milliseconds between the oldest and the newest. */
+  /** The milliseconds between the oldest and the newest contribution that counts. */
   readonly skewMs: number;
   readonly conflict: string | undefined;
-  /** Affected agents known here, and notices not yet acknowledged. */
+  /** The number of affected agents known to this node. `untold` is the number of unacknowledged notices. */
   readonly affected: number;
   readonly untold: number;
 }
 
-/** A variable as live nodes announce it, whether or not this node has it. Those of scope `'node'` are not announced. */
+/** A variable that live nodes announce, whether or not this node has it. Scope `'node'` is never announced. */
 export interface AnnouncedVariable {
   readonly name: string;
   readonly kind: Variable<unknown>['kind'];
   readonly scope: Scope;
-  /** The other zone that the variable belongs to. Undefined when this node can take part in it. */
+  /** The variable's zone, if it is not this node's. Undefined if this node is in the variable's scope. */
   readonly zone: string | undefined;
   readonly sync: 'eventual' | 'strong';
   readonly rule: string;
   /** The version that most live nodes have. */
   readonly definedVersion: number;
-  /** The plain part of the definition: `min`, `max`, `unit`, `choices`, `affects` … */
+  /** The plain-data part of the definition, such as `min`, `max`, `unit`, `choices` and `affects`. */
   readonly terms: { readonly [field: string]: Value };
-  /** Live nodes that define it alike, ordered. */
+  /** The live nodes that have this definition, sorted. */
   readonly definedBy: readonly NodeId[];
-  /** Whether this node has it: defined by its program, or adopted. */
+  /** Whether this node has defined or adopted the variable. */
   readonly here: 'defined' | 'adopted' | undefined;
   /** Other versions that live nodes have, newest first; at most 16. */
   readonly otherVersions: readonly number[];
-  /** Nodes that define it differently at this version, and so count nowhere; at most 16. */
+  /** Up to 16 nodes with a different definition of this version. Their contributions are ignored. */
   readonly conflicts: readonly {
     readonly node: NodeId;
     readonly difference: readonly { readonly field: string; readonly stands: string; readonly differs: string }[];
   }[];
-  /** Whether a live node says that a value was agreed on (`coordinate`). */
+  /** Whether a live node reports that a value was agreed with `coordinate`. */
   readonly isAgreed: boolean;
-  /** Why it can neither be observed nor adopted here; undefined when it can. */
+  /** Why this node can neither observe nor adopt the variable. Undefined if it can. */
   readonly obstacle: string | undefined;
 }
 
-/** A variable that is only looked at: this node writes nothing about it, and tells no agents. */
+/** A read-only view of a variable. This node publishes nothing for it and notifies no agents. */
 export type ObservedVariable<T = Value> = Pick<
   Variable<T>,
   'name' | 'kind' | 'value' | 'version' | 'agreed' | 'conflict' | 'watch' | 'contributions' | 'explain'
@@ -198,33 +214,39 @@ export type ObservedVariable<T = Value> = Pick<
   Disposable;
 
 /**
- * Defining the same name with the same options again in one process returns the same variable.
- * All throw `INVALID_ARGUMENT` (each wrong field named), `DEFINITION_CONFLICT` when another live node has defined the name differently at that version (`data.difference`),
- * `LIMIT_EXCEEDED` over 1,000 variables.
+ * Defines and finds variables. Defining a name again with the same options returns the same variable.
+ *
+ * The defining methods throw:
+ * - `INVALID_ARGUMENT`, which names every invalid field;
+ * - `DEFINITION_CONFLICT` (with `data.difference`), if another live node defines the same version differently;
+ * - `LIMIT_EXCEEDED`, beyond 1,000 variables.
  */
 export interface Variables {
   /**
+   * Defines a floating-point variable.
+   *
    * @example
    * const temperature = mesh.variables.float('temperature', { min: 0, max: 2, default: 0.7, affects: { capabilities: 'llm' } });
    */
   float(name: string, options: NumberOptions): Variable<number>;
   integer(name: string, options: NumberOptions): Variable<number>;
   boolean(name: string, options?: Partial<VariableOptions<boolean>>): Variable<boolean>;
-  /** The type of the values is that of `choices`. */
+  /** Defines a choice from a list of strings. The value type is inferred from `choices`. */
   choice<const T extends string>(name: string, options: ChoiceOptions<T>): Variable<T>;
   composite<S extends StandardSchemaV1>(
     name: string,
     options: CompositeOptions<S>,
   ): Variable<StandardSchemaV1.InferOutput<S>>;
-  /** A variable of this process by name. */
+  /** Returns the variable with this name, if this process has defined or adopted it. */
   get(name: string): Variable<Value> | undefined;
-  /** All variables of this process. */
+  /** Returns the status of all variables in this process. */
   status(): readonly VariableStatus[];
-  /** All variables that live nodes announce, ordered by name: for operators and dashboards. Looks at every definition, so not for hot paths. */
+  /** Returns all variables that live nodes announce, sorted by name. It reads every definition, so avoid hot paths. */
   announced(): readonly AnnouncedVariable[];
   /**
-   * Shows a variable that other nodes have defined, and this one need not have. Ends (`watch` does, the value stays) when this node defines it itself.
-   * Throws `NOT_FOUND`; `INVALID_ARGUMENT` when part of the definition is code: a composite's schema, a rule of the application.
+   * Returns a read-only view of a variable that other nodes have defined. If this node later defines the variable,
+   * the view's `watch` ends and its value stops changing.
+   * Throws `NOT_FOUND`, or `INVALID_ARGUMENT` if the definition includes code (a schema or a custom rule).
    *
    * @example
    * using temperature = mesh.variables.observe('temperature');
@@ -232,7 +254,8 @@ export interface Variables {
    */
   observe(name: string): ObservedVariable;
   /**
-   * Returns the variable of this process. If there is none, defines it as other nodes do; then it refuses numbers out of range. Throws as `observe` does, and as defining does.
+   * Returns this process's variable, or defines it from the other nodes' definition. An adopted number rejects values
+   * that are out of range. Throws the errors of `observe` and of the defining methods.
    */
   adopt(name: string): Variable<Value>;
 }

@@ -1,12 +1,12 @@
 /**
- * Tells one agent what its queue holds, in order, until the agent has acknowledged it.
+ * Delivers one agent's queued notices in order, and retries each until the agent acknowledges it.
  *
- * A notice keeps its idempotency key from attempt to attempt; a handler that has failed gets another key, since the same one would only be answered with
- * the same failure.
+ * A notice keeps its idempotency key across attempts. After a handler failure it gets a new key, because the old key
+ * would only replay the failure.
  *
- * A node that is not the agent's teller (any more) may still have told it something: by a notice that was in flight when another node took over, before both knew of
- * each other, or because a caller waits for the agent. That may reach the agent after what its teller said, and be out of date. So a node that told an agent that is
- * not its to tell looks again a while later, and corrects itself.
+ * A node may notify an agent that is not assigned to it: during a handover, while views differ, or for a waiting
+ * caller. That notice may arrive after a newer one from the assigned node. So the sender compares it with the current
+ * value a little later, and sends a correction if needed.
  */
 import { createHash } from 'node:crypto';
 import { Alarm } from '../../../alarm.ts';
@@ -22,21 +22,21 @@ import {
 import type { VariableNotice } from '../variables.ts';
 import { type News, NoticeQueue, type Settle } from './notice-queue.ts';
 
-/** Notices that wait for one agent, at most. The oldest give way: what counts is the present value. */
+/** The maximum number of pending notices per agent. The oldest are dropped, because the newest value matters most. */
 export const maxWaiting = 1_000;
-/** An agent that is back is told within 10 s, jitter included. */
+/** An agent that recovers is notified within 10 s, including jitter. */
 const pauses = { firstPauseMs: 75, longestPauseMs: 8_000 };
-/** A handler that has failed so often at one notice is told the next, if there is one. Guess: over half a minute of trying. */
+/** After this many handler failures, a notice is skipped if another is pending. That takes over half a minute. */
 const maxHandlerFailures = 10;
-/** How long after a notice to an agent of another teller it is held against the present value, milliseconds. Far longer than entries travel. */
+/** The delay before checking whether a notice needs a correction, in milliseconds. Far longer than replication. */
 const lookAgainMs = 1_000;
-/** Names that are longer are hashed, so that a key stays below the bound of 256 bytes. */
+/** Longer names are hashed, to keep the idempotency key within 256 bytes. */
 const maxNameInKey = 160;
 
 export interface TellerTools extends NotifierTools {
-  /** Hybrid logical stamps: greater than any given or heard of before. */
+  /** Returns a hybrid logical timestamp greater than any issued or received before. */
   readonly stamp: () => number;
-  /** Hears of failures that no caller waits for. */
+  /** Receives errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -53,14 +53,14 @@ export class AgentTeller implements Outbox {
   readonly #queue: NoticeQueue;
   readonly #notifier: AgentNotifier;
   #handlerFailures = 0;
-  /** Of all notices; part of their keys. */
+  /** The handler failures of all notices so far. Part of the idempotency key. */
   #failedRuns = 0;
   #lastFailure: string | undefined;
   #givenUp: string | undefined;
   #mine = false;
-  /** What was sent last, whatever became of it, as long as it matters. */
+  /** The last notice sent, whatever its outcome. Cleared once it has been checked against the current value. */
   #sent: News | undefined;
-  /** Rings when what the agent was told is to be held against the present value. */
+  /** Fires when the last notice is due to be checked against the current value. */
   readonly #look: Alarm;
 
   constructor(tools: TellerTools, target: TellerTarget) {
@@ -69,7 +69,7 @@ export class AgentTeller implements Outbox {
     this.#queue = new NoticeQueue(target.variable, maxWaiting);
     this.#look = new Alarm(tools.clock, () => (this.#mine ? this.#tellPresent() : this.#correct()));
     const { agent, method } = target;
-    // A fallback of an open breaker is not the agent that must know.
+    // A reply from a fallback agent does not count, because this particular agent needs the value.
     this.#notifier = new AgentNotifier(tools, { agent, method, acceptsFallback: false, ...pauses }, this);
   }
 
@@ -77,7 +77,7 @@ export class AgentTeller implements Outbox {
     return this.#queue.length;
   }
 
-  /** Why the notice that waits has not got through so far; undefined when nothing failed. */
+  /** The last delivery failure of the pending notice, or undefined if there was none. */
   get trouble(): string | undefined {
     return this.#lastFailure;
   }
@@ -96,15 +96,15 @@ export class AgentTeller implements Outbox {
     return this.#sent;
   }
 
-  /** The agent was sent this before it went out of sight. */
+  /** Restores the last notice that the agent was sent before it departed. */
   remember(sent: News): void {
     this.#sent ??= sent;
     this.#lookLater();
   }
 
   /**
-   * Makes the agent this node's to tell. What others told it is not known here, so it is told what is present. `before`: by another node, whose last notice may
-   * still be in flight though that node is gone; so it is told once more a while later.
+   * Assigns the agent to this node, and sends it the current value. If another node was assigned `before`, its last
+   * notice may still be in flight, so the value is sent once more a little later.
    */
   takeOver(before: 'another' | 'nobody'): void {
     this.#mine = true;
@@ -121,7 +121,7 @@ export class AgentTeller implements Outbox {
     this.#lookLater();
   }
 
-  /** Settles when the agent has acknowledged; tries at once, whatever failed before. The function returned ends the waiting. */
+  /** Sends a notice without backoff, and calls `settle` with the outcome. Returns a function that cancels the wait. */
   wait(news: News, settle: Settle): () => void {
     if (this.#givenUp !== undefined) {
       settle(this.#givenUp);
@@ -195,9 +195,9 @@ export class AgentTeller implements Outbox {
     this.#look.set(this.#tools.clock.now() + lookAgainMs);
   }
 
-  /** Tells what is present when that is not what was sent last; and looks again after that. */
+  /** Sends the current value if it differs from the last one sent. That notice is then checked in turn. */
   #correct(): void {
-    // What is still to be sent, or is in flight, comes by here when it has ended.
+    // A pending or in-flight notice schedules another check when it ends.
     if (this.#notifier.isCalling || this.#queue.length > 0) return;
     const present = this.#target.present();
     const isTrue = present?.agreed === this.#sent?.agreed && Object.is(present?.value, this.#sent?.value);

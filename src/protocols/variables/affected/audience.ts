@@ -1,7 +1,7 @@
 /**
- * How the agents that a variable affects hear of it: matching agents are watched, and each has a teller of its own.
+ * Notifies the agents that a variable affects. It watches the matching agents, and keeps an `AgentTeller` for each.
  *
- * Every node with the definition has an audience and tells it each change it sees. One of these nodes tells an agent.
+ * Every node that defines the variable has an audience, which receives each change. One node notifies each agent.
  */
 import type { Criteria } from '../../../crdt/registry-criteria.ts';
 import type { AgentRecord } from '../../../crdt/registry-record.ts';
@@ -23,18 +23,18 @@ export interface AudienceTools extends TellerTools {
 }
 
 export interface AudienceOptions {
-  /** Of the variable. */
+  /** The name of the variable. */
   readonly name: string;
   readonly affects: AffectedAgents;
-  /** Live nodes that have the definition, this one included while it does. Read anew whenever it matters. */
+  /** Returns the live nodes that currently have the definition, possibly including this one. */
   readonly definers: () => readonly NodeId[];
-  /** What an agent that has just appeared, or was taken over from another node, is told. Undefined: nothing has been set yet, so nothing is told. */
+  /** Returns the value to send to a new agent, or to one taken over from another node. Undefined if never set. */
   readonly present: () => News | undefined;
 }
 
 export type Acknowledgements = Pick<VariableWrite<unknown>, 'acknowledged' | 'unacknowledged'>;
 
-/** Agents that are gone and may come back, of which it is remembered what they were told. */
+/** The maximum number of departed agents for which the last notice is kept, in case they return. */
 const maxRemembered = 1_000;
 
 const cancelled = 'the wait was cancelled';
@@ -46,7 +46,7 @@ interface Listener {
   readonly teller: AgentTeller;
 }
 
-/** After a failure. Milliseconds. */
+/** The delay before a failed registry watch is restarted, in milliseconds. */
 const againMs = 1_000;
 
 export class Audience {
@@ -54,11 +54,11 @@ export class Audience {
   readonly #options: AudienceOptions;
   readonly #affected: Affected;
   readonly #agents = new Map<AgentId, Listener>();
-  /** What agents that have gone out of sight were sent last: it may still reach them, and be out of date when they are back. */
+  /** The last notice sent to each departed agent. It may still arrive, and be stale when the agent returns. */
   readonly #remembered = new Map<AgentId, News>();
   readonly #over = new AbortController();
 
-  /** Begins to tell at once: agents that are there now hear what is present. Throws `INVALID_CRITERIA`. */
+  /** Sends the current value to the matching agents, and starts watching for more. Throws `INVALID_CRITERIA`. */
   constructor(tools: AudienceTools, options: AudienceOptions) {
     this.#tools = tools;
     this.#options = options;
@@ -72,14 +72,16 @@ export class Audience {
     void this.#follow(events);
   }
 
-  /** The value has changed: tells the agents that are this node's to tell, in order, at least once, behind. Never throws. */
+  /** Sends a change to the agents assigned to this node: in the background, in order, at least once. Never throws. */
   tell(news: News): void {
     for (const { teller } of this.#agents.values()) if (teller.mine) teller.tell(news);
   }
 
   /**
-   * Tells all matching agents, wherever they are and whichever node tells them, and resolves with those that acknowledged it: when all have, when the time is up, or when
-   * `signal` aborts. Never rejects. An agent that matches only later is told behind, and is not on the list; one that was named by its id and is not registered is, as not having acknowledged.
+   * Notifies all matching agents, including those assigned to other nodes. Resolves with the acknowledgements when all
+   * agents have replied, the timeout expires, or `signal` aborts. Never rejects.
+   * An agent that starts matching later is notified in the background and is not listed.
+   * An agent that is named by id but not registered is listed as unacknowledged.
    */
   tellAndWait(
     news: News,
@@ -126,20 +128,20 @@ export class Audience {
     });
   }
 
-  /** What `definers` returns has changed: some agents may be this node's to tell from now on, or not any more. */
+  /** Reassigns the agents after the result of `definers` has changed. */
   definersChanged(): void {
     const definers = this.#options.definers();
     for (const [id, agent] of this.#agents) this.#assign(id, agent, definers, 'another');
   }
 
-  /** `affected`: agents known here that match. `untold`: notices of this node that were not yet acknowledged. */
+  /** Returns the number of matching agents (`affected`), and of this node's unacknowledged notices (`untold`). */
   status(): { readonly affected: number; readonly untold: number } {
     let untold = 0;
     for (const { teller } of this.#agents.values()) untold += teller.waiting;
     return { affected: this.#agents.size, untold };
   }
 
-  /** What was not told yet is not told by this node any more. */
+  /** Stops notifying, and drops all pending notices. */
   stop(): void {
     this.#over.abort();
     for (const { teller } of this.#agents.values()) teller.stop(stopped);
@@ -167,14 +169,14 @@ export class Audience {
     this.#begin();
   }
 
-  /** Meets the agents that are there by now, also those that the watch has not come to yet. */
+  /** Adds all agents that match now, including those that the watch has not reported yet. */
   #meetAll(): void {
     if (this.#over.signal.aborted) return;
     try {
       const definers = this.#options.definers();
       for (const record of this.#tools.registry.query(this.#affected.criteria)) this.#meet(record, definers);
     } catch (error) {
-      // A mesh that is stopping answers no questions; those known so far are still told.
+      // A stopping mesh rejects queries. The agents known so far are still notified.
       if (!(error instanceof QuorateError && error.code === 'STOPPED')) throw error;
     }
   }
@@ -196,7 +198,7 @@ export class Audience {
 
   #part({ id, node, claimedAt }: AgentRecord<unknown>, reason: string): void {
     const known = this.#agents.get(id);
-    // What was met since is another life of the agent.
+    // Ignore the event if the agent has registered again since.
     if (known === undefined || known.node !== node || known.claimedAt !== claimedAt) return;
     this.#end(id, known, `it is gone (${reason})`);
   }
@@ -230,8 +232,8 @@ export interface Affected {
 }
 
 /**
- * The three ways to say it as one. A list of ids, the empty one as well, means these ids; an object with `agents` may name a method; all else is criteria, which the registry
- * checks. Throws `INVALID_ARGUMENT`.
+ * Normalizes the three forms of `affects`: a list of ids (possibly empty), an object with `agents` and an optional
+ * method, or criteria, which the registry validates. Throws `INVALID_ARGUMENT`.
  */
 export function affectedAgents(affects: AffectedAgents): Affected {
   const { agents, method = defaultMethod } = hasMethod(affects) ? affects : { agents: affects };
@@ -252,8 +254,9 @@ function asked(agents: readonly string[] | Criteria): Pick<Affected, 'criteria' 
 }
 
 /**
- * Returns the node that tells an agent: the agent's own, if that defines the variable, since nothing comes between the two; otherwise the agent's owner
- * among the definers. While nodes know different definers, two may tell the agent, and the one that remains tells it again.
+ * Returns the node that notifies an agent: the agent's own node if it defines the variable, which avoids the network,
+ * and otherwise the agent's owner among the definers. While views of the definers differ, two nodes may notify the
+ * agent. The one that remains responsible then notifies it again.
  */
 export function tellerOf(agent: AgentId, home: NodeId, definers: readonly NodeId[]): NodeId | undefined {
   return definers.includes(home) ? home : ownerOf(agent, definers);

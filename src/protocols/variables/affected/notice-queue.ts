@@ -1,12 +1,15 @@
 /**
- * What one agent is still to be told of one variable. Pure.
+ * The pending notices of one variable for one agent. Pure.
  *
- * Intuition: a queue from which the head is taken only when the agent has acknowledged it; so each notice comes in order and at least once. Two kinds share
- * it, so that they cannot overtake each other: what this node tells because the agent is its to tell (`owed`), and what a caller waits for
- * (`waiters`) though another node may tell it as well. A notice that is neither any more is dropped.
+ * The head is removed only when the agent acknowledges it, so notices arrive in order and at least once. Two kinds of
+ * notice share the queue, so that neither overtakes the other: those that this node sends because the agent is assigned
+ * to it (`owed`), and those that a caller waits for (`waiters`). A notice that is no longer either is dropped.
  *
- * Invariants: versions strictly rise in the order of the queue, over its whole life; at most `limit` notices wait; each notice pushed out for
- * want of room is counted in `skipped` of the one after it; every waiter is settled once. A notice in flight does not change and is not pushed out.
+ * Invariants:
+ * - Versions strictly increase over the lifetime of the queue.
+ * - At most `limit` notices are pending. Each evicted notice is counted in `skipped` of the next one.
+ * - Every waiter is settled once.
+ * - A notice in flight is neither changed nor evicted.
  */
 import type { Value } from '../../../value.ts';
 import type { VariableNotice } from '../variables.ts';
@@ -14,11 +17,11 @@ import type { VariableNotice } from '../variables.ts';
 export interface News {
   readonly value: Value;
   readonly agreed: boolean;
-  /** Of an agreed value: the hybrid logical stamp of its agreement (`Agreed.at`). An agent is told of one agreement once, whichever node brings it. */
+  /** The timestamp of the agreement (`Agreed.at`), if the value is agreed. Used to deduplicate notices. */
   readonly at?: number | undefined;
 }
 
-/** Told once: undefined when the agent acknowledged, otherwise why not. */
+/** Called once: with undefined if the agent acknowledged, and otherwise with the reason. */
 export type Settle = (reason: string | undefined) => void;
 
 interface Entry {
@@ -35,10 +38,10 @@ export class NoticeQueue {
   readonly #limit: number;
   #entries: Entry[] = [];
   #sending = false;
-  /** What was queued last, as long as no other node can have told the agent anything since. */
+  /** The last queued entry. Cleared when another node may have notified the agent since. */
   #last: Entry | undefined;
   #version = 0;
-  /** Skipped when nothing was queued after it. */
+  /** The number of skipped notices to report in the next queued notice. */
   #skipped = 0;
 
   constructor(variable: string, limit: number) {
@@ -50,14 +53,14 @@ export class NoticeQueue {
     return this.#entries.length;
   }
 
-  /** Queues news that this node owes. The agreement that was queued last is not queued again. */
+  /** Queues a notice that this node owes, unless it repeats the last queued agreement. */
   tell(news: News, stamp: number): void {
     const same = this.#sameAgreement(news);
     if (same === undefined) this.#push(news, stamp, true);
     else if (same.state === 'waiting') same.owed = true;
   }
 
-  /** Queues news for a caller that waits. The function returned ends the waiting without settling; what is not owed is then dropped. */
+  /** Queues a notice for a waiting caller. Returns a function that cancels the wait, and drops it unless it is owed. */
   wait(news: News, stamp: number, settle: Settle): () => void {
     const same = this.#sameAgreement(news);
     if (same?.state === 'acknowledged') {
@@ -73,7 +76,7 @@ export class NoticeQueue {
     };
   }
 
-  /** Returns the notice whose turn it is, from now on in flight; undefined when the queue is empty, or one is in flight already. */
+  /** Marks the head as in flight and returns it. Returns undefined if the queue is empty or a notice is in flight. */
   begin(): { readonly news: News; readonly notice: VariableNotice } | undefined {
     const head = this.#entries[0];
     if (head === undefined || this.#sending) return undefined;
@@ -89,20 +92,20 @@ export class NoticeQueue {
     if (head !== undefined) settleAll(head, 'acknowledged', undefined);
   }
 
-  /** The notice in flight did not arrive. It stays the head as long as it is wanted. */
+  /** Records that the notice in flight failed. It remains the head while it is owed or awaited. */
   failed(): void {
     this.#sending = false;
     const head = this.#entries[0];
     if (head !== undefined) this.#dropIfUnwanted(head);
   }
 
-  /** The notice in flight is given up, and counts as skipped. */
+  /** Abandons the notice in flight, and counts it as skipped. */
   skip(reason: string): void {
     this.#sending = false;
     this.#pushOut(0, reason);
   }
 
-  /** Another node tells the agent from now on: only notices that a caller here waits for stay. */
+  /** Hands the agent over to another node. Keeps only the notices that a local caller waits for. */
   release(): void {
     this.#last = undefined;
     for (const entry of [...this.#entries]) {
@@ -150,7 +153,7 @@ export class NoticeQueue {
     settleAll(out, 'dropped', reason);
   }
 
-  /** What is missing before the notice at `index` is counted there, or in the one that comes. */
+  /** Adds `count` skipped notices to the notice at `index`, or to the next one queued. */
   #countSkipped(index: number, count: number): void {
     const next = this.#entries[index];
     if (next === undefined) this.#skipped += count;

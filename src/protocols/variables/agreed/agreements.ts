@@ -1,41 +1,41 @@
 /**
- * Values that the validators have put in order (`sync: 'strong'`, `coordinate`), and how they are stored in the ordered map. Any member can write
- * there, so they are read as hostile input.
+ * Values agreed through the validators (`sync: 'strong'`, `coordinate`), and their format in the ordered map.
+ * Any member can write to that map, so entries are untrusted input.
  */
 import * as v from 'valibot';
 import type { Value } from '../../../value.ts';
 
 export interface AgreedDefinition {
   readonly version: number;
-  /** Short digest of what nodes compare of a definition; 1 to 64 characters. */
+  /** The digest of the definition's facts; 1 to 64 characters. */
   readonly digest: string;
 }
 
 export interface Proposal {
   readonly value: Value;
   readonly definition: AgreedDefinition;
-  /** Hybrid logical stamp of the proposer: contributions up to it count no more. */
+  /** The proposer's hybrid logical timestamp. Contributions up to this time no longer count. */
   readonly at: number;
-  /** Only if this is the version agreed on last; 0: only if nothing is. Undefined: whatever was agreed on before. */
+  /** The expected current version, or 0 if no agreement may exist. If undefined, the proposal is unconditional. */
   readonly ifVersion?: number | undefined;
 }
 
-/** Well-formed, with a stamp that is not too far ahead; whether the value is in bounds is its reader's to check. */
+/** A well-formed agreement whose timestamp is not too far ahead. The reader must still validate the value. */
 export interface Agreed {
   readonly value: Value;
   readonly definition: AgreedDefinition;
   readonly at: number;
-  /** Rises with every agreement on this name; never 0. */
+  /** Increases with every agreement on this name. Never 0. */
   readonly version: number;
 }
 
 export interface AgreementListener {
   /**
-   * Does it fit the definition here (digest, version, bounds)? One that does not is void, which is as if nothing were agreed on. Pure; also asked by `propose`, for what it
-   * meets in its place.
+   * Reports whether the agreement matches the local definition (digest, version, bounds). If not, it is void.
+   * Must be pure. `propose` also calls it for an entry that makes its compare-and-set fail.
    */
   accepts(agreed: Agreed): boolean;
-  /** What is agreed on from now on, in order, never twice; undefined when it was void or deleted. Not told while nothing has ever been agreed on. */
+  /** Receives each new agreement once, in order. Receives undefined if an agreement is deleted or becomes void. */
   onAgreed(agreed: Agreed | undefined): void;
 }
 
@@ -53,11 +53,11 @@ export function toEntry({ value, definition, at }: Proposal): Value {
   return { d: definition.version, k: definition.digest, at, v: value };
 }
 
-/** Returns undefined when it is malformed. `version` is the map's. */
+/** Parses a map entry with the given version. Returns undefined if it is malformed. */
 export function fromEntry(entry: Value, version: number): Agreed | undefined {
   const parsed = v.safeParse(entrySchema, entry);
   if (!parsed.success) return undefined;
   const { d, k, at, v: value } = parsed.output;
-  // The map holds nothing but values.
+  // The map can hold only values of type `Value`.
   return { value: value as Value, definition: { version: d, digest: k }, at, version };
 }

@@ -1,12 +1,12 @@
 /**
- * Agreements as entries of one ordered map, `quorate/variables`: a proposal is one ordered command, a compare-and-set on the entry of the name, and what is
- * agreed on is heard by watching the map.
+ * Stores agreed values in the ordered map `quorate/variables`. A proposal is one ordered command: a set or
+ * compare-and-set on the variable's entry. Nodes learn agreed values by watching the map.
  *
- * The validators see to the order, not to the content: any member may write that map. What is no agreement, or does not fit the definition here, is
- * void: as if there were none, also for `ifVersion`. So nodes with the same definition have the same agreement whenever they joined, and an entry
- * that makes no sense blocks no node.
+ * The validators guarantee order, not content: any member may write to the map. An entry that is malformed or does not
+ * match the local definition is void, and is treated as absent, even for `ifVersion`. So nodes with the same definition
+ * see the same agreement whenever they joined, and an invalid entry blocks no node.
  *
- * One watch for all names, since each watch asks the validators now and then whether it has missed something; none while no name is followed.
+ * All names share one watch, because each watch polls the validators periodically. It runs only while it is needed.
  */
 import type { Clock, Timer } from '../../../clock.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../errors.ts';
@@ -19,22 +19,22 @@ import { type Agreed, type AgreementListener, fromEntry, type Proposal, toEntry 
 
 export const agreementsMap = 'quorate/variables';
 
-/** Between attempts to read or watch, milliseconds. */
+/** The delay before a read or watch is retried, in milliseconds. */
 const retryMs = 1_000;
-/** Void entries that one proposal puts aside, at most: each is one more command, and a malicious member may write them as fast. */
+/** How many void entries one proposal tries to replace. Bounded, because a malicious member can keep writing them. */
 const maxPutAside = 3;
 
 export interface MapAgreementsTools {
   readonly coordination: Pick<Atoms, 'map'>;
   readonly clock: Clock;
-  /** Refuses stamps that are too far ahead. */
+  /** Rejects timestamps that are too far ahead. */
   readonly hlc: Pick<HybridClock, 'observe'>;
   readonly onError: (error: unknown, where: string) => void;
 }
 
 interface Followed {
   readonly listener: AgreementListener;
-  /** Version of the last change heard of, void ones included; 0 before the first. */
+  /** The version of the last change received, even if void. 0 before the first. */
   heard: number;
   agreed: Agreed | undefined;
   retry: Timer | undefined;
@@ -44,7 +44,7 @@ export class MapAgreements {
   readonly #tools: MapAgreementsTools;
   readonly #map: StrongMap<Value>;
   readonly #followed = new Map<string, Followed>();
-  /** Aborting it ends the watch. Undefined while there is none. */
+  /** Aborts the watch. Undefined while no watch is running. */
   #watch: AbortController | undefined;
   #restart: Timer | undefined;
   #stopped = false;
@@ -55,8 +55,9 @@ export class MapAgreements {
   }
 
   /**
-   * One ordered command. When it resolves, the listener of the name here has been told of it. Throws `CONFLICT` (`data.actual`: the version it met),
-   * `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`, `PAYLOAD_TOO_LARGE`, `LIMIT_EXCEEDED`, `STOPPED`, or the reason of `signal`.
+   * Proposes a value with one ordered command. The local listener is notified before the promise resolves.
+   * Throws `CONFLICT` (`data.actual` is the current version), `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`,
+   * `PAYLOAD_TOO_LARGE`, `LIMIT_EXCEEDED`, `STOPPED`, or the reason of `signal`.
    */
   async propose(name: string, proposal: Proposal, options?: OrderingOptions): Promise<{ readonly version: number }> {
     const { ifVersion, value, definition, at } = proposal;
@@ -69,7 +70,7 @@ export class MapAgreements {
     return { version };
   }
 
-  /** Hears what is agreed on under the name, beginning with what is already; one listener per name. It outlasts times without validators. */
+  /** Subscribes to a name's agreements, starting with the current one. One listener per name. Survives outages. */
   follow(name: string, listener: AgreementListener): () => void {
     if (this.#stopped) throw stopped();
     if (this.#followed.has(name)) {
@@ -78,7 +79,7 @@ export class MapAgreements {
     const followed: Followed = { listener, heard: 0, agreed: undefined, retry: undefined };
     this.#followed.set(name, followed);
     if (this.#watch === undefined) this.#startWatch();
-    // The watch has already passed what was there before this name was followed.
+    // The running watch has already skipped this name's current entry, so read it.
     else void this.#read(name, followed);
     return () => this.#unfollow(name, followed);
   }
@@ -88,7 +89,7 @@ export class MapAgreements {
     for (const [name, followed] of [...this.#followed]) this.#unfollow(name, followed);
   }
 
-  /** One command, unless what it meets is void and the caller expects nothing there. */
+  /** Performs the compare-and-set. If the caller expects no entry and finds a void one, it tries to replace that. */
   async #swap(
     name: string,
     ifVersion: number,
@@ -109,7 +110,7 @@ export class MapAgreements {
   #isVoid(name: string, version: number, value: Value, proposal: Proposal): boolean {
     const met = fromEntry(value, version);
     if (met === undefined || !this.#tools.hlc.observe(met.at)) return true;
-    // Nodes that are ahead of this one understand what it cannot judge.
+    // This node cannot validate an entry of a newer definition, so it must not treat it as void.
     if (met.definition.version > proposal.definition.version) return false;
     const listener = this.#followed.get(name)?.listener;
     return listener !== undefined && !this.#accepts(name, listener, met);
@@ -128,7 +129,7 @@ export class MapAgreements {
     try {
       for await (const change of this.#map.watch({ signal })) this.#onChange(change);
     } catch (error) {
-      // It outlasts what passes; so this is a mesh that stops, or something that this version does not understand.
+      // The watch retries transient errors itself, so either the mesh is stopping or the error is unexpected.
       if (!signal.aborted && !isQuorateError(error, 'STOPPED')) this.#tools.onError(error, 'agreements on variables');
     }
     if (signal.aborted || this.#stopped) return;
@@ -140,7 +141,7 @@ export class MapAgreements {
     if (this.#followed.has(key)) this.#hear(key, version, deleted ? undefined : this.#parse(change.value, version));
   }
 
-  /** Reads one name that was not followed while the watch came by. */
+  /** Reads the current entry of a name that was followed after the watch started. */
   async #read(name: string, followed: Followed): Promise<void> {
     try {
       const found = await this.#map.get(name);

@@ -1,11 +1,11 @@
-/** One of a list of texts; true or false. */
+/** The kinds `choice` (one of a list of strings) and `boolean`. */
 import * as v from 'valibot';
 import { custom } from '../../../arguments.ts';
 import { QuorateError } from '../../../errors.ts';
 import type { ChoiceOptions, VariableOptions } from '../variable-options.ts';
 import type { Kind, KindDefinition } from './kind.ts';
 
-/** Guess: models, strategies and regions are tens. */
+/** A generous guess: typical lists of models, strategies or regions have tens of items. */
 const maxChoices = 1_000;
 const maxChoiceLength = 256;
 

@@ -1,8 +1,8 @@
 /**
- * Structured values, checked by a Standard Schema and by conditions across fields.
+ * Structured values, validated by a Standard Schema and by constraints across fields.
  *
- * A schema may transform what it is given, but must leave what it returned as it is: what one node takes, every other checks again.
- * Schemas and conditions are code, so nodes compare no more than the names of the conditions; where the code differs, a value may count on one node only.
+ * A schema may transform its input, but must leave its own output unchanged, because every other node validates the
+ * value again. Nodes compare only the names of constraints. If the code differs, a value may count on some nodes only.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
@@ -15,7 +15,7 @@ import { pathOf } from '../../../schema-issues.ts';
 import type { CompositeOptions } from '../variable-options.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
 
-/** Half of what an entry may take, so that the rest of a contribution fits as well. */
+/** Half of the maximum entry size, which leaves room for the rest of a contribution. */
 const maxCompositeBytes = 16 * 1024;
 const maxIssues = 10;
 const maxConstraints = 100;
@@ -59,7 +59,7 @@ export class CompositeKind<S extends StandardSchemaV1> implements Kind<StandardS
   accept(value: unknown): StandardSchemaV1.InferOutput<S> {
     const validated = this.#validate(value);
     if (!validated.ok) throw this.#refused([validated.reason]);
-    // A copy, as others will read it: what the caller does to its object later changes nothing here.
+    // Use a decoded copy, as other nodes will, so that later changes to the caller's object have no effect.
     const bytes = encodeValue(validated.value);
     if (bytes.length > maxCompositeBytes) {
       throw new QuorateError(

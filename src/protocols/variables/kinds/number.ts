@@ -1,11 +1,11 @@
 /**
- * Numbers between two bounds, on a grid or not.
+ * Numbers between two bounds, optionally on a grid of steps.
  *
- * Intuition: a number is on the grid when taking it there once more changes nothing. Taking it there is one expression, the same on every
- * node, so what one node takes the others find allowed, bit for bit.
+ * A number is on the grid if snapping it to the grid does not change it. All nodes snap with the same expression, so
+ * a value accepted on one node is valid on all, bit for bit.
  *
- * Invariant: `snap(snap(x)) === snap(x)`, in spite of rounding: a step is no finer than 2^-45 of the largest bound, so a grid point that
- * was rounded to 15 digits is still nearest to itself.
+ * Invariant: `snap(snap(x)) === snap(x)` despite rounding. A step is at least 2^-45 of the largest bound, so a grid
+ * point rounded to 15 digits still snaps to itself.
  */
 import * as v from 'valibot';
 import { oneOf, type Problems } from '../../../arguments.ts';
@@ -14,10 +14,10 @@ import type { NumberOptions } from '../variable-options.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
 
 const finestStep = 2 ** -45;
-/** Off the grid by less than this share of a step is rounding, not another value. */
+/** A distance from the grid below this fraction of a step is treated as a rounding error. */
 const tolerance = 1e-9;
 
-/** Further from zero integers have no grid as fine as 1. */
+/** Beyond this magnitude, a step of 1 would be finer than `finestStep` allows. */
 const maxInteger = 2 ** 45;
 
 const finite = v.pipe(v.number('must be a finite number'), v.finite('must be a finite number'));
@@ -58,9 +58,9 @@ export class NumberKind implements Kind<number> {
   readonly #variable: string;
   readonly #min: number;
   readonly #max: number;
-  /** Undefined: any number between the bounds. */
+  /** Undefined if any number between the bounds is allowed. */
   readonly #step: number | undefined;
-  /** Number of the last point of the grid. */
+  /** The index of the last grid point. */
   readonly #lastPoint: number;
   readonly #isWhole: boolean;
   readonly #outOfRange: 'clamp' | 'reject' | 'wrap';
@@ -96,7 +96,7 @@ export class NumberKind implements Kind<number> {
   check(value: unknown): Checked<number> {
     if (typeof value !== 'number') return { ok: false, reason: 'not a number' };
     if (!(value >= this.#min && value <= this.#max)) return { ok: false, reason: 'out of range' };
-    // Also refuses a negative zero, which `snap` never gives.
+    // This also rejects negative zero, which `snap` never returns.
     if (!Object.is(this.#snap(value), value)) return { ok: false, reason: 'off the grid of `step`' };
     return { ok: true, value };
   }
@@ -123,7 +123,7 @@ export class NumberKind implements Kind<number> {
   #wrapped(value: number): number {
     const [min, max] = [this.#min, this.#max];
     if (value >= min && value <= max) return value;
-    // Of an angle both ends are the same direction; of an hour the last is followed by the first.
+    // For a float, min and max are the same point, as with angles. For an integer, min follows max, as with hours.
     const turn = this.name === 'integer' ? (this.#lastPoint + 1) * (this.#step as number) : max - min;
     const past = (value - min) % turn;
     return min + (past < 0 ? past + turn : past);

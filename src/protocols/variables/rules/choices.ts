@@ -1,10 +1,10 @@
-/** Rules that pick one of the values that were contributed, of any kind. */
+/** Rules that pick one of the contributed values. They work for every kind. */
 import type { Contribution } from '../variable-options.ts';
 import { meritsOf, type Rule, sharesOf } from './rule.ts';
 
 export type KeyOf<T> = (value: T) => string | number | boolean;
 
-/** The contribution made last; of two at once, that of the greater node id. Those without weight only when none has any. */
+/** Picks the latest contribution; the greater node id breaks ties. Zero weights count only if all weights are zero. */
 export function lastWriter<T>(): Rule<T> {
   return {
     name: 'lastWriter',
@@ -15,7 +15,7 @@ export function lastWriter<T>(): Rule<T> {
   };
 }
 
-/** `contributions`: at least one, ordered by node id. */
+/** Returns the latest contribution. `contributions` must be non-empty and ordered by node id. */
 export function latest<T>(contributions: readonly Contribution<T>[]): Contribution<T> {
   let last: Contribution<T> | undefined;
   for (const one of contributions) {
@@ -30,7 +30,7 @@ export interface Score<T> {
   readonly score: number;
 }
 
-/** The value with the most merit behind it; of equals the default, or else the first by key. */
+/** Picks the value with the highest total merit. Ties go to the default, and otherwise to the smallest key. */
 export function majority<T>(keyOf: KeyOf<T>, fallback: T): Rule<T> {
   return {
     name: 'majority',
@@ -60,7 +60,7 @@ export function scores<T>(
   return byKey;
 }
 
-/** The greatest of the scores, which must not be empty. */
+/** Returns the highest score. `byKey` must not be empty. */
 export function best<T>(
   byKey: ReadonlyMap<string | number | boolean, Score<T>>,
   keyOf: KeyOf<T>,

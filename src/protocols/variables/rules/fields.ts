@@ -1,7 +1,7 @@
 /**
- * A rule for each top-level field of structured values, resolved separately: the temperature by its median, the model by majority.
+ * Resolves each top-level field of a structured value with its own rule, such as a median for the temperature.
  *
- * Every contribution is allowed as a whole, but what is put together from several need not be: then the latest contribution is taken as it is.
+ * A combination of fields from several valid contributions may be invalid. The latest contribution is then used.
  */
 import type { Value } from '../../../value.ts';
 import type { Checked } from '../kinds/kind.ts';
@@ -51,7 +51,7 @@ export function byFields<T>({ fields, check, keyOf }: FieldsOptions<T>): Rule<T>
   };
 }
 
-/** Contributions without the field, or without a number where the rule needs one, have no say in it; undefined when none has. */
+/** Resolves one field, ignoring contributions that lack it or have the wrong type. Undefined if none is left. */
 function resolveField<T>(
   name: string,
   rule: BuiltInRule,
@@ -71,7 +71,7 @@ function resolveField<T>(
   return { of, resolution: pick.resolve(of) };
 }
 
-/** A contribution's share of the whole is the mean of its shares of the fields. */
+/** Returns each contribution's overall share: the mean of its shares of the fields. */
 function meanShares<T>(
   contributions: readonly Contribution<T>[],
   parts: readonly { readonly of: readonly Contribution<Value>[]; readonly resolution: Resolution<Value> }[],

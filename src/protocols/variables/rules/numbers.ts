@@ -1,22 +1,22 @@
 /**
- * Rules for numbers: the mean of all, extremes, the median, and the mean of the middle.
+ * Rules for numbers: weighted mean, extremes, median and trimmed mean.
  *
- * Intuition: a value at the end of a sorted row is cut off or passed over, however far out it lies. So liars with less than half of
- * the weight cannot move the median past the honest values, nor with less than a quarter the trimmed mean (Yin et al., "Byzantine-Robust
- * Distributed Learning", ICML 2018, for one dimension); at an extreme one liar is enough.
+ * The last two ignore outliers. Malicious nodes cannot move the median outside the honest values with less than half
+ * of the weight, nor the trimmed mean with less than a quarter (Yin et al., "Byzantine-Robust Distributed Learning",
+ * ICML 2018, for one dimension). One malicious node is enough to control an extreme.
  */
 import { meanOf, medianOf, middle, weightsOf } from '../../../weighted.ts';
 import type { Contribution } from '../variable-options.ts';
 import { meritsOf, type Resolution, type Rule, sharesOf } from './rule.ts';
 
-/** Cut from each end by `trimmedMean`, as a share of the weight. */
+/** The fraction of the weight that `trimmedMean` cuts from each end. */
 const trimmedShare = 0.25;
 
 export const max: Rule<number> = { name: 'max', resolve: (contributions) => extreme(contributions, (a, b) => a > b) };
 
 export const min: Rule<number> = { name: 'min', resolve: (contributions) => extreme(contributions, (a, b) => a < b) };
 
-/** By weight; between two middles their mean. */
+/** The weighted median. If it falls between two values, their mean. */
 export const median: Rule<number> = {
   name: 'median',
   resolve(contributions) {
@@ -35,7 +35,7 @@ export const trimmedMean: Rule<number> = {
   },
 };
 
-/** Contributions without weight are passed over, unless none has any. */
+/** Returns the extreme value. Contributions with zero weight are ignored, unless all weights are zero. */
 function extreme(
   contributions: readonly Contribution<number>[],
   isBeyond: (a: number, b: number) => boolean,
@@ -52,7 +52,7 @@ function extreme(
   };
 }
 
-/** Every contribution pulls in proportion to its merit, a liar's too. */
+/** The mean weighted by merit. It offers no protection against malicious nodes. */
 export const weightedAverageByPerformance: Rule<number> = {
   name: 'weightedAverageByPerformance',
   resolve(contributions) {

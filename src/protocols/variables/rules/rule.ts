@@ -1,27 +1,27 @@
 /**
- * Rules: what the contributions of all mean together. Each is a pure function of the set of contributions, the same on every node that
- * holds the same ones; none depends on the order in which they came.
+ * A rule combines the contributions of all nodes into one value. It is a pure function of the set of contributions,
+ * so all nodes with the same set get the same value, regardless of arrival order.
  */
 import { sum, weightsOf } from '../../../weighted.ts';
 import type { Contribution } from '../variable-options.ts';
 
-/** What a rule came to, and how much of it is each contribution's doing: 0 to 1, in their order, 1 in sum. */
+/** A rule's result, and each contribution's share in it. The shares are in input order and sum to 1. */
 export interface Resolution<T> {
   readonly value: T;
-  /** Worked out only when the value is to be explained. */
+  /** Computed lazily, for `explain`. */
   readonly shares: () => readonly number[];
 }
 
 export interface Rule<T> {
   /** Compared between nodes. */
   readonly name: string;
-  /** `contributions`: at least one, ordered by node id. */
+  /** `contributions` is non-empty and ordered by node id. */
   resolve(contributions: readonly Contribution<T>[]): Resolution<T>;
 }
 
 /**
- * `weight` × `performance`, never all zero. A contribution without a report counts as the median of those reported (1 when there is none): a
- * newcomer is neither trusted above the others nor shut out.
+ * Returns each contribution's merit, `weight` × `performance`. The merits are never all zero. A missing performance
+ * counts as the median of the reported ones (1 if there are none), so a newcomer is neither favoured nor excluded.
  */
 export function meritsOf<T>(contributions: readonly Contribution<T>[]): number[] {
   const reported: number[] = [];

@@ -1,4 +1,4 @@
-/** The rule that a definition asks for, with its result brought among the allowed values. */
+/** Selects the rule for a definition, and keeps its results within the allowed values. */
 import { encodeValue } from '../../../codec.ts';
 import { ignorePromise } from '../../../emitter.ts';
 import type { Value } from '../../../value.ts';
@@ -15,7 +15,7 @@ export type RuleChoice<T> = BuiltInRule | CustomRule<T> | FieldRules | undefined
 const maxRuleNameLength = 128;
 const maxFields = 100;
 
-/** The choice must be without problems (`ruleProblem`). `onFault` is told of each failure of a rule of the application. */
+/** Returns the rule for `choice`, which must have passed `ruleProblem`. `onFault` receives failures of custom rules. */
 export function selectRule<T>(
   kind: Kind<T>,
   fallback: T,
@@ -32,11 +32,11 @@ export function selectRule<T>(
   }
   if (chosen === 'lastWriter') return lastWriter();
   if (chosen === 'majority') return majority((value) => kind.keyOf(value), fallback);
-  // Only numbers get here: `ruleProblem` has refused the others.
+  // Only numeric kinds reach this point; `ruleProblem` has rejected the others.
   return fitted(kind, numberRules[chosen] as unknown as Rule<T>);
 }
 
-/** Says why this kind cannot have the rule; undefined when it can. */
+/** Returns why the rule is invalid for this kind, or undefined if it is valid. */
 export function ruleProblem(kind: VariableKind, choice: unknown): string | undefined {
   const known = builtInRules(kind);
   if (choice === undefined || known.includes(choice as string)) return undefined;
@@ -73,7 +73,7 @@ function fitted<T>(kind: Kind<T>, rule: Rule<T>): Rule<T> {
   };
 }
 
-/** What a rule of the application throws or gives out of range is replaced by the latest contribution, which is the same on every node. */
+/** Wraps a custom rule. If it throws or returns an invalid value, every node falls back to the latest contribution. */
 function guarded<T>(kind: Kind<T>, rule: CustomRule<T>, onFault: (error: unknown) => void): Rule<T> {
   return {
     name: `custom(${rule.name})`,
