@@ -1,4 +1,4 @@
-/** What pages import. Most of them join a mesh, so what that needs is loaded at once, not after the first `createMesh`. */
+/** The entry point for pages. Most pages join a mesh, so it preloads that code before the first `createMesh`. */
 import('./composition/on-site.ts').catch(() => undefined); // `createMesh` tells.
 
 export * from '../index.ts';

@@ -1,8 +1,8 @@
-/** What a page keeps in its browser, in place of files: IndexedDB. All pages of one origin share it. */
+/** A page's persistent storage, which uses IndexedDB instead of files. All pages of one origin share it. */
 import { messageOf, QuorateError } from '../errors.ts';
 
 const name = 'quorate';
-/** Values by path, and the pieces of logs by the id of the log and their number. */
+/** `values` is keyed by path. `pieces` holds the chunks of logs, keyed by log id and sequence number. */
 const stores = ['values', 'pieces'] as const;
 type Stores = Readonly<Record<(typeof stores)[number], IDBObjectStore>>;
 
@@ -11,7 +11,7 @@ export const read = (path: string): Promise<unknown> =>
 export const write = (path: string, value: unknown): Promise<void> =>
   transact(path, 'readwrite', async ({ values }) => void values.put(value, path));
 
-/** Resolves when all that `act` did is on disk. It may wait for `done` only. `path` is for messages. */
+/** Runs `act` in a transaction, and resolves once that is durable. `act` may await only `done`. `path` is for errors. */
 export async function transact<T>(path: string, mode: IDBTransactionMode, act: (on: Stores) => Promise<T>): Promise<T> {
   try {
     const transaction = await begin(mode).catch(() => begin(mode));

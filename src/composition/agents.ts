@@ -1,4 +1,4 @@
-/** Supervised agents of a mesh: over the entries that live nodes share, the registry, and what members say of their free resources. */
+/** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 import type { FormerFeed } from '../crdt/feed-file.ts';
 import type { HybridClock } from '../hlc.ts';
 import { MeshAgents } from '../protocols/agents/mesh-agents.ts';
@@ -41,7 +41,7 @@ export function agentsOver<Custom>(
   return agents;
 }
 
-/** Whether as many members are silent as live. Those whose host refused a connection have ended, and are on no side. */
+/** Reports whether at least half of the members are silent. Members that are known to have exited do not count. */
 function isSmallerSide(membership: AgentsParts['membership']): boolean {
   let balance = -(membership.missing ?? 0);
   for (const { id, state } of membership.members()) {

@@ -1,6 +1,6 @@
 /**
- * Builds every mesh: the same parts, started in the order in which they need each other and stopped in reverse.
- * What differs between one process, a member of a mesh and a simulation is the `Platform` below them.
+ * Builds a mesh. Every mode has the same parts, started in dependency order and stopped in reverse.
+ * Only the `Platform` differs between a single process, a cluster member and a simulation.
  */
 import type { FormerFeed } from '../crdt/feed-file.ts';
 import type { StoreName } from '../crdt/feeds.ts';
@@ -26,7 +26,7 @@ import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } 
 import { variablesOver } from './variables.ts';
 import { noAgents } from './zone-only.ts';
 
-/** Gives a mesh those of its parts that depend on where it runs. The methods are called once, in the order written here. */
+/** Provides the parts that depend on where the mesh runs. The methods are called once, in the order listed here. */
 export interface Platform<Custom> {
   readonly self: NodeId;
   readonly membership: Membership & {
@@ -38,15 +38,15 @@ export interface Platform<Custom> {
   entries(): PlatformEntries;
   messaging(parts: LocalMessagingOptions): LocalMessaging;
   coordination(locate: Locate): PlatformCoordination;
-  /** Resolves when this node has joined the mesh. By now every part that hears other nodes exists. */
+  /** Resolves when this node has joined the mesh. All parts that handle remote messages exist before it is called. */
   join(): Promise<void>;
-  /** What the feeds held when this node last ran. */
+  /** The contents of the feeds when this node last ran. */
   readonly former: readonly FormerFeed[];
-  /** Called once, when all parts have taken over what counts of `former`: from now on this node keeps on disk what it knows. */
+  /** Starts persisting the feeds. Called once, after all parts have restored their state from `former`. */
   keep(): void;
   /**
-   * Resolves when what was written is on disk, if this node has one, and on its way to others. Rejects with `DATA_DIR_UNUSABLE`.
-   * `gathers`: what is written often waits for up to 100 ms, and leaves with what else is written meanwhile.
+   * Resolves when all writes are on disk (if this node has one) and sent to peers. Rejects with `DATA_DIR_UNUSABLE`.
+   * With `gathers`, frequent writes wait up to 100 ms and are sent in one batch.
    */
   settled(options?: { readonly gathers?: boolean }): Promise<void>;
   /** Undefined when there are no other nodes. */
@@ -54,7 +54,7 @@ export interface Platform<Custom> {
   readonly report: PlatformReport;
 }
 
-/** What live nodes share, by store. */
+/** The shared entries, by store. */
 export interface PlatformEntries extends Readonly<Record<Extract<StoreName, 'variables' | 'counters'>, SharedEntries>> {
   stop(): void;
 }
@@ -101,7 +101,7 @@ export async function assemble<Custom>(
     onListenerError: of('registry').onError,
   });
   lifecycle.add('registry', () => registry.stop());
-  // The parts below read what all agents have in common, not the application's own metadata.
+  // The parts below use only the common fields of agents, not the application's metadata.
   const agents = registry as unknown as LocalRegistry;
   const entries = platform.entries();
   lifecycle.add('shared entries', () => entries.stop());
@@ -173,14 +173,14 @@ export async function assemble<Custom>(
   };
   const outbox = new MeshOutbox(outboxParts);
   platform.keep();
-  // First of all: its agents move to other nodes while calls still pass.
+  // Stopped before messaging, so that agents can move to other nodes while calls still work.
   lifecycle.add('agents', () => supervised.close());
   const workflows = new MeshWorkflows(coordination.tools);
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
   lifecycle.add('outbox', () => outbox.stop());
-  // It may hold what an earlier process has left.
+  // The outbox may hold items left by an earlier process.
   if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
   if (options.mode === 'hybrid') {
     const left = new LeftOutboxes({

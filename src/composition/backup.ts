@@ -1,8 +1,9 @@
 /**
- * Backups of data directories, also while their nodes run.
+ * Backs up and restores data directories. A backup can be taken while the node runs.
  *
- * What a validator has promised since the backup is lost with its disk. Should it vote again without knowing, it could contradict itself, as a malicious one does. So it only comes back where there is
- * no other validator that it could contradict. Elsewhere the node gets a new identity, and may become a validator as any new member does.
+ * A restored validator has lost the votes that it cast since the backup, and could contradict them like a malicious
+ * one. So it keeps its identity only if it is the sole validator. Otherwise it gets a new identity, and may be promoted
+ * like any new member.
  */
 import { mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
@@ -28,36 +29,37 @@ import { memoryFile } from './validator-files.ts';
 
 export interface RestoreOptions {
   /**
-   * Required if the node was a validator. `alone`: it is the only one, and continues from the state in the backup. `new`: there are others,
-   * so it gets a new identity, and decides nothing until it is made a validator.
+   * Required if the node was a validator.
+   * - `alone`: it was the only validator, and continues from the state in the backup.
+   * - `new`: there are others. It gets a new identity, and does not vote until it is made a validator.
    */
   readonly validator?: 'alone' | 'new';
 }
 
 export interface RestoredNode {
   readonly id: NodeId;
-  /** The mesh that it was in; undefined when it knew no validators there. */
+  /** The name of the node's mesh. Undefined if the node knew no validators. */
   readonly mesh: string | undefined;
-  /** Of a node with `mode: 'hybrid'`. */
+  /** The zone, for a node with `mode: 'hybrid'`. */
   readonly zone: string | undefined;
 }
 
 const restoreArguments = v.object({ validator: v.optional(oneOf('alone', 'new')) });
 const keyName = 'node.key';
-/** Not the epoch: a node that has lost it takes a higher one. */
+/** Reports whether a file is backed up. The epoch is not: a node that has lost it picks a higher one. */
 const isKept = (name: string): boolean => [keyName, feedsName].includes(name) || isGroup(name) || isOfValidator(name);
 /** A node with `mode: 'hybrid'` has a group in its zone, and may have another one in `mesh`. */
 const isGroup = (name: string): boolean => [memoryFile, `mesh/${memoryFile}`].includes(name);
 const isOfValidator = (name: string): boolean =>
   /^(mesh\/)?validator(-[0-9a-f]{16})?\/(started|volatile|pbft\.log)$/.test(name);
 
-/** A log that is written to is read again when what was read does not fit together. */
+/** How often a log is read again if concurrent writes made the copy inconsistent. */
 const maxReads = 20;
 const readAgainMs = 20;
 
 /**
- * Copies what the node in `dataDir` keeps into one new file (mode 0600). The node may run. The file holds the private key of the node. Throws `DATA_DIR_UNUSABLE`, and `INVALID_ARGUMENT`
- * when there is a file of that name.
+ * Copies the node's data from `dataDir` into one new file (mode 0600). The node may be running.
+ * The file contains the node's private key. Throws `DATA_DIR_UNUSABLE`, or `INVALID_ARGUMENT` if the file exists.
  *
  * @example
  * await backupDataDir('./node-1', '/mnt/backup/node-1');
@@ -92,7 +94,7 @@ async function readValidatorLog(path: string): Promise<Uint8Array> {
   for (let reads = 1; ; reads++) {
     const content = await readBackwards(path);
     const group = groupOfLog(content);
-    // Reading changes the bytes.
+    // `readLog` modifies its input, so pass a copy.
     const found = readLog(Uint8Array.from(content), group ?? new Uint8Array(0));
     if (found.ok) return content;
     if (reads === maxReads) throw new Error(`${path} is damaged: at byte ${found.offset} ${found.why}`);
@@ -102,7 +104,7 @@ async function readValidatorLog(path: string): Promise<Uint8Array> {
 
 const chunkBytes = 1 << 16;
 
-/** The log only grows at its end. So what is read has all that came before anything in it. */
+/** Reads a file from the end. The log is append-only, so the copy contains everything before any record in it. */
 async function readBackwards(path: string): Promise<Uint8Array> {
   const handle = await open(path, 'r');
   try {
@@ -119,9 +121,9 @@ async function readBackwards(path: string): Promise<Uint8Array> {
 }
 
 /**
- * Creates a data directory from a backup. Returns the id, mesh and zone of the restored node. Throws `INVALID_ARGUMENT` if `validator` is
- * missing or does not match the backup, or if the file is not a backup. Throws `DATA_DIR_LOCKED`, and `DATA_DIR_UNUSABLE`, for example if
- * the directory already holds a node.
+ * Creates a data directory from a backup. Returns the id, mesh and zone of the restored node.
+ * Throws `INVALID_ARGUMENT` if the file is not a backup, or if `validator` is missing or does not match it.
+ * Throws `DATA_DIR_LOCKED`, or `DATA_DIR_UNUSABLE`, for example if the directory already holds a node.
  *
  * @example
  * await restoreDataDir('/mnt/backup/node-1', './node-1');
@@ -142,10 +144,10 @@ export async function restoreDataDir(
     if ((await readdir(dataDir, { recursive: true })).some((name) => isKept(name.replaceAll(sep, '/')))) {
       throw new Error('a node has run there already. Choose a new directory');
     }
-    // The key comes last: without it there is no node.
+    // Write the key last, so that an interrupted restore leaves no usable node.
     const names = Object.keys(files).toSorted((a, b) => Number(a === keyName) - Number(b === keyName));
     for (const name of names) {
-      // A group whose only validator does not come back would never decide again.
+      // Also drop a group whose only validator was this node, because it could never decide again.
       if (isNew && (name === keyName || isOfValidator(name) || alone.get(name) === true)) continue;
       const path = join(dataDir, name);
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
@@ -179,7 +181,7 @@ async function readBackup(file: string): Promise<Readonly<Record<string, Uint8Ar
   return Object.fromEntries(kept);
 }
 
-/** For each group that this node decided for, by the file that names it: whether no other validator did. */
+/** Returns, for each group that this node validated (by its file name), whether it was the only validator. */
 function decidedAlone(files: Readonly<Record<string, Uint8Array>>): ReadonlyMap<string, boolean> {
   const { id } = identityIn(Buffer.from(files[keyName] ?? []).toString(), keyName);
   const alone = new Map<string, boolean>();
@@ -192,15 +194,15 @@ function decidedAlone(files: Readonly<Record<string, Uint8Array>>): ReadonlyMap<
   return alone;
 }
 
-/** The group of a zone is called `<mesh>/<zone>`. */
+/** Returns the name of the group in `file`. A zone's group is named `<mesh>/<zone>`. */
 function groupNamed(files: Readonly<Record<string, Uint8Array>>, file: string): string | undefined {
   return decodeDefinition(Buffer.from(Buffer.from(files[file] ?? []).toString('latin1'), 'hex'))?.name;
 }
 
-/** The last checkpoint names the present validators. Without one they are the founders, and the id of the group tells whether these are those of `founded`. */
+/** Reports whether this node was the only validator, from the last checkpoint, or else from the group's id. */
 function isOnlyValidator(log: Uint8Array, { id, founders }: GroupDefinition): boolean {
   const group = groupOfLog(log) ?? new Uint8Array(0);
-  // Reading changes the bytes.
+  // `readLog` modifies its input, so pass a copy.
   const found = readLog(Uint8Array.from(log), group);
   if (!found.ok) return false;
   const checkpoint = found.records.findLast(({ kind }) => kind === 'checkpoint');

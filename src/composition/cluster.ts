@@ -1,6 +1,6 @@
 /**
- * The platform of a node that is a member of a mesh: signed feeds, replicated over the network of its host. A leaving node ends its
- * calls before it says goodbye, and says goodbye before it hangs up.
+ * The platform of a cluster member: signed feeds, replicated over the host's network.
+ * A stopping node first ends its calls, then announces that it is leaving, and then closes its connections.
  */
 import type { FormerFeed } from '../crdt/feed-file.ts';
 import { FeedStore } from '../crdt/feed-store.ts';
@@ -49,13 +49,13 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly #host: Host;
   readonly #refusals: RefusalCounts;
   readonly #reputation: Reputation;
-  /** Undefined: everything. */
+  /** The feeds that this node replicates. Undefined if it replicates all. */
   readonly #held: HeldPart | undefined;
   readonly #store: FeedStore;
   readonly #replication: Replication;
   readonly #departures: Departures;
   readonly #solitude: Solitude;
-  // Made by the methods of these names.
+  // Created later, by the methods of the same names.
   #registry!: ClusterRegistry<Custom>;
   #finds: Finds | undefined;
   #entries!: MemberEntries;
@@ -70,7 +70,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     this.self = host.identity.id;
     this.#reputation = new Reputation(clock);
     this.#refusals = new RefusalCounts(clock);
-    // Closed last, when the feeds say goodbye.
+    // Closed last, after the feeds have recorded that this node is leaving.
     lifecycle.add('feeds on disk', () => host.journal?.close());
     lifecycle.add('network', () => network.stop());
     network.on('refused', ({ peer, reason, violation, from }) => {
@@ -152,7 +152,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return this.#registry;
   }
 
-  /** For the agents that are not held. */
+  /** Sets up the search for agents whose feeds this node does not replicate. */
   #findOthers(held: HeldPart, registry: Registry<unknown>): Finds {
     const { clock, lifecycle } = this.#assembly;
     const finds = new Finds({
@@ -163,7 +163,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       sources: () => this.#replication.sources(),
       hold: async (node, source, signal) => {
         const first = { epoch: 1, seq: 1 };
-        // One that has just joined may not be known yet. One that was invented never is.
+        // Wait briefly for the member: one that has just joined appears soon, and a fabricated one never does.
         using soon = new Deadline(clock, strangerMs);
         await this.#replication.waitFor(node, 'members', first, soon.signal);
         held.ask(node, source);
@@ -233,7 +233,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     await untilAborted(this.#coordination.start(), this.#assembly.options.signal);
   }
 
-  /** A node that works alone, too, has started before it knows the agents of others. Messages to them wait until it does, or finds nobody. */
+  /** Delays messages to unknown agents until this node has joined or failed to. A hybrid node starts before that. */
   #awaitAgents(): void {
     const messaging = this.#messaging;
     const { seek } = messaging;
@@ -256,7 +256,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   }
 
   async settled({ gathers = false }: { readonly gathers?: boolean } = {}): Promise<void> {
-    // What is not signed yet is not in the journal either.
+    // Unsigned writes are not in the journal yet.
     if (gathers) await this.#replication.settled();
     await Promise.all([this.#replication.flush(), this.#host.journal?.synced()]);
   }
@@ -286,7 +286,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     };
   }
 
-  /** A quota shows only when something is written. */
+  /** Checks the disk. Includes the journal's failure, because a quota shows only on a write. */
   async #lookAtDisk(): Promise<DiskRoom> {
     const { journal, lookAtDisk } = this.#host;
     const room = (await lookAtDisk?.()) ?? { freeBytes: Number.POSITIVE_INFINITY };
@@ -318,7 +318,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       identity,
       epoch,
       ...(allowed === undefined ? {} : { allowed: (author: NodeId) => allowed.has(author) }),
-      // This node is one of them.
+      // `maxNodes` includes this node, and `maxAuthors` does not.
       limits: { maxAuthors: options.registry.maxNodes - 1 },
       holds: this.#held && ((author, name) => this.#held?.holds(author, name) === true),
       makeRoom: () => this.#departures.makeRoom(),
@@ -350,12 +350,12 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   }
 }
 
-/** Milliseconds. A node that has no place goes on sending. */
+/** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
 const tellFullEveryMs = 60_000;
-/** How long a node that was named may take to become known as a member. Guess: the news of it comes by the same sources. */
+/** How long to wait for a reported node to become a known member. Short, because both come from the same source. */
 const strangerMs = 500;
 
-/** What becomes of honest envelopes every day; everything else counted by the feeds is a refusal. */
+/** The normal outcomes of honest envelopes. Every other outcome that the feeds count is a refusal. */
 const ordinaryOutcomes: ReadonlySet<string> = new Set(['applied', 'duplicate', 'stale', 'gap', 'not held']);
 
 function makeMembership<Custom>(
@@ -398,20 +398,20 @@ function makeMembership<Custom>(
   });
   membership.on('joinFailed', ({ address, error, final }) => {
     events.emit('joinFailed', { address, error });
-    // Only before the first join: no peer can talk a member out of its mesh.
+    // `final` is set only before the first join, so no peer can make a member leave its mesh.
     if (final) fail(error);
   });
   return membership;
 }
 
 /**
- * Waits for the first bootstrap peer, but no longer than `joinTimeoutMs`. When every address has refused this node for a
- * reason that waiting does not mend, that reason is thrown.
+ * Waits up to `joinTimeoutMs` for the first bootstrap peer. If every address rejects this node for a reason that is
+ * not retryable, throws that reason.
  */
 async function join<Custom>({ options, clock, events }: Assembly<Custom>, membership: MeshMembership): Promise<void> {
   const { signal } = options;
   let refusal: QuorateError | undefined;
-  // Addresses of its own among them say nothing either way.
+  // An address that belongs to this node counts neither as a refusal nor as a chance to join.
   const isRefusedByAll = (): boolean =>
     refusal !== undefined &&
     membership.diagnostics().bootstrap.every(({ error }) => error !== undefined && error.code !== 'PEER_UNREACHABLE');
@@ -425,7 +425,7 @@ async function join<Custom>({ options, clock, events }: Assembly<Custom>, member
     await untilAborted(membership.whenJoined(given.signal), signal);
   } catch (error) {
     if (signal?.aborted !== true && isRefusedByAll()) throw refusal;
-    // Out of time: it goes on alone, and keeps trying.
+    // After a timeout the node continues alone, and keeps trying.
     if (!given.signal.aborted) throw error;
   } finally {
     given.abort();
@@ -446,9 +446,9 @@ async function untilJoinedOrAlone<Custom>({ events }: Assembly<Custom>, membersh
   unsubscribe();
 }
 
-/** Logs which addresses refuse this node, from now on. What `join` throws need not be logged as well. */
+/** Logs the addresses that reject this node. Call it after `join`, so that a thrown error is not also logged. */
 function logRefusals<Custom>({ options }: Assembly<Custom>, membership: MeshMembership): void {
-  /** What was said last of each address: it is tried for as long as the node runs. */
+  /** The last error of each address. It prevents duplicate lines, because addresses are retried forever. */
   const last = new Map<string, string>();
   const log = (address: string, error: QuorateError): void => {
     // An address that does not answer matters only when none does, and `Solitude` reports that.
@@ -464,7 +464,7 @@ function logRefusals<Custom>({ options }: Assembly<Custom>, membership: MeshMemb
   membership.on('joinFailed', ({ address, error }) => log(address, error));
 }
 
-/** A newcomer too many meets the limit of its own: it knows all others, and so it is told as well. */
+/** Warns when `maxNodes` is exceeded. The surplus node warns too, because it reaches its own limit. */
 function tellWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
   let toldAt = Number.NEGATIVE_INFINITY;
   store.on('full', ({ author }) => {

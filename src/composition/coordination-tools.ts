@@ -1,4 +1,4 @@
-/** Makes what coordination needs in both modes: one process decides (local-coordination.ts), or a group of validators (coordination.ts). */
+/** Helpers for coordination in a single process (local-coordination.ts) and in a cluster (coordination.ts). */
 import { isQuorateError } from '../errors.ts';
 import type { VerifySignature } from '../protocols/coordination/barrier/reducer.ts';
 import { CommandClient } from '../protocols/coordination/client.ts';
@@ -41,17 +41,17 @@ export function toolsFor<Custom>(
   };
 }
 
-/** Reducers check signatures that participants made; what one replica has checked it need not check again. */
+/** Returns the signature check for reducers. The verifier caches results, so a replica checks each signature once. */
 export function verifyWith(verifier: SignatureVerifier): VerifySignature {
   return (signer, bytes, signature) => verifier.verify({ signer, bytes, signature });
 }
 
-/** Throws `INVALID_OPTIONS` for what `defineStateMachine` did not make. */
+/** Returns the state machines. Throws `INVALID_OPTIONS` for one that `defineStateMachine` did not create. */
 export function stateMachines<Custom>({ options }: Assembly<Custom>): readonly AnyStateMachine[] {
   return options.coordination.machines.map(asStateMachine);
 }
 
-/** Says which state machines this validator has the code for; they become active when all have said so. */
+/** Declares the state machines that this validator can run. Each becomes active once all validators declare it. */
 export async function declare(
   tools: CoordinationTools,
   machines: readonly AnyStateMachine[],
@@ -61,7 +61,7 @@ export async function declare(
   try {
     await declareMachines(tools, machines, signal);
   } catch (error) {
-    // Not to be waited for: the mesh has stopped, or this node is a validator no more.
+    // These errors are expected: the mesh has stopped, or this node is no longer a validator.
     const expected = isQuorateError(error, 'STOPPED') || isQuorateError(error, 'NOT_PERMITTED');
     if (!expected) tools.onError(error, 'declaring state machines');
   }

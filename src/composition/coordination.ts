@@ -27,27 +27,27 @@ import { giveUpSeat, promote, validatorRole } from './seats.ts';
 import { noDirectory, type ValidatorFiles } from './validator-files.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
-  /** To be called when the mesh was joined. */
+  /** Starts coordination. Call it after joining the mesh. */
   start(): Promise<void>;
-  /** Has this node decide alone, unless it has found other validators by now. */
+  /** Founds a group with this node as its only validator, unless a group has been found by now. */
   found(): Promise<void>;
-  /** How often something from other nodes was refused, by reason. */
+  /** Returns the number of rejected remote messages, by reason. */
   refused(): Iterable<readonly [reason: string, times: number]>;
 }
 
 export interface ClusterCoordinationParts {
   readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined'>;
-  /** Of the latest process of a node, as far as this node knows. */
+  /** Returns the epoch of a node's latest known process. */
   readonly epochOf: (node: NodeId) => number | undefined;
   readonly locate: Locate;
   /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
-  /** The group, or a later set of validators, is known from now on. */
+  /** Called when this node learns the group, or a later set of validators. */
   readonly onKnown: () => void;
 }
 
-/** To be called before the network starts. */
+/** Builds the coordination of a cluster member. Call it before the network starts. */
 export function clusterCoordination<Custom>(
   assembly: Assembly<Custom>,
   host: Host,
@@ -61,7 +61,7 @@ export function clusterCoordination<Custom>(
     files: host.files,
   });
   const checkZone = (other: string): void => {
-    // What a member says of this node's own zone takes nothing from it: its validators stay those of the mesh.
+    // No member's entry can affect this node's own zone, which always uses the mesh-wide validators.
     if (other === zone || entriesOf(parts.entries, other).of('validators').size === 0) return;
     const message = `Zone '${other}' has validators of its own, since it has nodes with mode: 'hybrid'. Only these can ask for what belongs to it.`;
     throw new QuorateError('NOT_PERMITTED', message, { zone: other });
@@ -73,7 +73,7 @@ export function clusterCoordination<Custom>(
   };
 }
 
-/** The entries by which the nodes of a zone find the validators of that zone. */
+/** Returns the entries that the nodes of a zone use to find its validators. */
 export function entriesOf(entries: SharedEntries, zone: string): GroupEntries {
   const keyOf = (key: string): string => `zone/${zone}/${key}`;
   const isHere = ([node]: readonly [NodeId, unknown]): boolean => entries.zoneOf(node) === zone;
@@ -85,18 +85,18 @@ export function entriesOf(entries: SharedEntries, zone: string): GroupEntries {
   };
 }
 
-/** One group of validators, and what is particular about it. */
+/** The settings specific to one group of validators. */
 export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
-  /** Part of all that its validators sign. */
+  /** The group's name, which is included in everything that its validators sign. */
   readonly name: string;
   readonly files: ValidatorFiles;
   readonly entries: GroupEntries;
   readonly protocolSuffix?: string;
-  /** This node also works without the group: it is told at once that too few validators can be reached. */
+  /** Whether this node also works without the group. Commands then fail fast if too few validators are reachable. */
   readonly isOptional?: boolean;
 }
 
-/** What this node asks a group of validators, and does for it where it is one of them. */
+/** Builds this node's client for a group of validators, and its validator if it is a member of the group. */
 export function followGroup<Custom>(
   assembly: Assembly<Custom>,
   { identity, epoch, network, verifier = new SignatureVerifier(), defer }: Host,
@@ -140,7 +140,7 @@ export function followGroup<Custom>(
         if (ordering.definition !== undefined && isCandidate) offers.offer(ordering.definition);
         onKnown();
       }
-      // Whenever it becomes one: this node may not be among the validators yet when its replica starts.
+      // Declare on both events, because this node may not be a validator yet when its replica starts.
       if (isValidator() && (event.kind === 'validating' || event.kind === 'group')) {
         void declare(tools, machines, stopping.signal);
       }
@@ -165,7 +165,7 @@ export function followGroup<Custom>(
     validators: new GroupValidators(ordering, nameOf),
     status: () => statusOf(ordering),
   });
-  // A member that others found unreachable does not order anything either.
+  // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
   membership.on('change', ({ member }) => {
     if (member.state === 'left') ordering.validator?.replica.suspect(member.id);
     else if (member.state === 'unreachable') ordering.validator?.replica.doubt(member.id);
@@ -209,7 +209,7 @@ function founders<Custom>(
   return { validators: ids, f: f ?? maxFaulty(ids.length) };
 }
 
-/** Throws `NO_QUORUM` while too few validators are alive for this node; while it knows none, any other member may tell it of them. */
+/** Throws `NO_QUORUM` if too few validators are live. While none is known, one live member of another zone suffices. */
 function requireReach({ group, self }: GroupOrdering, membership: Membership): void {
   const own = membership.get(self)?.zone;
   const others = membership.members().flatMap(({ id, zone }) => (zone === own ? [] : [id]));

@@ -1,6 +1,6 @@
 /**
- * Frees the memory that departed members' feeds take. They leave every view at once; their bytes stay for a while, since
- * many come back: with a higher epoch after a restart, with the same feeds after a partition. A newcomer that finds no place has theirs at once.
+ * Frees the memory of departed members' feeds. A departed member is hidden at once, but its feeds are kept for a while,
+ * because many return after a restart or a partition. They are dropped early if a new member needs the room.
  */
 import type { Clock, Timer } from '../clock.ts';
 import type { FeedStore } from '../crdt/feed-store.ts';
@@ -8,15 +8,15 @@ import type { NodeId } from '../node-id.ts';
 import { isGone, type MemberState, type Membership } from '../protocols/membership/membership.ts';
 
 /**
- * Milliseconds. A member that said goodbye returns as a new start, so little is lost by forgetting it soon. One removed may
- * be cut off rather than dead: then it has forgotten us as well, and what `refresh` publishes now lets each side know
- * the other again when they meet.
+ * How long feeds are kept, in milliseconds. A member that left returns with a new epoch, so it can be forgotten soon.
+ * A removed member may be only partitioned, and then forgets this node too. The entries that `refresh` publishes let
+ * both sides accept each other again when they reconnect.
  */
 const keepMs: Partial<Record<MemberState, number>> = { left: 10 * 60_000, removed: 60 * 60_000 };
 
 interface Departure {
   readonly state: MemberState;
-  /** On the clock that never goes back. */
+  /** The time of departure on the monotonic clock. */
   readonly at: number;
   readonly timer: Timer;
 }
@@ -25,7 +25,7 @@ export class Departures {
   readonly #membership: Membership;
   readonly #clock: Clock;
   readonly #store: Pick<FeedStore, 'forget' | 'drop' | 'known' | 'refresh'>;
-  /** In the order in which they departed. */
+  /** In order of departure. */
   readonly #departed = new Map<NodeId, Departure>();
   readonly #unsubscribe: () => void;
   #refreshedAt = Number.NEGATIVE_INFINITY;
@@ -38,15 +38,15 @@ export class Departures {
       this.#departed.get(id)?.timer.cancel();
       this.#departed.delete(id);
       const ms = keepMs[state];
-      // A member that is forgotten is told of as removed.
+      // Forgetting a member also emits `removed`, which must not start another timer.
       if (ms === undefined || membership.get(id) === undefined) return;
       this.#departed.set(id, { state, at: clock.now(), timer: clock.after(ms, () => this.#forget(id)) });
     });
   }
 
   /**
-   * Gives the place of an author that is gone to a newcomer: of the member that said goodbye first; else of one that was removed, or whose process
-   * has ended; else of an author that never was a member. False when all are here.
+   * Drops one author to make room for a new one. It prefers a member that left, then one that was removed or has
+   * exited, then an author that was never a member. Returns false if there is none.
    */
   makeRoom(): boolean {
     const gone = this.#longestGone();
@@ -76,7 +76,7 @@ export class Departures {
     departure?.timer.cancel();
     this.#departed.delete(id);
     this.#store.forget(id);
-    // A node that was cut off before the last `refresh` has not heard of that one either.
+    // One `refresh` covers all nodes removed before it, because none of them has received it.
     if (departure?.state !== 'removed' || departure.at < this.#refreshedAt) return;
     this.#refreshedAt = this.#clock.now();
     this.#store.refresh();

@@ -1,4 +1,4 @@
-/** What operators and applications are told of the group of validators: log and events. */
+/** Reports changes in the group of validators to the log and as mesh events. */
 import type { GroupEvent } from '../protocols/coordination/group/group-ordering.ts';
 import type { Rivalry } from '../protocols/coordination/group/rivals.ts';
 import type { NameOf } from './coordination-tools.ts';

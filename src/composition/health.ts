@@ -1,8 +1,8 @@
 /**
- * Whether this node is alive and ready, and if not, why and what to do.
+ * Determines whether this node is alive and ready, and if not, the cause and the remedy.
  *
- * Nothing comes and goes: what is wrong must be so for a while before it is a finding, and well for a while before that ends. Where it is a matter of how much, it ends well below the
- * measure at which it began. Looks only while somebody wants to know.
+ * Findings do not flap: a problem must persist before it is reported, and stay away before it is cleared. Numeric
+ * checks have separate thresholds for starting and ending. Checks run only after the first call of `health()`.
  */
 import { type Clock, every } from '../clock.ts';
 import { duration } from '../duration.ts';
@@ -14,39 +14,39 @@ import type { FailingPart } from '../supervisor.ts';
 import type { MeshEvents } from './parts.ts';
 import type { MeshStatus } from './status.ts';
 
-/** What is looked at. */
+/** The inputs of the health checks. */
 export interface HealthFacts {
   readonly state: MeshStatus['state'];
   readonly isDrained: boolean;
   readonly mode: MeshStatus['mode'];
   readonly coordination: CoordinationStatus;
   readonly failing: readonly FailingPart[];
-  /** Why this node is alone although it was told of others. */
+  /** Why this node is alone although it expects other nodes. */
   readonly solitude: string | undefined;
-  /** Undefined when it keeps nothing, or was not looked at yet. */
+  /** Undefined if the node has no data directory, or the disk has not been checked yet. */
   readonly disk: DiskRoom | undefined;
   readonly nameOf: (node: string) => string;
 }
 
 const lookMs = 1_000;
-/** Milliseconds. A guess: longer than what heals by itself, and shorter than people wait. */
+/** In milliseconds. A guess: longer than a transient problem, and shorter than an operator will wait. */
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
-/** Half of so many timers in a row must have been late. */
+/** The number of recent timers whose median lateness is checked. */
 const looks = 5;
-/** A disk that misses this many looks has stalled. The journal of feeds gives a write the same time. */
+/** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
 const stalledLooks = 10;
-/** Where a finding begins, and where it ends. Guesses. */
+/** The thresholds at which a finding starts and ends. They are estimates. */
 const lateMs: Measure = { begins: 500, ends: 250 };
-/** A command that nobody answers for so long waits for more than a slow validator. */
+/** A slow validator alone does not explain a command that is pending for this long. */
 const longWaitMs: Measure = { begins: 5_000, ends: 1_000 };
-/** Two validators that are both well may be 16 apart. */
+/** Two healthy validators may be 16 batches apart. */
 const manyBatches: Measure = { begins: 64, ends: 16 };
-/** A validator that writes its log anew needs some tens of megabytes. */
+/** A validator needs tens of megabytes to rewrite its log. */
 const littleRoomBytes: Measure = { begins: 64 << 20, ends: 96 << 20 };
 const noRoomBytes: Measure = { begins: 1 << 20, ends: 4 << 20 };
 
-/** What is wrong at this moment. `open` gives the finding of a check, if there is one. Pure. */
+/** Yields the current problems. `open` returns a check's existing finding, if any. Pure. */
 export function* symptoms(
   facts: HealthFacts,
   latenessMs: number,
@@ -67,7 +67,7 @@ export function* symptoms(
       'A long computation is blocking this process. Move it to a worker thread, or split it into short steps.';
     yield unready('event loop', `this process is too busy: its timers fire ${duration(latenessMs)} late`, advice);
   }
-  // A hybrid node works alone: what it needs is the group of its zone.
+  // A hybrid node depends only on the validators of its zone.
   const group = mode === 'hybrid' ? coordination.zone : coordination;
   const lost = group && ofAgreement(group, open('agreement'), facts.nameOf);
   if (lost !== undefined) yield lost;
@@ -75,7 +75,7 @@ export function* symptoms(
   for (const part of facts.failing) yield ofPart(part);
   if (solitude !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
-    // Who can decide without the others is the mesh, and they are cut off from it.
+    // If this node can still decide, it is the working part of the mesh, and the others are the ones cut off.
     const decides = lost === undefined && coordination.quorum > 0;
     yield (decides ? warn : unready)('link', solitude, advice);
   }
@@ -157,11 +157,11 @@ interface Noted {
   readonly finding: Finding;
   readonly beganAt: number;
   seenAt: number;
-  /** It has lasted long enough to be more than a doubt. */
+  /** Whether the problem has lasted long enough to be reported. */
   readonly isSure: boolean;
 }
 
-/** The findings, with their begin and end. Pure: time is passed in, of the monotonic clock but for `wallNow`. */
+/** Tracks when findings start and end. Pure. `now` is monotonic time, and `wallNow` is wall-clock time. */
 export class Findings {
   readonly #noted = new Map<string, Noted>();
   #startedAt: number | undefined;
@@ -171,7 +171,7 @@ export class Findings {
     return noted?.isSure === true ? noted.finding : undefined;
   }
 
-  /** The worst first. Until it has looked for a while, doubts count as well: who has just started is not ready until it knows better. */
+  /** Returns the findings, worst first. Just after the start it includes unconfirmed ones, to err towards unready. */
   all(now: number): readonly Finding[] {
     const isNew = now - (this.#startedAt ?? now) < beginsAfterMs;
     const weight = ({ unready: isUnready, level }: Finding): number => (isUnready ? 2 : level === 'fail' ? 1 : 0);
@@ -179,7 +179,7 @@ export class Findings {
     return shown.map(({ finding }) => finding).sort((a, b) => weight(b) - weight(a));
   }
 
-  /** Takes what is wrong now. Returns what has begun, changed its weight or ended with it. */
+  /** Records the current problems. Returns the findings that started, changed severity or ended. */
   look(seen: readonly Finding[], now: number, wallNow: number): MeshEvents['health'][] {
     const changes: MeshEvents['health'][] = [];
     this.#startedAt ??= now;
@@ -187,7 +187,7 @@ export class Findings {
       const before = this.#noted.get(found.check);
       const beganAt = before?.beganAt ?? now;
       const finding = { ...found, since: before?.finding.since ?? wallNow };
-      // Nobody stops by mistake for a moment.
+      // Stopping is never transient, so report it immediately.
       const isSure = before?.isSure === true || found.check === 'stopping' || now - beganAt >= beginsAfterMs;
       this.#noted.set(found.check, { finding, beganAt, seenAt: now, isSure });
       const isNews =
@@ -203,10 +203,10 @@ export class Findings {
   }
 }
 
-/** What other members cannot see. That nothing can be decided they see themselves, and all would say it at once. */
+/** The checks that other members cannot observe. A lost quorum is omitted, because every node sees it itself. */
 const unseen = ['disk', 'event loop', 'validator'];
 
-/** Has other members know why this node is not ready. Findings last for seconds, so this is seldom. */
+/** Announces to other members why this node is not ready. Findings last for seconds, so announcements are rare. */
 export function tellOthers(events: Emitter<MeshEvents>, announce: (unready: readonly string[]) => void): void {
   let said: readonly string[] = [];
   events.on('health', ({ finding: { check, unready: isUnready }, ended }) => {
@@ -228,7 +228,7 @@ export class HealthWatch {
   readonly #findings = new Findings();
   readonly #late: number[] = [];
   #disk: DiskRoom | undefined;
-  /** How many looks have been due since the disk last answered. */
+  /** The number of checks that have been due since the disk last responded. */
   #diskLooksDue = 0;
   #stop: (() => void) | undefined;
 
@@ -236,7 +236,7 @@ export class HealthWatch {
     this.#parts = parts;
   }
 
-  /** Looks, and goes on looking until `stop`. */
+  /** Returns the current health. The first call starts periodic checks, which run until `stop`. */
   now(): NodeHealth {
     const { clock, facts } = this.#parts;
     this.#stop ??= this.#start();

@@ -5,20 +5,20 @@ import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import type { ValidatorFiles } from './validator-files.ts';
 
-/** What a member runs on: this machine (`real-host.ts`), or a simulated one. */
+/** The environment of a member: this machine (`real-host.ts`), or a simulated one. */
 export interface Host {
   readonly identity: Identity;
-  /** Higher at each start of the same identity. */
+  /** Increases with each start of the same identity. */
   readonly epoch: number;
   /** Not started yet. */
   readonly network: Network;
-  /** What this node keeps as a validator. */
+  /** The storage of this node's validator. */
   readonly files: ValidatorFiles;
-  /** The same for the whole mesh, where `files` are those of a zone. */
+  /** The storage for the mesh-wide group, if `files` belongs to a zone's group. */
   readonly meshFiles?: ValidatorFiles;
-  /** Where this node keeps what all nodes say; undefined when it keeps nothing. */
+  /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
   readonly journal?: FeedJournal | undefined;
-  /** Where the journal is. */
+  /** Checks the disk that holds the journal. */
   readonly lookAtDisk?: (() => Promise<DiskRoom>) | undefined;
   /** Default: one that uses the thread pool. */
   readonly verifier?: SignatureVerifier;

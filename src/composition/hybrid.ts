@@ -1,6 +1,6 @@
 /**
- * Coordination of a node that also works alone. Its zone has validators of its own, found and kept as those of a whole mesh are elsewhere. Of the validators of the mesh it is a client, and
- * says at once when they are out of reach.
+ * Coordination for a hybrid node, which keeps working while disconnected. Its zone has its own validators, managed like
+ * those of a cluster. The node is only a client of the mesh-wide validators, and fails fast when they are unreachable.
  */
 import { pause } from '../clock.ts';
 import type { NodeId } from '../node-id.ts';
@@ -16,12 +16,12 @@ import { validatorRole } from './seats.ts';
 
 /** One device decides alone; three decide by majority. */
 const seats = 3;
-/** How long the first node of a zone looks for others that have founded its group, milliseconds. Only at its very first start, and only what is of the zone waits for it. */
+/** How long a zone's first node searches for an existing group, in milliseconds. Only on its very first start. */
 const lookMs = 2_000;
-/** How long it may take to join by an address that neither answers nor refuses. Milliseconds. */
+/** How long to wait for a bootstrap address that neither accepts nor refuses, in milliseconds. */
 const joinMs = 10_000;
 
-/** Returns what the group of validators of a zone is called. */
+/** Returns the name of a zone's validator group. */
 const zoneGroup = ({ mesh, zone }: Pick<ResolvedOptions, 'mesh' | 'zone'>): string => `${mesh}/${zone}`;
 
 export function hybridCoordination<Custom>(
@@ -32,13 +32,13 @@ export function hybridCoordination<Custom>(
   const { options, clock, rng } = assembly;
   const { coordination, zone, mesh } = options;
   const { zoneValidators } = coordination;
-  // Any member can say that it is of this zone, so none joins named validators by itself.
+  // Any member can claim to be in this zone, so explicitly named validators are never extended automatically.
   const isOpen = zoneValidators === undefined;
   const { changes = isOpen ? 'trust' : 'vote', promoteUpTo = isOpen ? seats : 0 } = coordination;
   const { mayDecide = true } = assembly;
   const others = options.roles.filter((role) => role !== validatorRole);
   const together = { ...host, verifier };
-  // Where they are named, no other member can push them aside.
+  // Pin the group of named validators, so that no other member can displace it.
   const ids = zoneValidators?.map((id) => (id === 'self' ? host.identity.id : id));
   const named = ids && idOf(defineGroup(zoneGroup(options), ids, 0));
   const ofZone = followGroup(
@@ -73,11 +73,11 @@ export function hybridCoordination<Custom>(
   );
   const stopping = new AbortController();
   const silence = untilNobodySays(host.identity.id, assembly);
-  /** Each node of the zone has its turn for a while, so that those that start together found one group. */
+  /** Founds the zone's group. Nodes take turns, so that those that start together found only one. */
   const found = async (): Promise<void> => {
     const { self } = host.network;
     const nodes = (): NodeId[] => parts.entries.nodes().filter((node) => parts.entries.zoneOf(node) === zone);
-    // Told of no other machine, it can have missed nobody who starts at this moment: those of this machine start one after the other.
+    // Without bootstrap addresses, no node can be starting concurrently: nodes on one machine start in sequence.
     const isTold = options.bootstrap.length > 0;
     if (!isTold) await parts.membership.whenJoined().catch(() => undefined); // The loop ends then, too.
     if (isTold || nodes().length > 1) await silence;
@@ -110,7 +110,7 @@ export function hybridCoordination<Custom>(
   };
 }
 
-/** Resolves when no node is left that could name the validators of the zone, or none has in time. */
+/** Resolves when no reachable node is left that could report the zone's validators, or after a timeout. */
 function untilNobodySays<Custom>(
   self: NodeId,
   { options, clock, events, neighbours = [] }: Assembly<Custom>,
@@ -124,7 +124,7 @@ function untilNobodySays<Custom>(
       left.delete(address);
       if (left.size === 0) resolve();
     }),
-    // Others of the zone may have joined at the same moment, and are heard of a little later.
+    // Wait a little after the first contact, because other nodes of the zone may have joined at the same moment.
     events.on('member', ({ member }) => {
       if (hasMet || member.state !== 'alive' || member.id === self) return;
       hasMet = true;

@@ -1,4 +1,4 @@
-/** Builds breakers, limits and monitors over the entries that live nodes share, and puts them on the path of every call. */
+/** Builds breakers, limits and monitors on the shared entries, and applies them to outgoing calls. */
 import type { Quotas } from '../protocols/coordination/quotas/quotas.ts';
 import { Breakers } from '../protocols/infrastructure/breaker/breakers.ts';
 import { Limiters } from '../protocols/infrastructure/limiter/limiters.ts';
@@ -23,7 +23,7 @@ export interface InfrastructureParts {
   readonly variables: Variables;
   readonly quotas: Quotas | undefined;
   readonly onCoordinationLatency: (listener: (ms: number) => void) => () => void;
-  /** Neighbours whose feeds differ; undefined in a mesh of one process. */
+  /** Returns the number of neighbours whose feeds differ. Undefined in a single-process mesh. */
   readonly replicationLag: (() => number) | undefined;
 }
 
@@ -68,7 +68,7 @@ function largest(values: readonly number[]): number | undefined {
   return values.length === 0 ? undefined : Math.max(...values);
 }
 
-/** With `measureCapacity`: what this node says of its free resources stays true. */
+/** With `measureCapacity`, keeps this node's announced free resources up to date. */
 export function keepCapacityFresh<Custom>(
   { options, clock, lifecycle, onError }: Assembly<Custom>,
   membership: { announce(changes: { readonly capacity: Readonly<Record<string, number>> }): void },

@@ -1,6 +1,6 @@
 /**
- * Coordination of a mesh of one process: the same reducers, in an order of its own.
- * It has a file of its own so that such a mesh loads nothing of agreement.
+ * Coordination for a single-process mesh: the same reducers, with a local ordering.
+ * It is a separate file so that such a mesh does not load the agreement protocol.
  */
 import type { Identity } from '../identity.ts';
 import { localGroupId } from '../protocols/coordination/certificates/certificate.ts';
@@ -28,7 +28,7 @@ export function localCoordination<Custom>(
     clock: assembly.clock,
     onListenerError: assembly.onError,
   });
-  // The state ends with the process, so there is no start before this one.
+  // The state does not outlive the process, so the epoch is always 0.
   const tools = toolsFor(assembly, ordering, { identity, epoch: 0 }, nameOf, locate);
   const group = localGroupId(identity.id);
   const parts = coordinationOver(tools, {

@@ -1,4 +1,4 @@
-/** The platform of a mesh of one process: the same registry and messaging cores, without other nodes. */
+/** The platform of a single-process mesh: the same registry and messaging cores, without other nodes. */
 import { createIdentity } from '../identity.ts';
 import { defaultNodeName } from '../node-name.ts';
 import { LocalMembership } from '../protocols/membership/local-membership.ts';

@@ -1,24 +1,24 @@
-/** Validators say which processes have ended: so others get their tasks, workflows and claims at once, and not when a lease ends. */
+/** Validators report exited processes, so that their tasks, workflows and claims are freed before the leases expire. */
 import type { NodeId } from '../node-id.ts';
 import { isExpected } from '../protocols/coordination/client.ts';
 import type { CoordinationTools } from '../protocols/coordination/tools.ts';
 import { isGone, type Membership } from '../protocols/membership/membership.ts';
 
-/** Longer than most leases: after that it is of no use. */
+/** How long a report is retried. Most leases have expired by then. */
 const withinMs = 10_000;
 
 export interface LostNodesParts {
   readonly membership: Membership;
   readonly tools: CoordinationTools;
   readonly isValidator: () => boolean;
-  /** Of the latest process of a node, as far as this node knows. */
+  /** Returns the epoch of a node's latest known process. */
   readonly epochOf: (node: NodeId) => number | undefined;
 }
 
 export function tellOfLostNodes({ membership, tools, isValidator, epochOf }: LostNodesParts): void {
   const { client, onError } = tools;
   membership.on('change', ({ member: { id: node, state } }) => {
-    // One that was removed without this evidence may be cut off, and has what its leases allow.
+    // A node removed without evidence of its exit may be only partitioned, so it keeps its leases.
     if (state === 'removed' || !isGone(membership, node) || !isValidator()) return;
     const epoch = epochOf(node);
     if (epoch === undefined) return;

@@ -1,4 +1,4 @@
-/** Where the built-in metrics of a node come from; each is measured only while a monitor asks for it. */
+/** The sources of a node's built-in metrics. Each is measured only while a monitor needs it. */
 import type { Clock } from '../clock.ts';
 import type { MetricSources } from '../protocols/infrastructure/monitor/metric-sources.ts';
 import { processMetrics } from '../protocols/infrastructure/monitor/metric-sources.ts';
@@ -9,7 +9,7 @@ export interface MetricParts {
   readonly mailboxes: () => readonly MailboxStatus[];
   readonly variableSkewMs: () => number | undefined;
   readonly onCoordinationLatency: (listener: (ms: number) => void) => () => void;
-  /** Neighbours whose feeds differ; undefined in a mesh of one process. */
+  /** Returns the number of neighbours whose feeds differ. Undefined in a single-process mesh. */
   readonly replicationLag: (() => number) | undefined;
 }
 

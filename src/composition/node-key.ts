@@ -1,4 +1,4 @@
-/** The key of a node made before its first start, so that others can be told its id: for allow-lists. */
+/** Creates a node's key before its first start, so that its id can be put in allow-lists. */
 import type { NodeId } from '../node-id.ts';
 import { prepareDataDir } from '../p2p/data-dir.ts';
 import { loadOrCreateIdentity } from '../p2p/key-file.ts';

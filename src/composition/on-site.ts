@@ -1,4 +1,4 @@
-/** Builds a member that finds the other nodes of this machine, and their validator, by itself. */
+/** Builds a member that automatically finds the other nodes on this machine, and their validator. */
 
 import { isQuorateError, QuorateError } from '../errors.ts';
 import { validatorNameAt } from '../node-name.ts';
@@ -21,23 +21,23 @@ import { groupMemory } from './validator-files.ts';
 const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> =>
   assemble(assembly, new ClusterPlatform(assembly, await realHost(assembly)));
 
-/** `startNode` starts another node in this process. */
+/** Builds the member. `startNode` starts a second node in this process. */
 export async function assembleOnSite<Custom>(
   assembly: Assembly<Custom>,
   startNode: (options: ResolvedOptions) => Promise<KeptNode>,
 ): Promise<MeshParts<Custom>> {
   const { options, lifecycle, clock, onError } = assembly;
   const state = stateDirectory(options.dataDir);
-  // What a validator promised in memory is forgotten at its end, so its identity must not come back.
+  // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
   const isForgetful = !options.coordination.durable && options.dataDir === undefined;
   if (!options.discover || state === undefined || isForgetful) return assembleCluster(assembly);
-  // A hybrid node shares a site with those of its zone, and whom it joins says nothing of the validators there.
+  // A hybrid node shares a site with its zone. Its bootstrap addresses imply nothing about the zone's validators.
   const isHybrid = options.mode === 'hybrid';
   const { validators, group, zoneValidators } = options.coordination;
   const isTold = isHybrid
     ? zoneValidators !== undefined
     : validators !== undefined || group !== undefined || options.allow !== undefined;
-  // Where all name each other, the first of the list founds.
+  // If all nodes list each other, the first in the list founds the mesh.
   const [first] = options.bootstrap;
   const isFirst = first === undefined || (await untilAborted(isHere(first, options.listen), options.signal));
   const isGuest = !isHybrid && !isFirst && !(await untilAborted(isOfThisMachine(first), options.signal));
@@ -51,15 +51,15 @@ export async function assembleOnSite<Custom>(
     });
   } catch (error) {
     if (!isQuorateError(error, 'DATA_DIR_UNUSABLE') || options.dataDir !== undefined) throw error;
-    // Alone, it could never take a lock: better said now than by the first lock.
+    // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
     if (options.bootstrap.length === 0 && !isTold) throw nowhereToKeep(error);
     options.logger.warn(
       `${error.message} Until that directory can be used, this node keeps nothing, finds no others on this machine, and decides nothing: locks, votes and shared data need validators elsewhere.`,
     );
-    // Deciding alone, in memory, would give out again what another process has given out before.
+    // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
     return assembleCluster(assembly);
   }
-  // Closed last: until then others may find this node.
+  // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
   const decides = !isTold && site.seat === site.dataDir;
   if (decides) await site.declareMachines();
@@ -109,7 +109,7 @@ export async function assembleOnSite<Custom>(
   return { ...parts, coordination: { ...coordination, status } };
 }
 
-/** Where the user's directory for state cannot be used, as in many containers, a node with a data directory is a machine by itself. */
+/** Opens the site. If the state directory is unusable, as in many containers, a `dataDir` becomes its own site. */
 async function openUsableSite(state: string, options: SiteOptions): Promise<Site> {
   try {
     return await openSite(state, options);
@@ -138,12 +138,12 @@ function lacking(names: readonly string[]): QuorateError {
   );
 }
 
-/** One for each of so many machines: one of them may crash, hang or lie. */
+/** The default number of validators, one per machine. Four tolerate one that crashes, hangs or is malicious. */
 const seats = 4;
 
 /**
- * Founds the group of validators, unless the seat knows one: notes there that the validator of this machine decides alone. The process that runs it may be an earlier one, which
- * waited for a node to join by (`GroupFinder`).
+ * Founds a group with this machine's validator as its only member, unless the seat already has a group. The validator
+ * may be running in an earlier process that is still waiting for a group (`GroupFinder`).
  */
 async function found(mesh: string, seat: string): Promise<void> {
   const memory = groupMemory(seat);
@@ -154,7 +154,7 @@ async function found(mesh: string, seat: string): Promise<void> {
 
 type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
 
-/** What makes a node the one that decides for this machine: it offers to be a validator of the group that it follows. */
+/** Returns the options that make a node this machine's validator: it offers to validate the group that it follows. */
 function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
   const { changes = 'trust', promoteUpTo = seats } = coordination;
   return {
@@ -163,7 +163,7 @@ function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
   };
 }
 
-/** The options of this node, without its own identity, agents and addresses. */
+/** Returns the options for the second node: this node's, without its identity, agents and addresses. */
 function seatOptions<Custom>(
   { listen, metadata: _, ...options }: ResolvedOptions<Custom>,
   dataDir: string,

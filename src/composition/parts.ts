@@ -1,4 +1,4 @@
-/** What a mesh is made of, whatever its mode: the composition of a mode returns these, `mesh.ts` wraps them. */
+/** The parts of a mesh in every mode. `assemble` returns them, and `mesh.ts` wraps them. */
 
 import type { Clock, Rng } from '../clock.ts';
 import type { Emitter } from '../emitter.ts';
@@ -33,34 +33,34 @@ export interface MeshEvents {
   member: { readonly member: Member; readonly previous: MemberState | undefined };
   /** A bootstrap address did not work; it is tried again for as long as the mesh runs. `error.code` says why. */
   joinFailed: { readonly address: string; readonly error: QuorateError };
-  /** A node signed entries that contradict each other or are not valid. This node ignores its entries from now on. */
+  /** A node signed contradictory or invalid entries. This node ignores its entries from now on. */
   quarantined: { readonly node: NodeId; readonly reason: string };
-  /** Something that a peer sent, or a peer itself, was refused. */
+  /** This node rejected a peer, or something that a peer sent. */
   refused: { readonly peer: NodeId | undefined; readonly reason: string };
-  /** Other validators decide from now on. */
+  /** The set of validators has changed. */
   validators: { readonly epoch: number; readonly validators: readonly NodeId[]; readonly f: number };
   /**
-   * A second group of validators was founded separately under the name of this mesh. If `stands` is true, that group stays and this node's
-   * group stops deciding. Otherwise that group stops.
+   * A second group of validators was founded separately under this mesh's name.
+   * If `stands` is true, that group prevails and this node's group stops deciding. Otherwise that group stops.
    */
   rivalValidators: { readonly group: string; readonly validators: readonly NodeId[]; readonly stands: boolean };
-  /** The validator of this process has stopped, and why: a full disk, a damaged log. The process goes on. */
+  /** This process's validator has stopped, for example on a full disk or a damaged log. The process keeps running. */
   validatorFailed: { readonly error: QuorateError };
   /** A validator signed two contradicting messages. */
   equivocation: { readonly node: NodeId; readonly kind: string };
   /** A breaker of this node opened, let a probe through, or closed. Failures on other nodes can cause this, too. */
   breaker: BreakerChange;
-  /** A monitor of this node: an incident began, changed its level, or ended. Once on each node with the monitor. */
+  /** A monitor's incident started, changed level or ended. Emitted once on each node that has the monitor. */
   alert: Alert;
   /** An agent failed too often, so the mesh no longer restarts it. Emitted on the node where it ran. */
   agentFailed: FailedAgent;
-  /** Something that `outbox` kept was refused, or could not be applied in time. */
+  /** An item in the `outbox` was rejected, or could not be delivered in time. */
   undelivered: Undelivered;
-  /** A problem of this node began, changed or ended. `finding` says what it is and how to fix it. Emitted only after `health()` has been called. */
+  /** A health finding of this node started, changed or ended. Emitted only after `health()` has been called. */
   health: { readonly finding: Finding; readonly ended: boolean };
-  /** A variable that this node defined is defined differently by another, which was first. */
+  /** Another node defines one of this node's variables differently, and its definition prevails. */
   definitionConflict: { readonly variable: string; readonly error: QuorateError };
-  /** The mesh has stopped; `error` when it had to, e.g. because another process uses its identity. */
+  /** The mesh has stopped. `error` is set if it had to, for example because another process uses its identity. */
   stopped: { readonly error: QuorateError | undefined };
 }
 
@@ -90,13 +90,13 @@ export function checkEventName(type: string): void {
   throw new QuorateError('INVALID_ARGUMENT', text, { fields: { type: `is not an event${hint}` } });
 }
 
-/** What differs between the modes, seen from `Mesh`. */
+/** The mode-specific parts that `Mesh` wraps. */
 export interface MeshParts<Custom> {
   readonly id: NodeId;
   readonly dataDir: string | undefined;
-  /** Other nodes of this machine find this one by themselves. Default false. */
+  /** Whether other nodes on this machine find this one automatically. Default false. */
   readonly discoverable?: boolean;
-  /** Has other members decide in the place of this node, if it is a validator and there are others. Never rejects. */
+  /** Hands this node's validator role over to other members, if it has one and there are any. Never rejects. */
   readonly giveUpSeat?: (() => Promise<void>) | undefined;
   readonly registry: Registry<Custom>;
   readonly messaging: LocalMessaging;
@@ -116,13 +116,13 @@ export interface MeshParts<Custom> {
   refused(): MeshStatus['refused'];
   lastRefused(): MeshStatus['lastRefused'];
   pendingCalls(): number;
-  /** Why this node is alone although it was told of others; undefined when it is not. */
+  /** Returns why this node is alone although it expects other nodes, or undefined if it is not. */
   solitude(): string | undefined;
-  /** Undefined when it keeps nothing. */
+  /** Undefined if the node persists nothing. */
   readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
 }
 
-/** What a composition is given. */
+/** The inputs for building a mesh. */
 export interface Assembly<Custom> {
   readonly options: ResolvedOptions<Custom>;
   readonly version: string;
@@ -130,26 +130,26 @@ export interface Assembly<Custom> {
   readonly rng: Rng;
   readonly lifecycle: Lifecycle;
   readonly events: Emitter<MeshEvents>;
-  /** The network listens on these addresses; awaited before anything is dialled. */
+  /** Called with the addresses once the network is listening, and awaited before any dial. */
   readonly onListening?: (addresses: readonly string[]) => Promise<void>;
   /** As in `MeshMembershipOptions`. */
   readonly neighbours?: readonly string[];
-  /** Gives each part a clock of its own, so that one that fails is told apart, and done again. */
+  /** Gives each part its own clock, so that a failing timer is attributed to its part and retried. */
   readonly supervisor: Supervisor;
-  /** In `hybrid` mode: whether this node may be a validator of its zone. Another node of this machine is otherwise. Default true. */
+  /** In `hybrid` mode: whether this node, rather than another on this machine, may validate its zone. Default true. */
   readonly mayDecide?: boolean;
-  /** The lock of the data directory was taken before, and is released after the mesh stopped. Default false. */
+  /** Whether the caller holds the data directory's lock, and releases it after the mesh stops. Default false. */
   readonly isDataDirLocked?: boolean;
-  /** Ends the mesh from within: it cannot go on. */
+  /** Stops the mesh after a fatal error. */
   readonly fail: (error: QuorateError) => void;
-  /** Undefined: nobody listens. */
+  /** Undefined if telemetry is off. */
   readonly telemetry?: NodeTelemetry | undefined;
   readonly log: Log;
-  /** Logs errors that no caller waits for. */
+  /** Logs errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
 }
 
-/** What one part of the node is given. */
+/** Returns the assembly for one part, with that part's own logger, clock and error handler. */
 export function partOf<Custom>(assembly: Assembly<Custom>, part: string): Assembly<Custom> {
   const { options, log, supervisor } = assembly;
   return {
@@ -160,10 +160,10 @@ export function partOf<Custom>(assembly: Assembly<Custom>, part: string): Assemb
   };
 }
 
-/** How long running calls may take to end when the mesh stops, milliseconds. A guess: longer than most, and shorter than a person waits. */
+/** How long running calls may continue when the mesh stops, in milliseconds. A guess that covers most calls. */
 const drainMs = 5_000;
 
-/** Refuses new calls, gives running ones a while to end, then ends them. */
+/** Rejects new calls, waits up to `drainMs` for running ones, and then aborts them. */
 export async function drainAndStop(messaging: LocalMessaging, clock: Clock): Promise<void> {
   using patience = new Deadline(clock, drainMs);
   await messaging.drain(patience.signal);

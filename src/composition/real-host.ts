@@ -1,4 +1,4 @@
-/** A member's host on this machine: its key and epoch in the data directory, the libp2p network, the log of its validator on disk. */
+/** The real host of a member: its key and epoch in the data directory, the libp2p network, and its logs on disk. */
 import { mkdir } from 'node:fs/promises';
 import { createIdentity, type Identity } from '../identity.ts';
 import { checkLayout, lockDataDir } from '../p2p/data-dir.ts';
@@ -51,12 +51,12 @@ async function openJournal<Custom>({ options, clock }: Assembly<Custom>): Promis
   return FeedJournal.open({ files: await openLogFiles(path), path, mesh, clock, log });
 }
 
-/** The key and epoch of this start: from the data directory, locked first; or fresh ones. */
+/** Locks the data directory and loads the key and next epoch. Without a data directory, creates a new identity. */
 async function openIdentity<Custom>(
   assembly: Assembly<Custom>,
 ): Promise<{ readonly identity: Identity; readonly epoch: number }> {
   const { dataDir } = assembly.options;
-  // An identity that has never started before may begin with any epoch. The wall clock is one that people can read.
+  // A new identity may start with any epoch. The wall clock gives a readable one.
   if (dataDir === undefined) return { identity: createIdentity(), epoch: assembly.clock.wallNow() };
   if (assembly.isDataDirLocked !== true) {
     const lock = await lockDataDir(dataDir);

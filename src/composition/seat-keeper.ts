@@ -1,27 +1,27 @@
 /**
- * Keeps the validator of a mesh running on this machine. When the process that ran it has ended, the first process that takes the lock of its directory
- * runs it, as a second node beside its own.
+ * Keeps a mesh's validator running on this machine. When the process that ran it exits, the first process to lock its
+ * data directory (the seat) runs it as a second node.
  */
 import { type Clock, pause } from '../clock.ts';
 import { isQuorateError, messageOf, type QuorateError } from '../errors.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import { isFree, type Site } from './site.ts';
 
-/** Pause between two looks at the seat while nothing suggests that its owner is gone. */
+/** The interval between checks of the seat while its owner appears to be alive. */
 const restMs = 5_000;
-/** Pause between two looks for a node that starts and wants the seat back. */
+/** The interval between checks for a starting node that wants the seat back. */
 const wantedLookMs = 200;
-/** Pause after the validator has failed, because the disk is full for example. Another process may run it meanwhile. */
+/** The delay after the validator has failed, for example on a full disk. Another process may run it meanwhile. */
 const failedRestMs = 60_000;
-/** Pause after a member has left: it says goodbye before it frees the lock. */
+/** The interval between checks after a member has left. It announces leaving before it releases the lock. */
 const eagerMs = 50;
 const eagerTurns = 100;
 
-/** A node that runs beside the one of this process. */
+/** A second node that runs in this process. */
 export interface KeptNode {
-  /** Resolves when it has stopped, or its validator has failed: with the reason. */
+  /** Resolves with the reason when the node has stopped or its validator has failed. */
   readonly ended: Promise<QuorateError | undefined>;
-  /** Lets others decide in its place. */
+  /** Hands the validator role over to other nodes. */
   giveUpSeat(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -57,14 +57,14 @@ export class SeatKeeper {
     this.#done = this.#run();
   }
 
-  /** Gives the seat up. */
+  /** Stops the kept node, if any, and releases the seat. */
   async stop(): Promise<void> {
     this.#unsubscribe();
     this.#stop.abort();
     await this.#done;
   }
 
-  /** Why the validator of this machine does not run, though no other process has it; undefined when it does. */
+  /** Why this machine's validator is not running although the seat is free. Undefined if it is running. */
   get failure(): string | undefined {
     return this.#failure;
   }
@@ -96,7 +96,7 @@ export class SeatKeeper {
     }
   }
 
-  /** Reports a failure once, until there is another. A validator that fails has reported it itself. */
+  /** Reports each distinct failure once. A failed validator has already reported its own error. */
   #note(error: unknown): void {
     const failure = error === undefined ? undefined : messageOf(error);
     const isNews = failure !== undefined && failure !== this.#failure;
@@ -106,7 +106,7 @@ export class SeatKeeper {
     }
   }
 
-  /** Runs the node until this process stops, a node that starts wants the seat back, or it ends; then with the reason. */
+  /** Runs the node until this process stops, another node wants the seat, or the node ends. Returns any failure. */
   async #runNode(node: KeptNode): Promise<QuorateError | undefined> {
     const over = new AbortController();
     try {
@@ -133,7 +133,7 @@ export class SeatKeeper {
   async #rest(hasFailed: boolean): Promise<void> {
     const { signal } = this.#stop;
     this.#wake = new AbortController();
-    // The node that failed has just left the mesh, which does not mean that the seat is free.
+    // The failed node has just left the mesh. That event must not trigger an immediate retry.
     if (hasFailed) this.#eager = 0;
     const wakes = hasFailed ? signal : AbortSignal.any([signal, this.#wake.signal]);
     const waitMs = hasFailed ? failedRestMs : this.#eager > 0 ? eagerMs : restMs;

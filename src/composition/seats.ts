@@ -1,4 +1,4 @@
-/** Which members are validators: more of them while there are too few, and others in the place of one that leaves. */
+/** Manages which members are validators: promotes members while there are too few, and replaces one that leaves. */
 import { pause } from '../clock.ts';
 import type { NodeId } from '../node-id.ts';
 import { idOf } from '../protocols/coordination/group/definition.ts';
@@ -37,7 +37,7 @@ export function promote<Custom>(
   });
 }
 
-/** Live members that offer to be validators of the group that this node follows. */
+/** Returns the live members that offer to be validators of the group that this node follows. */
 function candidatesAmong({ definition }: GroupOrdering, membership: Membership, offers: Offers): Candidate[] {
   if (definition === undefined) return [];
   return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves }]) => {
@@ -46,15 +46,15 @@ function candidatesAmong({ definition }: GroupOrdering, membership: Membership, 
   });
 }
 
-/** Machines that stop together hear of each other within this time, milliseconds, and keep their seats. */
+/** Machines that stop together learn of each other within this many milliseconds, and then keep their seats. */
 const leaveTogetherMs = 1_000;
-/** How long a node that stops waits for others to take over, milliseconds. */
+/** How long a stopping node waits for others to take over, in milliseconds. */
 const handOverMs = 15_000;
 const lookMs = 50;
 
 /**
- * Makes sure that the mesh can decide without this node, which stops. Where enough validators stay, nothing changes: this one may be back soon. Otherwise those that stay
- * become the validators. Never rejects.
+ * Ensures that the mesh can still decide after this node stops. If enough validators remain, nothing changes, because
+ * this node may return soon. Otherwise the remaining members become the validators. Never rejects.
  */
 export async function giveUpSeat<Custom>(
   { options, clock, onError }: Assembly<Custom>,
@@ -90,7 +90,7 @@ export async function giveUpSeat<Custom>(
       } else if (hasListened) {
         const isUnderWay = ordering.validator?.nextGroup !== undefined;
         const timeoutMs = until - clock.now();
-        // Another node that leaves may be first; then this one looks again.
+        // Another departing node may reconfigure first. The loop then checks again.
         if (!isUnderWay) {
           problem = await ordering.reconfigure(successors, faultyOf(group, successors), { timeoutMs }).then(
             () => undefined,
@@ -107,7 +107,7 @@ export async function giveUpSeat<Custom>(
   if (problem !== undefined) onError(problem, 'giving up the seat of a validator');
 }
 
-/** The validators of the present epoch that take part in its decisions. */
+/** Returns the validators that are active in the current epoch. */
 async function deciding(ordering: GroupOrdering): Promise<NodeId[]> {
   const answers = await ordering.health({ timeoutMs: 1_000 });
   return [...answers].flatMap(([id, health]) =>

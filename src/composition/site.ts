@@ -1,17 +1,23 @@
 /**
- * What the nodes of one user and one mesh share on a machine: how they find each other, where each keeps its identity, and which directory holds the validator.
+ * The state that one user's nodes of one mesh share on a machine: how they find each other, where each stores its
+ * identity, and which directory holds the validator.
  *
- * Intuition: the data directory of the first node is the seat: the process that has its lock runs the validator. The system frees the lock when the process ends, in whatever way.
- * Then another process takes it, and goes on from the log (`seat-keeper.ts`). So nothing is lost, also when all processes end: the next start goes on where the last one ended.
+ * The first node's data directory is the seat, and the process that holds its lock runs the validator. The operating
+ * system releases the lock however the process ends. Another process then takes it and continues from the log
+ * (`seat-keeper.ts`). If all processes end, the next start continues from the log, so nothing is lost.
  *
- * Below `<state>/<mesh>/`:
- * - `node-1`, `node-2` …: data directories of nodes without a `dataDir`; each start takes the first free one;
- * - `running/`: a file for each running node, with its address and its data directory. The lock of that directory tells whether the node still runs;
- * - `seat`: the path of the validator's directory; `machines`: the state machines that a process must define to run its validator;
- * - `kept/`: the lock of a process that runs the validator for a node that has ended; `wanted/`: the lock of a node that starts, and wants that directory back;
- * - `joined/`: the same again, for nodes that were told of another machine: their mesh was founded there. This machine may have founded one of the same name before;
- * - `zones/<zone>/`: the same for the hybrid nodes of a zone. It has validators of its own, and its nodes find those of the whole mesh, too;
- * - `starting/`: the lock of a node that starts. So of many that start at once, one founds the mesh and the others find it.
+ * The layout of `<state>/<mesh>/`:
+ * - `node-1`, `node-2` …: data directories for nodes without a `dataDir`. Each start takes the first free one.
+ * - `running/`: one file per node, with its address and data directory. The node runs while that directory is locked.
+ * - `seat`: the path of the validator's directory.
+ * - `machines`: the state machines that a process must define to run the validator.
+ * - `kept/`: locked by a process that runs the validator for a node that has ended.
+ * - `wanted/`: locked by a starting node that wants the seat back.
+ * - `joined/`: the same layout for nodes that join a mesh founded on another machine. It is separate because this
+ * machine may have founded a mesh of the same name.
+ * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
+ * other nodes of the mesh.
+ * - `starting/`: locked while a node starts, so that only one of several concurrent starts founds the mesh.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -24,7 +30,7 @@ import { ifThere, replaceWhole, unusable } from '../p2p/whole-file.ts';
 import { groupMemory, ofWholeMesh } from './validator-files.ts';
 
 const lockRetryMs = 20;
-/** A start takes less than that, also on a busy machine, unless its process is suspended. */
+/** A start takes less time than this, even on a busy machine, unless its process is suspended. */
 const lockSilenceMs = 15_000;
 /** A start that hangs must not block all others for ever. */
 const lockPatienceMs = 120_000;
@@ -32,39 +38,39 @@ const lockPatienceMs = 120_000;
 export interface Site {
   /** The data directory of this node, locked until `close`. */
   readonly dataDir: string;
-  /** Addresses of a few nodes of the mesh that run here. */
+  /** The addresses of a few nodes of the mesh that run on this machine. */
   readonly neighbours: readonly string[];
-  /** The same of its other zones, and for a zone also of nodes that are in none. */
+  /** The addresses of nodes on this machine in other zones, or in no zone if this node is in one. */
   readonly beside: readonly string[];
-  /** One of those knows validators of the whole mesh. */
+  /** Whether one of the `beside` nodes knows the mesh-wide validators. */
   readonly isDecidedBeside: boolean;
-  /** The directory that decides for this machine. */
+  /** The data directory of this machine's validator. */
   readonly seat: string | undefined;
-  /** The mesh is founded on another machine. */
+  /** Whether the mesh was founded on another machine. */
   readonly isJoined: boolean;
-  /** Whether no other node of the mesh runs here. */
+  /** Reports whether no other node of the mesh runs on this machine. */
   isLast(): Promise<boolean>;
-  /** Marks the seat as kept: a node that starts may have it back. Throws `DATA_DIR_LOCKED` when another process keeps it. */
+  /** Marks the seat as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
   keep(): Promise<DataDirLock>;
-  /** Whether a node that starts wants the seat. */
+  /** Reports whether a starting node wants the seat. */
   isWanted(): Promise<boolean>;
-  /** State machines that the validator of this machine needs, and this process does not define. */
+  /** Returns the state machines that this machine's validator needs and this process does not define. */
   missingMachines(): Promise<readonly string[]>;
-  /** This process runs the validator from now on, with its own state machines. */
+  /** Records this process's state machines as required. Call it when this process starts to run the validator. */
   declareMachines(): Promise<void>;
-  /** To be called when this node listens: from then on others find it. */
+  /** Publishes this node's address to other local nodes. Call it once the node is listening. */
   listening(addresses: readonly string[]): Promise<void>;
-  /** The node is gone, or could not start. Idempotent. */
+  /** Releases all locks after the node has stopped or failed to start. Idempotent. */
   close(): Promise<void>;
 }
 
 export interface SiteOptions {
   readonly mesh: string;
-  /** Of a hybrid node. */
+  /** The zone, for a hybrid node. */
   readonly zone?: string | undefined;
-  /** Undefined: one of those here. */
+  /** If undefined, a free directory of the site is used. */
   readonly dataDir: string | undefined;
-  /** Whether this node was told that the mesh is on another machine. */
+  /** Whether this node's bootstrap address is on another machine. */
   readonly isGuest: boolean;
   /** Whether this node may run the validator of this machine: its options name no validators. */
   readonly mayDecide: boolean;
@@ -89,14 +95,14 @@ export async function openSite(
   try {
     const joined = join(founded, 'joined');
     const isElsewhere = isGuest || ((await isIdle(founded)) && !(await isIdle(joined)));
-    // The node of that seat stays there: only there can it have its directory back from the process that keeps it.
+    // The owner of the joined seat must stay in `joined`, the only place where it can reclaim its directory.
     const hasSeatThere = dataDir !== undefined && resolve(dataDir) === (await seatIn(joined));
     const isJoined = mayDecide && isElsewhere && (hasSeatThere || !(await haveOneGroup(founded, joined)));
     const root = isJoined ? joined : founded;
     const running = join(root, 'running');
     await mkdir(running, { recursive: true, mode: 0o700 });
     const neighbours = (await neighboursIn(running)).map(({ address }) => address);
-    // Those that run here may be of another mesh than the one that a guest was told of.
+    // Local nodes may belong to a different mesh than the one that a guest is joining.
     const beside = isGuest ? [] : await neighboursBeside(join(state, mesh), founded);
     let seat = await readSeat(root);
     const needed = join(root, 'machines');
@@ -118,7 +124,7 @@ export async function openSite(
     const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}`);
     return {
       dataDir: own.path,
-      // A guest with validators of its own choice has no `joined`, and those that run here may be of another mesh.
+      // A guest that names its own validators does not use `joined`, so the local nodes may be of another mesh.
       neighbours: isGuest && !isJoined ? [] : neighbours,
       beside: beside.map(({ address }) => address),
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
@@ -132,7 +138,7 @@ export async function openSite(
         if (machines.length > 0) await replaceWhole(needed, machines.join('\n'));
       },
       async listening(addresses) {
-        // A node that listens on all interfaces listens on loopback too, which is always there.
+        // Prefer loopback, which is always available.
         const address = addresses.find((one) => one.startsWith('/ip4/127.')) ?? addresses[0];
         if (address !== undefined) await replaceWhole(file, `${address}\n${own.path}`);
         await starting.release();
@@ -150,10 +156,10 @@ export async function openSite(
   }
 }
 
-/** Enough to join by; the mesh tells of the others. */
+/** A few neighbours are enough to join; membership then supplies the others. */
 const maxNeighbours = 3;
 
-/** `onLong` hears of a process that has the lock for long. Many that start one after the other are no reason to worry. */
+/** Waits for a lock. Calls `onLong` if one process holds it for long; a series of short holders is normal. */
 async function lockWhenFree(
   path: string,
   signal: AbortSignal | undefined,
@@ -190,7 +196,7 @@ async function take(path: string): Promise<Taken> {
   return { path, lock: await lockDataDir(path) };
 }
 
-/** Takes the seat where it is free, or only kept: then this node need not run the validator beside itself. */
+/** Locks a data directory. Prefers the seat if it is free or only kept, so that no second node is needed. */
 async function takeDirectory(
   root: string,
   seat: string | undefined,
@@ -216,12 +222,12 @@ const isToBeHad = async (root: string, seat: string): Promise<boolean> =>
 
 const keptName = 'kept';
 const wantedName = 'wanted';
-/** The process that keeps the validator ends a node for it. */
+/** How long to wait for the keeping process to stop its second node. */
 const backPatienceMs = 30_000;
-/** Other processes take a lock for a moment to see whether it is free. */
+/** How long to wait otherwise. Other processes briefly take a lock to test whether it is free. */
 const glanceMs = 500;
 
-/** Takes a data directory, also from the process that only runs its validator on. Throws `DATA_DIR_LOCKED` when a node runs there. */
+/** Locks a data directory, reclaiming it from a seat keeper if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
 async function takeBack(
   root: string,
   path: string,
@@ -244,7 +250,7 @@ async function takeBack(
   }
 }
 
-/** Looks for the owner first: nearly always there is none, and a lock costs more. */
+/** Reports whether a directory is locked. Checks for an owner first, which is cheaper and usually sufficient. */
 async function isLocked(path: string): Promise<boolean> {
   return (await hasOwner(path)) && !(await isFree(path));
 }
@@ -277,7 +283,7 @@ async function readSeat(root: string): Promise<string | undefined> {
   );
 }
 
-/** Whether the mesh that nodes here have joined by another machine is the one that this machine founded. */
+/** Reports whether the mesh joined through another machine is the one that this machine founded. */
 async function haveOneGroup(founded: string, joined: string): Promise<boolean> {
   const [own, other] = await Promise.all([groupIn(founded), groupIn(joined)]);
   return own !== undefined && other !== undefined && Buffer.compare(own, other) === 0;
@@ -296,14 +302,14 @@ async function hasIdentity(dataDir: string): Promise<boolean> {
   return key !== undefined;
 }
 
-/** Whether no node runs there. */
+/** Reports whether no node runs under `root`. */
 async function isIdle(root: string): Promise<boolean> {
   return (await neighboursIn(join(root, 'running'))).length === 0;
 }
 
 const zonesName = 'zones';
 
-/** Returns nodes of the mesh that run here, but are not of the part in `own`. */
+/** Returns the mesh's nodes on this machine that are outside the directory `own`. */
 async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]> {
   const zones = (await ifThere(readdir(join(whole, zonesName)))) ?? [];
   const parts = [whole, ...zones.map((zone) => join(whole, zonesName, zone))].filter((part) => part !== own);
@@ -322,7 +328,7 @@ interface Neighbour {
   readonly dataDir: string;
 }
 
-/** A few nodes that run, but for that of one data directory. Files of killed ones are removed. */
+/** Returns a few running nodes, except the one in the directory `except`. Removes the files of killed nodes. */
 async function neighboursIn(running: string, except?: string): Promise<Neighbour[]> {
   const found: Neighbour[] = [];
   const names = await ifThere(readdir(running)).catch((error: unknown) => {
@@ -335,7 +341,7 @@ async function neighboursIn(running: string, except?: string): Promise<Neighbour
     const end = text.indexOf('\n');
     const dataDir = text.slice(end + 1);
     if (dataDir === except) continue;
-    // A crash may have cut the file.
+    // A crash may have truncated the file.
     const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
     if (isRunning) found.push({ address: text.slice(0, end), dataDir });
     else await rm(file, { force: true });

@@ -1,24 +1,24 @@
-/** Says in the log, once, that this node is alone and looks for others, and once that it has found some. */
+/** Logs once when this node is alone and searching for others, and once when it has found them. */
 import type { Clock, Timer } from '../clock.ts';
 import type { Logger } from '../log.ts';
 import type { NodeId } from '../node-id.ts';
 import type { BootstrapStatus } from '../protocols/membership/bootstrap.ts';
 import { isGone, type Member, type Membership } from '../protocols/membership/membership.ts';
 
-/** Nodes that start together find each other within this time, milliseconds. A guess. */
+/** Nodes that start together find each other within this many milliseconds. A guess. */
 const graceMs = 2_000;
-/** An address that has not answered yet gets this many times as long. */
+/** The number of grace periods allowed for an address that has not responded yet. */
 const rounds = 4;
-/** The system accepts connections for a suspended process, too. */
+/** The operating system accepts connections even for a suspended process. */
 const noAnswer = 'no answer yet; the process there may be suspended or overloaded';
-/** Addresses that are named. */
+/** The maximum number of addresses in the message. */
 const maxNamed = 3;
 
 export interface SolitudeOptions {
   readonly meshName: string;
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'warn'>;
-  /** What became of each bootstrap address. */
+  /** Returns the status of each bootstrap address. */
   readonly bootstrap: () => readonly BootstrapStatus[];
 }
 
@@ -26,7 +26,7 @@ export class Solitude {
   readonly #membership: Membership;
   readonly #options: SolitudeOptions;
   readonly #unsubscribe: () => void;
-  /** Their processes have ended, so this node is not cut off from them. */
+  /** Members whose processes have exited. Their absence does not mean that this node is cut off. */
   readonly #ended = new Set<NodeId>();
   #timer: Timer | undefined;
   #found: string | undefined;
@@ -44,7 +44,7 @@ export class Solitude {
     this.#wait();
   }
 
-  /** What was told, while it is so. */
+  /** The logged message, for as long as this node is alone. */
   get found(): string | undefined {
     return this.#found;
   }
@@ -80,7 +80,7 @@ export class Solitude {
     const lost = members.filter(
       ({ id, state }) => (state === 'unreachable' || state === 'removed') && !this.#ended.has(id),
     );
-    // A first node waits for others, and a last one has seen them leave: neither looks for anyone.
+    // The first node of a mesh, and the last one after the others have left, are alone as expected.
     if (silent.length + lost.length === 0) return;
     this.#round += 1;
     if (this.#round < rounds && lost.length === 0 && silent.every(({ error }) => error === undefined)) {

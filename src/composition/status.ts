@@ -1,4 +1,4 @@
-/** What `mesh.status()` answers: one plain, serialisable snapshot for logs, command line and tests. */
+/** The result of `mesh.status()`: a plain, serialisable snapshot for logs, the command line and tests. */
 
 import type { Clock } from '../clock.ts';
 import type { Feeds, StoreName } from '../crdt/feeds.ts';
@@ -12,11 +12,11 @@ import type { VariableStatus } from '../protocols/variables/variables.ts';
 
 export interface PeerStatus {
   readonly id: NodeId;
-  /** Undefined while it has said nothing of itself. */
+  /** Undefined until the peer's membership entry has arrived. */
   readonly name: string | undefined;
   readonly state: MemberState | 'unknown';
   readonly zone: string | undefined;
-  /** Smoothed round trip in milliseconds, where measured. */
+  /** The smoothed round-trip time in milliseconds, if measured. */
   readonly rttMs: number | undefined;
 }
 
@@ -37,13 +37,13 @@ export interface MeshStatus {
   /** Name of this node. */
   readonly name: string;
   readonly zone: string;
-  /** Where this node keeps its identity, and as a validator its log; undefined when it keeps nothing. */
+  /** The directory of this node's identity and validator log. Undefined if the node persists nothing. */
   readonly dataDir: string | undefined;
   /** Whether other nodes of this user on this machine join this one without being given an address. */
   readonly discoverable: boolean;
   /** Version of the quorate package. */
   readonly version: string;
-  /** Wall clock of the start, milliseconds since 1970. */
+  /** The wall-clock time of the start, in milliseconds since 1970. */
   readonly startedAt: number;
   /** Multiaddrs that other nodes can use as `bootstrap`. */
   readonly addresses: readonly string[];
@@ -56,29 +56,29 @@ export interface MeshStatus {
   readonly agents: { readonly here: number; readonly total: number };
   readonly feeds: readonly FeedStatus[];
   readonly calls: {
-    /** Sent from here and not yet answered. */
+    /** Calls sent by this node and not yet answered. */
     readonly pending: number;
     readonly mailboxes: readonly MailboxStatus[];
-    /** Since the start: tried again from here, and refused here before an agent saw them. */
+    /** The calls since the start that this node retried, and that it rejected before they reached an agent. */
     readonly retried: number;
     readonly refused: number;
   };
   readonly lag: {
-    /** How late this process's own timers fire, milliseconds; what it tells its observers. */
+    /** How late this process's timers fire, in milliseconds, as reported to the nodes that observe it. */
     readonly eventLoopMs: number;
-    /** How many neighbours have different feeds from this node. If it stays above 0 while no node writes, replication is not catching up. */
+    /** The number of neighbours whose feeds differ from this node's. It should fall to 0 when no node writes. */
     readonly feedsBehind: number;
   };
-  /** Who decides, and the validator of this process. */
+  /** The validators, and the state of this process's validator. */
   readonly coordination: CoordinationStatus;
   /** The variables that this process defined. */
   readonly variables: readonly VariableStatus[];
-  /** The breakers, limits and monitors that this process made. */
+  /** The breakers, limits and monitors that this process created. */
   readonly infrastructure: InfrastructureStatus;
   readonly traffic: { readonly bytesSent: number; readonly bytesReceived: number };
   /** How often input from outside was refused, by reason. */
   readonly refused: Readonly<Record<string, number>>;
-  /** What was refused last, and from where it came. */
+  /** The most recent refusals and their sources. */
   readonly lastRefused: readonly Refusal[];
 }
 
@@ -98,26 +98,26 @@ export function feedStatus(feeds: Feeds): FeedStatus[] {
   );
 }
 
-/** Something from outside that was refused lately. */
+/** A recent refusal of remote input. */
 export interface Refusal {
   readonly reason: string;
-  /** The host from which it came, where that is known. */
+  /** The host that sent the input, if known. */
   readonly from: string | undefined;
   readonly times: number;
-  /** The last time, milliseconds since 1970. */
+  /** The time of the latest occurrence, in milliseconds since 1970. */
   readonly at: number;
 }
 
-/** A guess: as many as somebody reads. */
+/** The number of recent refusals kept: about as many as an operator will read. */
 const maxRemembered = 16;
 
-/** Distinct reasons counted at most; peers word some of them, so their number must be bounded. */
+/** The maximum number of distinct reasons. It must be bounded, because peers control some of the texts. */
 const maxReasons = 256;
 
 /** Counts refusals by reason. */
 export class RefusalCounts {
   readonly #counts = new Map<string, number>();
-  /** The latest last. */
+  /** The recent refusals, oldest first. */
   readonly #last = new Map<string, Refusal>();
   readonly #clock: Pick<Clock, 'wallNow'>;
 

@@ -1,4 +1,4 @@
-/** What a validator keeps in the data directory beside the log itself: marks that say that there was one, and for which group. */
+/** A validator's files in the data directory: its log, and marker files that record that a log existed for a group. */
 import { mkdir, open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../arguments.ts';
@@ -9,12 +9,12 @@ import type { GroupMemory } from '../protocols/coordination/group/finder.ts';
 import { groupOfLog, headerBytes } from '../protocols/pbft/driver/log-frames.ts';
 import { createMemoryLog, logName, openFileLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 
-/** What a node keeps as a validator between its starts. */
+/** The validator state that a node persists across restarts. */
 export interface ValidatorFiles {
   /** The group that this node follows. */
   readonly memory: GroupMemory;
   openLog(definition: GroupDefinition): Promise<WriteAheadLog>;
-  /** When the validator of this group began its log here, wall clock in milliseconds since 1970; undefined without one. */
+  /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
   beganAt(definition: GroupDefinition): Promise<number | undefined>;
 }
 
@@ -25,7 +25,7 @@ export const validatorFiles = (dataDir: string | undefined, durable: boolean): V
 });
 
 const logDirectory = 'validator';
-/** Each holds the id of the group in hexadecimal. */
+/** The marker files. Each holds the id of the group in hexadecimal. */
 const volatileMark = 'volatile';
 const durableMark = 'started';
 export const memoryFile = 'validators';
@@ -33,7 +33,8 @@ export const memoryFile = 'validators';
 const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => Buffer.from(id).toString('hex');
 
 /**
- * Where the validator of this group keeps its log. A node that decided for another group before keeps that log as well, and its promises, should it ever return to that group.
+ * Returns the log directory for this group. The log of an earlier group is kept, so that the node still honours its
+ * votes if it returns to that group.
  */
 async function directoryFor(dataDir: string, definition: GroupDefinition): Promise<string> {
   const first = join(dataDir, logDirectory);
@@ -44,11 +45,11 @@ async function directoryFor(dataDir: string, definition: GroupDefinition): Promi
   return isOfAnother ? `${first}-${group.slice(0, 16)}` : first;
 }
 
-/** A mark that is damaged names no other group: what lies beside it is taken for this one's, and never forgotten. */
+/** Reports whether a marker names another group. A damaged marker does not, so its log is never abandoned. */
 const isOther = (mark: string | undefined, group: string): boolean =>
   mark !== undefined && mark !== group && /^[0-9a-f]+$/.test(mark) && mark.length === group.length;
 
-/** What the log itself says, which has a checksum. Undefined without a log, or with one that opening it will find damaged. */
+/** Returns the group id from the log's checksummed header, or undefined if the log is missing or damaged. */
 async function groupIn(file: string): Promise<string | undefined> {
   const header = await kept(file, headerOf(file));
   const group = header && groupOfLog(header);
@@ -64,7 +65,7 @@ async function headerOf(file: string): Promise<Uint8Array> {
   }
 }
 
-/** The log of a validator. In memory it is given once only: a second process would contradict what the first has promised and forgotten. */
+/** Opens a validator's log. An in-memory log is allowed only once, because a restart would forget earlier votes. */
 export async function openValidatorLog(
   { dataDir, durable }: { readonly dataDir: string | undefined; readonly durable: boolean },
   definition: GroupDefinition,
@@ -91,7 +92,7 @@ export async function openValidatorLog(
   );
 }
 
-/** A log that is gone would look like a fresh start, so a mark beside it says that there was one. */
+/** Opens the log on disk. A marker file distinguishes a lost log from a first start. */
 async function openDurableLog(directory: string, definition: GroupDefinition): Promise<WriteAheadLog> {
   const mark = join(directory, durableMark);
   const file = join(directory, logName);
@@ -117,10 +118,10 @@ async function validatorBeganAt(dataDir: string | undefined, definition: GroupDe
   return changedAt(join(await directoryFor(dataDir, definition), durableMark));
 }
 
-/** Where a hybrid node keeps what it has of the validators of the whole mesh. Beside it are those of its zone. */
+/** Returns a hybrid node's directory for the mesh-wide group. The zone's group uses `dataDir` itself. */
 export const ofWholeMesh = (dataDir: string): string => join(dataDir, 'mesh');
 
-/** The definition of the group, at every node that knows one. */
+/** Persists the group definition. Every node stores it, not only validators. */
 export function groupMemory(dataDir: string | undefined): GroupMemory {
   if (dataDir === undefined) return { load: async () => undefined, save: async () => undefined };
   const file = join(dataDir, memoryFile);
@@ -133,7 +134,7 @@ export function groupMemory(dataDir: string | undefined): GroupMemory {
   };
 }
 
-/** Throws `DATA_DIR_UNUSABLE` unless the file can be read or is not there. */
+/** Awaits a read. Returns undefined if the file is missing, and throws `DATA_DIR_UNUSABLE` for other errors. */
 async function kept<T>(path: string, reading: Promise<T>): Promise<T | undefined> {
   try {
     return await ifThere(reading);

@@ -1,4 +1,4 @@
-/** Variables of a mesh: over the entries that live nodes share, the agents they affect, and what the validators have agreed on. */
+/** Builds the variables on the shared entries, the registry of affected agents, and coordination. */
 import type { FormerFeed } from '../crdt/feed-file.ts';
 import type { HybridClock } from '../hlc.ts';
 import type { NodeId } from '../node-id.ts';
@@ -26,7 +26,7 @@ export function variablesOver<Custom>(
   { options, clock, rng, events, onError }: Assembly<Custom>,
   { self, entries, hlc, registry, messaging, coordination, former }: VariablesParts,
 ): { readonly variables: MeshVariables; stop(): void } {
-  // All nodes that said so may have ended, and the validators still know the value.
+  // Restore the hints: every node that published one may have ended, while the validators still hold the value.
   for (const key of formerHints(former)) if (entries.of(key).size === 0) entries.set(key, true);
   const agreements = new MapAgreements({ coordination, clock, hlc, onError });
   const variables = new MeshVariables({

@@ -1,4 +1,4 @@
-/** What is particular about a node that holds only what is of its zone (`replicate: 'zone'`). */
+/** The parts specific to a node that replicates only its own zone (`replicate: 'zone'`). */
 import type { Rng } from '../clock.ts';
 import { QuorateError } from '../errors.ts';
 import type { NodeId } from '../node-id.ts';
@@ -39,7 +39,7 @@ export function sourceChoice({ membership, isConnected, rng, liars }: ChoicePart
   };
 }
 
-/** Where agents run is decided by all that is known of them, which such a node does not hold. */
+/** Returns an `agents` that rejects all operations. Placement needs the state of the whole mesh. */
 export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<void> } {
   const refuse = (name: keyof Agents) => (): never => {
     const message = `agents.${name} needs a node that knows the whole mesh, and this one holds only its zone (replicate: 'zone'). Call it on another node, or start this one with replicate: 'all'. Agents of registry.register work here too.`;

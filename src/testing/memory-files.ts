@@ -1,10 +1,10 @@
-/** A disk in memory, for the logs of simulated validators: it survives its process and never fails. */
+/** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
 import type { LogFile, LogFiles } from '../p2p/log-files.ts';
 
 export class MemoryFiles implements LogFiles {
   readonly #files = new Map<string, { bytes: Uint8Array }>();
 
-  /** As it is now; what is written later to either does not change the other. */
+  /** Returns an independent copy. */
   copy(): MemoryFiles {
     const copy = new MemoryFiles();
     for (const [name, { bytes }] of this.#files) copy.#files.set(name, { bytes: bytes.slice() });

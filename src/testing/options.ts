@@ -1,4 +1,4 @@
-/** What `simulateMesh` takes, and its defaults. */
+/** The options of `simulateMesh`, and their defaults. */
 import * as v from 'valibot';
 import { numberFrom, problemsIn, wholeFrom, wrongOptions } from '../arguments.ts';
 import { type OptionNames, refuseUnknown } from '../known-names.ts';
@@ -11,7 +11,7 @@ import {
   resolveOptions,
 } from '../options.ts';
 
-/** The options of `createMesh` for one simulated node, but for those of a real machine and a real network. */
+/** The `createMesh` options for one simulated node, except those that need a real machine or network. */
 export type SimulatedNodeOptions = Pick<
   MeshOptions,
   | 'mode'
@@ -30,24 +30,24 @@ export type SimulatedNodeOptions = Pick<
   readonly coordination?: Omit<CoordinationOptions, 'validators' | 'zoneValidators' | 'group' | 'durable'>;
 };
 
-/** Uniform between the two, in milliseconds. */
+/** A latency that is uniformly distributed between two bounds, in milliseconds. */
 export interface Latency {
   readonly minMs: number;
   readonly maxMs: number;
 }
 
 export interface SimulationOptions<Nodes = number | readonly SimulatedNodeOptions[]> {
-  /** How many nodes there are, 1 to 100; or the options of each. */
+  /** The number of nodes (1 to 100), or a list with the options of each node. */
   readonly nodes: Nodes;
-  /** Equal seeds give equal runs: a test that failed fails again. Default 1. */
+  /** The same seed gives the same run, so a failure is reproducible. Default 1. */
   readonly seed?: number;
-  /** How long a message takes from node to node, milliseconds. Default 0.2 to 2. */
+  /** The one-way latency between nodes, in milliseconds. Default 0.2 to 2. */
   readonly latency?: number | Latency;
-  /** The same between nodes of different zones. Default: `latency`. */
+  /** The latency between nodes in different zones. Default: `latency`. */
   readonly zoneLatency?: number | Latency;
-  /** Share of packets that are lost, 0 to 0.9. Each is sent again after 200 ms, as TCP does. Default 0. */
+  /** The fraction of packets lost, from 0 to 0.9. As in TCP, each is retransmitted after 200 ms. Default 0. */
   readonly loss?: number;
-  /** The first so many nodes are the validators: they decide about locks, votes and the like. Default 4, or all if there are fewer. */
+  /** How many of the first nodes are validators, which decide locks and votes. Default 4, or all if there are fewer. */
   readonly validators?: number;
 }
 
@@ -89,7 +89,7 @@ export interface ResolvedSimulation {
   readonly validators: number;
 }
 
-/** Throws `INVALID_OPTIONS` whose `data.fields` maps every wrong field to what is wrong with it, and `INVALID_ARGUMENT` for an unknown one. */
+/** Validates the options. Throws `INVALID_OPTIONS` (with `data.fields`), or `INVALID_ARGUMENT` for an unknown one. */
 export function resolveSimulation(options: SimulationOptions): ResolvedSimulation {
   refuseUnknown('simulateMesh', options, {
     nodes: true,
@@ -132,7 +132,7 @@ const coordinationNames: OptionNames<NonNullable<SimulatedNodeOptions['coordinat
   machines: true,
 };
 
-/** Warnings tell of what the test itself did: of partitions, say. */
+/** Suppresses warnings, which mostly report faults that the test itself injected, such as partitions. */
 const logger: Logger = { ...defaultLogger, warn: defaultLogger.debug };
 
 function resolveNode(options: SimulatedNodeOptions, index: number): ResolvedOptions {

@@ -1,8 +1,8 @@
 /**
- * Whole meshes in one process, in virtual time: the nodes are those of `createMesh`, but for their network, clock and disk.
+ * Runs whole meshes in one process, in virtual time. The nodes are real, except for their network, clock and disk.
  *
- * Time passes whenever the test waits for something. It jumps from event to event, so a minute takes milliseconds. Whatever the test does between two waits happens at
- * one moment; so a test that waits for nothing but simulated nodes runs the same each time.
+ * Time advances only while the test awaits something. It jumps from event to event, so a minute takes milliseconds.
+ * A test that awaits only simulated nodes is deterministic.
  */
 import { type Clock, pause, type Rng } from '../clock.ts';
 import { assemble } from '../composition/assemble.ts';
@@ -23,7 +23,7 @@ import { version } from '../version.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
 
-/** As many meshes as the options name, where the compiler knows the number. */
+/** A tuple with one mesh per node, if the number of nodes is known at compile time. */
 type MeshesOf<Nodes> = Nodes extends readonly unknown[]
   ? { readonly [Index in keyof Nodes]: Mesh }
   : Nodes extends number
@@ -36,14 +36,14 @@ type Times<Count extends number, Meshes extends readonly Mesh[] = readonly []> =
     : Times<Count, readonly [...Meshes, Mesh]>;
 
 export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]> extends AsyncDisposable {
-  /** The nodes, each as `createMesh` gives it. */
+  /** The nodes. Each is an ordinary `Mesh`, as returned by `createMesh`. */
   readonly nodes: Meshes;
   /** Virtual milliseconds since the simulation began. */
   readonly now: number;
-  /** Resolves when so much virtual time has passed. A handler may use it too, to take its time. */
+  /** Resolves after `ms` milliseconds of virtual time. A handler can also call it to simulate slow work. */
   advance(ms: number): Promise<void>;
   /**
-   * Cuts the nodes off from `others`, or from all others: nothing passes between the two sides until `heal`.
+   * Partitions `nodes` from `others` (default: all other nodes). No message crosses the partition until `heal`.
    *
    * @example
    * const [a, b, c, d] = mesh.nodes;
@@ -53,25 +53,26 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
   /** Ends all partitions. */
   heal(): void;
   /**
-   * Has a node stand still, as a process does under `SIGSTOP`, in a long garbage collection or on a suspended laptop: until `resume` it sends and hears nothing,
-   * and its timers wait. Code that waits for something else goes on.
+   * Suspends a node, as `SIGSTOP` or a long garbage collection would. Until `resume`, it sends and receives nothing,
+   * and its timers do not fire. Code that awaits anything else keeps running.
    */
   pause(node: Mesh): void;
-  /** Lets a paused node go on: it finds all that came meanwhile. */
+  /** Resumes a paused node. It then receives the messages that arrived in the meantime. */
   resume(node: Mesh): void;
-  /** Ends a node as `kill -9` does: it says no goodbye, and others find its connections reset. Its `Mesh` stops, and what waits for it rejects. */
+  /** Kills a node like `kill -9`: its peers see reset connections. Its `Mesh` stops, and pending operations reject. */
   crash(node: Mesh): void;
   /**
-   * Starts a node again that has crashed or stopped; one that runs is stopped first. It keeps its identity and what it had on disk, but no agents that a program registered.
-   * Resolves with the new `Mesh`, which takes the place of the old one in `nodes`.
+   * Restarts a node, stopping it first if it is running. It keeps its identity and its disk, but not the agents that
+   * the program registered. Resolves with the new `Mesh`, which replaces the old one in `nodes`.
    */
   restart(node: Mesh): Promise<Mesh>;
 }
 
 /**
- * Starts a mesh of simulated nodes in this process. Resolves when all of them know each other. Virtual time passes until it is disposed of.
- * Throws `INVALID_OPTIONS` with every wrong field, `INVALID_ARGUMENT` for unknown ones, and `TIMED_OUT` when the nodes cannot find each other on a
- * network this bad.
+ * Starts a mesh of simulated nodes in this process, and resolves when all of them know each other.
+ * Virtual time runs until the simulation is disposed of.
+ * Throws `INVALID_OPTIONS` for invalid options, `INVALID_ARGUMENT` for unknown ones, and `TIMED_OUT` if the
+ * simulated network is too poor for the nodes to find each other.
  *
  * @example
  * await using mesh = await simulateMesh({ nodes: 4, seed: 1 });
@@ -90,31 +91,31 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
   return simulation as SimulatedMesh as SimulatedMesh<MeshesOf<Nodes>>;
 }
 
-/** A node through all its lives. */
+/** The state of one node across restarts. */
 interface Place {
   readonly identity: Identity;
   readonly options: ResolvedOptions;
   epoch: number;
-  /** For its zone and for the mesh, in `hybrid` mode. */
+  /** The node's disk, and a second one for the mesh-wide group in `hybrid` mode. */
   disks: readonly SimulatedDisk[];
-  /** Of the present life. */
+  /** The network of the current incarnation. */
   network: SimulatedNetwork | undefined;
   mesh: Mesh | undefined;
 }
 
-/** Virtual milliseconds. Between two such steps the event loop gets a turn. */
+/** The virtual milliseconds per step. The event loop gets a turn between steps. */
 const stepMs = 1_000;
-/** How long nodes may take to find each other. Virtual milliseconds; with a latency of a second it is half a minute. */
+/** The timeout for nodes to find each other, in virtual milliseconds. With a latency of 1 s they need about 30 s. */
 const longestStartMs = 10 * 60_000;
-/** A node connects to each address that it is given. With all of them, a broadcast would cost the square of the number of nodes. */
+/** A node connects to every bootstrap address. Without this bound, a broadcast would cost O(n²) messages. */
 const maxBootstrap = 10;
 
 class Simulation implements SimulatedMesh {
   readonly #world: SimulatedWorld;
   readonly #places: readonly Place[];
-  /** One for all: what is true of a signature is true at each node. */
+  /** Shared by all nodes, so that each signature is verified only once. */
   readonly #verifier = new SignatureVerifier({ pool: false });
-  /** Of all lives. */
+  /** The meshes of all incarnations. */
   readonly #meshes: Mesh[] = [];
   readonly #time: Promise<void>;
   #isOver = false;
@@ -132,7 +133,7 @@ class Simulation implements SimulatedMesh {
     this.#places = identities.map((identity, index) => {
       const options = nodes[index] as ResolvedOptions;
       zones.set(identity.id, options.zone);
-      // `durable` would ask for a data directory. The simulated disk keeps what a validator promised.
+      // `durable` would require a data directory. The simulated disk persists the validator's log instead.
       const coordination = {
         ...options.coordination,
         ...(founders.length > 0 && { validators: founders }),
@@ -197,7 +198,7 @@ class Simulation implements SimulatedMesh {
     this.resume(node);
     const place = this.#placeOf(node);
     const network = place.network as SimulatedNetwork;
-    // The application's code cannot be killed. It goes on without network, and on a disk that nobody reads again.
+    // Application code cannot be killed. It keeps running without a network, and writes to a disk that is discarded.
     place.disks = place.disks.map((disk) => disk.copy());
     for (const peer of network.peers()) network.hangUp(peer);
     void network.stop();
@@ -283,7 +284,7 @@ class Simulation implements SimulatedMesh {
       try {
         await this.#world.run(stepMs);
       } catch (error) {
-        // As with a timer that throws.
+        // Rethrow as an uncaught exception, as a real timer would.
         queueMicrotask(() => {
           throw error;
         });
@@ -299,7 +300,7 @@ function delayOf(rng: Rng, { minMs, maxMs }: Latency, loss: number): number {
   return delayMs;
 }
 
-/** What a simulated node keeps: as a validator, and of what all nodes say. */
+/** The storage of a simulated node: its validator log and its feed journal. */
 class SimulatedDisk implements ValidatorFiles {
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #log: MemoryFiles;
@@ -328,7 +329,7 @@ class SimulatedDisk implements ValidatorFiles {
     return this.#beganAt;
   }
 
-  /** As it is now; what is written later to either does not change the other. */
+  /** Returns an independent copy. */
   copy(): SimulatedDisk {
     const copy = new SimulatedDisk(this.#clock, this.#log.copy(), this.feeds.copy());
     copy.#group = this.#group;

@@ -1,4 +1,4 @@
-/** Builds a member that runs in a page. The pages of one origin each have an identity of their own, and find it again when they are loaded anew. */
+/** Builds a member that runs in a page. Each page of an origin has its own identity, which survives a reload. */
 import { wrongOptions } from '../../arguments.ts';
 import { assemble } from '../../composition/assemble.ts';
 import { ClusterPlatform } from '../../composition/cluster.ts';
@@ -9,7 +9,7 @@ import { hostName } from '../../node-name.ts';
 import type { ResolvedOptions } from '../../options.ts';
 import { canLock, lockDataDir } from '../p2p/data-dir.ts';
 
-/** What `listen` is when it was not given. */
+/** The default value of `listen`. */
 const defaultListen = '/ip4/127.0.0.1/tcp/0';
 
 export async function assembleOnSite<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> {
@@ -18,12 +18,12 @@ export async function assembleOnSite<Custom>(assembly: Assembly<Custom>): Promis
   const dataDir = options.dataDir ?? (options.discover && canLock() ? await freeDirectory(assembly) : undefined);
   const isDataDirLocked = options.dataDir === undefined;
   const host = await realHost({ ...assembly, isDataDirLocked, options: { ...options, dataDir, listen: [] } });
-  // Pages cannot reach each other when they are cut off. So each is a zone by itself, unless it is told of one.
+  // Offline pages cannot reach each other, so each page is its own zone unless a zone was specified.
   const isAlone = options.mode === 'hybrid' && options.zone === hostName();
   const zone = isAlone ? `${options.zone}-${host.identity.id.slice(-8)}` : options.zone;
   const own = { ...assembly, mayDecide: isAlone, options: { ...options, dataDir, zone } };
   const platform = new ClusterPlatform(own, host);
-  // A page that is closed has no time for an orderly end, but enough for a goodbye. One that the browser keeps may come back.
+  // A closing page has time to announce that it leaves, but not to stop cleanly. A cached page may come back.
   const leave = ({ persisted }: PageTransitionEvent): void => {
     if (!persisted) void platform.membership.leave();
   };
@@ -46,7 +46,7 @@ function checkOptions<Custom>(options: ResolvedOptions<Custom>): void {
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
 }
 
-/** Locks the first data directory that no other page has. */
+/** Locks the first data directory that no other page is using. */
 async function freeDirectory<Custom>({ options, lifecycle }: Assembly<Custom>): Promise<string> {
   for (let number = 1; ; number++) {
     const directory = `${options.mesh}/node-${number}`;

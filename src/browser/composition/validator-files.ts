@@ -1,11 +1,11 @@
-/** What a page keeps as the validator of its own zone: it decides there while it is cut off. */
+/** The storage of a page that validates its own zone, which lets it keep deciding while it is offline. */
 import type { ValidatorFiles } from '../../composition/validator-files.ts';
 import { QuorateError } from '../../errors.ts';
 import { idOf } from '../../protocols/coordination/group/definition.ts';
 import { createMemoryLog, openFileLog } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { read, write } from '../storage.ts';
 
-/** Browsers need no room ahead. */
+/** Small, because browser storage gains nothing from preallocation. */
 const reserveBytes = 262_144;
 
 export function noDirectory(): QuorateError {
@@ -15,7 +15,7 @@ export function noDirectory(): QuorateError {
 export const ofWholeMesh = (dataDir: string): string => `${dataDir}/mesh`;
 
 export function validatorFiles(dataDir: string | undefined): ValidatorFiles {
-  // A node that keeps nothing is never the same again, so it may forget what it promised.
+  // A node without storage gets a new identity at each start, so it may safely forget its votes.
   if (dataDir === undefined) {
     const memory = { load: async () => undefined, save: async () => undefined };
     return { memory, openLog: async () => createMemoryLog(), beganAt: async () => undefined };

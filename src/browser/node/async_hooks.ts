@@ -1,4 +1,4 @@
-/** Knows its store until the function first waits: browsers tell nothing of what runs on after that. */
+/** Keeps the store only until the function's first `await`, because browsers cannot track asynchronous context. */
 export class AsyncLocalStorage<Store> {
   #store: Store | undefined;
 

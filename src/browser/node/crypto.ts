@@ -1,5 +1,6 @@
 /**
- * What the sources use of Node's cryptography. A page has its own (`crypto.subtle`), but that answers later, and only where the page came by HTTPS or from this machine.
+ * The subset of `node:crypto` that the sources use.
+ * `crypto.subtle` is unsuitable, because it is asynchronous and available only over HTTPS or on localhost.
  */
 import { gcm } from '@noble/ciphers/aes.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
@@ -85,7 +86,7 @@ export function createDecipheriv(_algorithm: 'aes-256-gcm', key: Uint8Array, iv:
       parts.push(part);
       return new Uint8Array(0);
     },
-    /** Throws when the tag does not fit. */
+    /** Throws if the authentication tag does not match. */
     final: (): Uint8Array => gcm(key, iv).decrypt(Buffer.concat([...parts, tag])),
   };
 }

@@ -26,7 +26,7 @@ export class EventEmitter {
   }
 }
 
-/** Only listeners for TCP use it. */
+/** Used only by TCP listeners, which a page does not have. */
 export const once = (): never => {
   throw new Error('unreachable: a page does not listen');
 };

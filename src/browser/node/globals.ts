@@ -1,4 +1,4 @@
-/** Globals of Node.js that the sources use. The build gives them to every file that names them. */
+/** The Node.js globals that the sources use. The build injects them into every file that references them. */
 import { Buffer } from 'buffer/';
 import { oldestNode } from '../../version.ts';
 import { createPublicKey } from './crypto.ts';
@@ -14,7 +14,7 @@ function open(): MessageChannel {
   return opened;
 }
 
-/** Timers would do it too, but a page that nobody looks at has them once a second. */
+/** Uses a message channel, because browsers throttle the timers of background pages to one per second. */
 export function setImmediate(run: () => void): void {
   waiting.push(run);
   channel ??= open();
@@ -24,7 +24,7 @@ export function setImmediate(run: () => void): void {
 export const process = {
   env: {},
   platform: 'browser',
-  /** The sources ask whether Node.js is new enough. */
+  /** Satisfies the check for a supported Node.js version. */
   versions: { node: oldestNode },
   nextTick: (run: () => void) => queueMicrotask(run),
   getBuiltinModule: () => ({ createPublicKey }),

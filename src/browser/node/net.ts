@@ -1,6 +1,6 @@
 import { unreachable } from '../../p2p/network-errors.ts';
 
-/** Pages have no TCP. `transport.ts` finds that out when an address asks for it. */
+/** Pages have no TCP. `transport.ts` gets an error when it dials a TCP address. */
 export class Socket {}
 
 export function connect({ host, port }: { readonly host: string; readonly port: number }): never {

@@ -1,4 +1,4 @@
-/** A page is not told the name of its machine. So nodes are named after the browser: `chrome-2`. */
+/** Returns the browser's name, because a page cannot read the host name. Nodes get names such as `chrome-2`. */
 export function hostname(): string {
   const { userAgent } = navigator;
   const names = {
@@ -14,7 +14,7 @@ export function hostname(): string {
 }
 
 export const availableParallelism = (): number => navigator.hardwareConcurrency;
-/** A page is not told what they do. */
+/** A page cannot read processor usage. */
 export const cpus = (): readonly never[] => [];
-/** Nor its addresses. */
+/** A page cannot read its network addresses. */
 export const networkInterfaces = (): Readonly<Record<string, never>> => ({});

@@ -1,8 +1,8 @@
-/** One page for each data directory: a lock that ends with the page. */
+/** Ensures that only one page uses a data directory, with a lock that is released when the page closes. */
 import { QuorateError } from '../../errors.ts';
 import type { DataDirLock } from '../../p2p/data-dir.ts';
 
-/** Whether pages can lock here: those that came by HTTPS, or from this machine. */
+/** Reports whether locks are available, which requires HTTPS or localhost. */
 export const canLock = (): boolean => isSecureContext && 'locks' in navigator;
 
 export const prepareDataDir = async (): Promise<void> => undefined;

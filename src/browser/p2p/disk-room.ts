@@ -1,4 +1,4 @@
-/** The room that the browser gives to this origin. */
+/** Returns the free part of this origin's storage quota. */
 import type { DiskRoom } from '../../p2p/disk-room.ts';
 
 export async function lookAtDisk(): Promise<DiskRoom> {

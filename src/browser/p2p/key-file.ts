@@ -11,7 +11,7 @@ export async function loadOrCreateIdentity(dataDir: string): Promise<Identity> {
   return fresh;
 }
 
-/** Higher than all before, and on disk before it is used. */
+/** Returns an epoch higher than all earlier ones, after persisting it. */
 export async function nextEpoch(dataDir: string): Promise<number> {
   const file = `${dataDir}/node.epoch`;
   const last = await read(file);

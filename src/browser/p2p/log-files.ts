@@ -1,4 +1,4 @@
-/** The files of logs, kept by the browser as the pieces that were written. */
+/** Log files in the browser. Each write is stored as a separate piece. */
 import type { LogFile, LogFiles } from '../../p2p/log-files.ts';
 import { done, transact } from '../storage.ts';
 
@@ -47,7 +47,7 @@ function logFile(path: string, log: string): LogFile {
   let number = 0;
   return {
     async write(bytes, offset) {
-      // A copy: what is stored of a view is its whole buffer.
+      // Copy the bytes, because IndexedDB would store the view's whole underlying buffer.
       const piece: Piece = { offset, bytes: new Uint8Array(bytes) };
       await transact(path, 'readwrite', async ({ pieces }) => void pieces.put(piece, [log, number++]));
       return bytes.length;

@@ -1,6 +1,6 @@
 import { messageOf, QuorateError } from '../../errors.ts';
 
-/** Errors of a browser have names, and no codes. */
+/** Browser errors have names but no codes. */
 export const codeOf = (): undefined => undefined;
 
 export function unusable(path: string, cause: unknown): QuorateError {

@@ -1,6 +1,6 @@
 /**
- * Everything that a node measures for others, with names and units: one table for OpenTelemetry, Prometheus and `docs/telemetry.md`. What has a name in the semantic
- * conventions of OpenTelemetry bears that; the rest begins with `quorate`.
+ * The metrics that a node exports: one table for OpenTelemetry, Prometheus and `docs/telemetry.md`.
+ * Names follow the OpenTelemetry semantic conventions where one exists, and otherwise begin with `quorate`.
  */
 import type { NodeHealth } from '../../finding.ts';
 import type { Facts, Telemetry } from '../../telemetry.ts';
@@ -8,12 +8,12 @@ import type { MeshStatus } from '../status.ts';
 
 export interface Figure {
   readonly name: string;
-  /** `histogram`: told of each piece of work as it ends. `counter`: only grows. `gauge`: what is so now. */
+  /** `histogram`: recorded when an operation ends. `counter`: only increases. `gauge`: a current value. */
   readonly kind: 'histogram' | 'counter' | 'gauge';
-  /** As UCUM has it: `s`, `By`, or what is counted in braces. */
+  /** A UCUM unit: `s`, `By`, or the counted item in braces. */
   readonly unit: string;
   readonly description: string;
-  /** Of all but histograms. The mesh says the same in `status()` and `health()`. */
+  /** Reads a counter or gauge from the results of `status()` and `health()`. */
   readonly read?: (now: Now) => Iterable<Reading>;
 }
 
@@ -21,13 +21,13 @@ export interface Now extends MeshStatus {
   readonly health: NodeHealth;
 }
 
-/** What a node tells whoever listens. Users get this type, and may not have that of OpenTelemetry. */
+/** A node's telemetry sink. It uses no OpenTelemetry types, because users may not have them installed. */
 export interface NodeTelemetry extends Telemetry {
-  /** A `Meter` for what is not in the table. */
+  /** A `Meter` for metrics that are not in the table. */
   readonly meter: object | undefined;
-  /** Tells how long something took that is no work of its own. */
+  /** Records a duration that has no span. */
   record(metric: string, ms: number): void;
-  /** Has the figures of a node read whenever somebody collects them, until the returned function is called. */
+  /** Calls `look` whenever metrics are collected. Returns a function that unsubscribes. */
   observe(look: () => Now): () => void;
 }
 

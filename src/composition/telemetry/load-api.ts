@@ -1,8 +1,9 @@
 /**
- * OpenTelemetry's API must be the application's own copy, since a newer one hears nothing from the SDK of an older: so it is an optional peer dependency, and not bundled.
+ * Loads the application's own copy of the OpenTelemetry API, because a newer API ignores the SDK of an older one.
+ * The package is therefore an optional peer dependency, and is not bundled.
  */
 export async function loadApi(): Promise<typeof import('@opentelemetry/api') | undefined> {
-  // Here bundlers of applications see that it need not be there.
+  // The try block also shows application bundlers that the module is optional.
   try {
     return await import('@opentelemetry/api');
   } catch {

@@ -1,4 +1,4 @@
-/** Tells OpenTelemetry what a node does: spans that belong together across nodes, durations, and what `mesh.status()` says. */
+/** Exports a node's activity to OpenTelemetry: spans linked across nodes, durations, and `mesh.status()`. */
 import type { BatchObservableCallback, Context, Histogram, Meter, Span, Tracer } from '@opentelemetry/api';
 import { isQuorateError, messageOf } from '../../errors.ts';
 import type { ResolvedOptions } from '../../options.ts';
@@ -9,26 +9,27 @@ import { loadApi } from './load-api.ts';
 type Api = typeof import('@opentelemetry/api');
 
 /**
- * Upper bounds of the buckets of durations, seconds. Those of the conventions begin at 5 ms, and most calls end before that; above 10 s are the answers of language models.
+ * The upper bounds of the duration buckets, in seconds. They extend the conventional range of 5 ms to 10 s, because
+ * most calls are faster, and language models are slower.
  */
 const bounds = [
   ...[0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300],
 ];
-/** Longer ones are not handed on, as the specification allows. As in `maxTraceBytes`. */
+/** A longer `tracestate` is not propagated, as the specification allows. See `maxTraceBytes`. */
 const maxStateLength = 512;
 const pattern = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?:-|$)/;
 
-/** Returns undefined when nobody listens: no SDK was started in this process before the mesh. */
+/** Returns the telemetry sink, or undefined if telemetry is off or no SDK was started before the mesh. */
 export async function openTelemetry(
   { telemetry: given, logger }: Pick<ResolvedOptions, 'telemetry' | 'logger'>,
   version: string,
 ): Promise<NodeTelemetry | undefined> {
-  // All copies of version 1 look here for what an SDK has put in place.
+  // Every copy of API version 1 finds the registered SDK under this symbol.
   const registry = Symbol.for('opentelemetry.js.api.1');
   const sdk = (globalThis as { readonly [key: symbol]: { readonly trace?: object } | undefined })[registry];
   if (given === false || (given === undefined && sdk === undefined)) return undefined;
   const own = sdk && (await loadApi());
-  // Another copy than that of the SDK might hear nothing of it.
+  // Prefer the installed API, because a different copy might not see the SDK.
   const api =
     own === undefined ? (given as Api | undefined) : { ...own, metrics: (given as Api)?.metrics ?? own.metrics };
   if (api === undefined) {
@@ -47,7 +48,7 @@ class OpenTelemetry implements NodeTelemetry {
   readonly #tracer: Tracer | undefined;
   readonly meter: Meter | undefined;
   readonly #durations = new Map<string, Histogram>();
-  /** The conventions for agents are not stable, so they ask for this wish. */
+  /** The semantic conventions for agents are not stable yet, and require this opt-in. */
   readonly #namesAgents = /\bgen_ai_latest_experimental\b/.test(process.env['OTEL_SEMCONV_STABILITY_OPT_IN'] ?? '');
 
   constructor(api: Api, tracer: Tracer | undefined, meter: Meter | undefined) {
@@ -92,7 +93,7 @@ class OpenTelemetry implements NodeTelemetry {
           last.set(key, labels);
           gone.delete(key);
         }
-        // The SDK repeats what it was told last, for ever.
+        // The SDK repeats the last value forever, so reset the gauges that have disappeared.
         if (isGauge) for (const labels of gone.values()) result.observe(instrument, 0, labels);
       }
     };
@@ -101,7 +102,7 @@ class OpenTelemetry implements NodeTelemetry {
     return () => meter.removeBatchObservableCallback(collect, instruments);
   }
 
-  /** What callbacks of sockets and timers run in may be of other work: so only who asks for something belongs to what runs now. */
+  /** Returns the parent context. Only outgoing work uses the active one, which in I/O callbacks may be unrelated. */
   #parentOf({ kind, parent, scope }: Work): Context {
     const { context, trace, ROOT_CONTEXT } = this.#api;
     const now = kind === 'client' || kind === 'producer' ? context.active() : ROOT_CONTEXT;
@@ -184,7 +185,7 @@ class Doing implements Activity {
   }
 }
 
-/** There are few of them. */
+/** Returns a low-cardinality value for `error.type`. */
 const typeOf = (error: unknown): string => {
   if (isQuorateError(error)) return error.code;
   return error instanceof Error ? error.name : '_OTHER';

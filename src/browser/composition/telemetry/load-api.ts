@@ -1,2 +1,2 @@
-/** A page has no modules by name, so it gives the API to the mesh. */
+/** A page cannot import packages by name, so the application passes the API to `createMesh`. */
 export const loadApi = async (): Promise<undefined> => undefined;

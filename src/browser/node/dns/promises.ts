@@ -1,4 +1,4 @@
-/** The browser looks names up by itself. */
+/** Always throws, because the browser resolves names itself. */
 export const lookup = async (): Promise<never> => {
   throw new Error('A page cannot look up names.');
 };

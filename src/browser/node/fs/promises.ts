@@ -1,2 +1,2 @@
-/** Directories in a browser are only names. */
+/** Does nothing, because directories in a browser are only key prefixes. */
 export const mkdir = async (): Promise<void> => undefined;

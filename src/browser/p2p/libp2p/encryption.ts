@@ -2,5 +2,5 @@ import { noise } from '@libp2p/noise';
 import { withEarlyMuxer } from '../../../p2p/libp2p/encrypters.ts';
 import { withoutEmptyFrames } from '../../../p2p/libp2p/noise-frames.ts';
 
-/** Pages have no TLS of their own. */
+/** Offers only Noise, because pages have no TLS API. */
 export const encryptions = () => [withEarlyMuxer(withoutEmptyFrames(noise()))];

@@ -1,10 +1,10 @@
-/** As the file of this name for Node.js, without its streams. */
+/** The browser version of `p2p/libp2p/message-socket.ts`, without Node.js streams. */
 import type { MessageCarrier } from '../../../p2p/libp2p/message-socket.ts';
 import { EventEmitter } from '../../node/events.ts';
 
-/** As there. */
+/** The same as in the Node.js version. */
 const maxMessageBytes = 65_536;
-/** Above this, `write` asks to wait. */
+/** At this many buffered bytes, `write` returns false to signal backpressure. */
 const highWaterBytes = 65_536;
 
 export class MessageSocket extends EventEmitter {
@@ -26,7 +26,7 @@ export class MessageSocket extends EventEmitter {
     this.#carrier = carrier;
   }
 
-  // Reading. The first listener for data starts it, in the next turn.
+  // Reading. It starts asynchronously, after the first `data` listener is added.
 
   override on(type: string, listener: (...given: never[]) => void): this {
     super.on(type, listener);
@@ -113,7 +113,7 @@ export class MessageSocket extends EventEmitter {
     }
   }
 
-  // The end.
+  // Closing.
 
   destroySoon(): void {
     if (this.destroyed || this.writableEnded) return;

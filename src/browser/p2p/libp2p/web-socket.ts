@@ -1,11 +1,11 @@
-/** WebSockets of a page, which only connects. */
+/** WebSockets for a page, which can only dial. */
 import { getNetConfig } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
 import { WebSocketsSecure } from '@multiformats/multiaddr-matcher';
 import { connectTimeoutMs } from '../../../p2p/network.ts';
 import { MessageSocket } from './message-socket.ts';
 
-/** What may wait in the browser before more is given to it. */
+/** Sending pauses while the browser buffers this many bytes. */
 const maxBufferedBytes = 1_048_576;
 const lookMs = 10;
 
@@ -17,7 +17,7 @@ export async function connectWebSocket(address: Multiaddr, signal: AbortSignal):
   const socket = streamOf(webSocket);
   const opened = Promise.withResolvers<void>();
   webSocket.addEventListener('open', () => opened.resolve());
-  // A page is not told more.
+  // The browser does not expose the cause.
   webSocket.addEventListener('close', () => opened.reject(new Error('no WebSocket answers there')));
   const giveUp = AbortSignal.any([signal, AbortSignal.timeout(connectTimeoutMs)]);
   const onAbort = (): void => opened.reject(giveUp.reason);
@@ -47,7 +47,7 @@ function streamOf(webSocket: WebSocket): MessageSocket {
       };
       look();
     },
-    // A page cannot pause them. What waits is bounded by the windows of the streams above.
+    // A page cannot pause a WebSocket. The flow-control windows of the streams above bound the buffered data.
     pause: () => undefined,
     resume: () => undefined,
     end(ended) {
