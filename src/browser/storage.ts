@@ -11,7 +11,7 @@ export const read = (path: string): Promise<unknown> =>
 export const write = (path: string, value: unknown): Promise<void> =>
   transact(path, 'readwrite', async ({ values }) => void values.put(value, path));
 
-/** Runs `act` in a transaction, and resolves once that is durable. `act` may await only `done`. `path` is for errors. */
+/** Runs `act` in a transaction, and resolves once it is durable. `act` may await only `done`. `path` is for errors. */
 export async function transact<T>(path: string, mode: IDBTransactionMode, act: (on: Stores) => Promise<T>): Promise<T> {
   try {
     const transaction = await begin(mode).catch(() => begin(mode));

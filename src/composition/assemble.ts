@@ -109,7 +109,7 @@ export async function assemble<Custom>(
   const receipts = new SharedReceipts({
     entries: entries.counters,
     former: platform.former,
-    settle: () => void settled().catch(() => undefined), // Health tells of a full disk.
+    settle: () => void settled().catch(() => undefined), // The health checks report a full disk.
     onError: of('outbox').onError,
   });
   const messaging: LocalMessaging = platform.messaging({

@@ -87,7 +87,7 @@ export async function backupDataDir(dataDir: string, file: string): Promise<void
     );
   });
   if (!isNew)
-    throw new QuorateError('INVALID_ARGUMENT', `There is a file ${file} already. Choose another name.`, { file });
+    throw new QuorateError('INVALID_ARGUMENT', `The file ${file} already exists. Choose another name.`, { file });
 }
 
 async function readValidatorLog(path: string): Promise<Uint8Array> {
@@ -214,7 +214,7 @@ function isOnlyValidator(log: Uint8Array, { id, founders }: GroupDefinition): bo
 function checkValidator(alone: readonly boolean[], validator: RestoreOptions['validator']): void {
   const wasAlone = alone.every(Boolean);
   if (validator === 'alone' ? wasAlone : validator === 'new' && !(wasAlone && alone.length > 0)) return;
-  const forgotten = 'This node was a validator, and has forgotten what it promised since the backup';
+  const forgotten = 'This node was a validator, and has lost the votes that it cast since the backup';
   const texts = {
     alone: `${forgotten}: there were others. Restore it with validator: 'new'.`,
     new: "This node was the only validator, and nothing could be decided without it. Restore it with validator: 'alone'. If others have become validators since the backup, start a new node instead.",

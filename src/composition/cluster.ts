@@ -441,7 +441,7 @@ async function untilJoinedOrAlone<Custom>({ events }: Assembly<Custom>, membersh
   };
   const unsubscribe = events.on('joinFailed', look);
   look();
-  const joined = membership.whenJoined().catch(() => undefined); // It has stopped.
+  const joined = membership.whenJoined().catch(() => undefined); // Rejects only on stop.
   await Promise.race([joined, alone.promise]);
   unsubscribe();
 }

@@ -63,7 +63,7 @@ export function clusterCoordination<Custom>(
   const checkZone = (other: string): void => {
     // No member's entry can affect this node's own zone, which always uses the mesh-wide validators.
     if (other === zone || entriesOf(parts.entries, other).of('validators').size === 0) return;
-    const message = `Zone '${other}' has validators of its own, since it has nodes with mode: 'hybrid'. Only these can ask for what belongs to it.`;
+    const message = `Zone '${other}' has validators of its own, since it has nodes with mode: 'hybrid'. Only those nodes can use its scope.`;
     throw new QuorateError('NOT_PERMITTED', message, { zone: other });
   };
   return {
@@ -223,7 +223,7 @@ function requireReach({ group, self }: GroupOrdering, membership: Membership): v
       : `${reached.length} of ${validators.length} validators of the mesh, and ${needed} must agree`;
   throw new QuorateError(
     'NO_QUORUM',
-    `This node reaches ${whom}. To wait for them, say how long (timeoutMs). What must work without them belongs to the zone (scope: 'zone').`,
+    `This node reaches ${whom}. To wait for them, pass timeoutMs. For operations that must work without them, use scope: 'zone'.`,
     { reached, needed },
   );
 }

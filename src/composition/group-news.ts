@@ -21,12 +21,12 @@ export function tellOfGroup<Custom>(assembly: Assembly<Custom>, event: GroupEven
   } else if (event.kind === 'replica' && event.event.kind === 'evidence') {
     const { offender, kind } = event.event.evidence;
     logger.error(
-      `Validator ${nameOf(offender)} signed two contradicting ${kind} messages: it lies, or two processes have its key.`,
+      `Validator ${nameOf(offender)} signed two contradicting ${kind} messages: it is malicious, or two processes use its key.`,
     );
     events.emit('equivocation', { node: offender, kind });
   } else if (event.kind === 'replica' && event.event.kind === 'diverged') {
     logger.error(
-      'This validator computed another state than a quorum, and takes theirs; look for non-determinism in its state machines.',
+      'The state of this validator differs from that of a quorum, so it adopts theirs; look for non-determinism in its state machines.',
       {
         seq: event.event.seq,
       },

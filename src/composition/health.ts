@@ -134,14 +134,14 @@ function ofAgreement(
   return unready(
     'agreement',
     found,
-    "'quorate validators' shows who does not answer: look at their logs, disks and network.",
+    "'quorate validators' shows which validators do not answer: check their logs, disks and network.",
   );
 }
 
 function* ofValidator({ failure, replica }: OrderingStatus, open: Finding | undefined): Generator<Finding> {
   const behind = replica?.behind ?? 0;
   if (failure !== undefined) {
-    const advice = 'Do what it says. The other validators decide without this one while enough of them answer.';
+    const advice = 'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
     yield fail('validator', `the validator here does not run: ${failure}`, advice);
   } else if (exceeds(behind, manyBatches, open)) {
     const found = `the validator here is ${behind.toLocaleString('en-US')} batches behind the others`;

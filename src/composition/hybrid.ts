@@ -79,11 +79,11 @@ export function hybridCoordination<Custom>(
     const nodes = (): NodeId[] => parts.entries.nodes().filter((node) => parts.entries.zoneOf(node) === zone);
     // Without bootstrap addresses, no node can be starting concurrently: nodes on one machine start in sequence.
     const isTold = options.bootstrap.length > 0;
-    if (!isTold) await parts.membership.whenJoined().catch(() => undefined); // The loop ends then, too.
+    if (!isTold) await parts.membership.whenJoined().catch(() => undefined); // Rejects only on stop.
     if (isTold || nodes().length > 1) await silence;
     for (let turn = 0; !stopping.signal.aborted && ofZone.coordination.status().group === undefined; turn++) {
       if (ownerOf(zoneGroup(options), nodes(), turn) === self) await ofZone.found();
-      else await pause(clock, lookMs, stopping.signal).catch(() => undefined); // The loop ends then.
+      else await pause(clock, lookMs, stopping.signal).catch(() => undefined); // Rejects only on stop.
     }
   };
   return {

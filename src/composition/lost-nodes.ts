@@ -23,7 +23,7 @@ export function tellOfLostNodes({ membership, tools, isValidator, epochOf }: Los
     const epoch = epochOf(node);
     if (epoch === undefined) return;
     client.repeat({ kind: 'lost', node, epoch }, { withinMs, isPatient: true }).catch((error: unknown) => {
-      if (!isExpected(error)) onError(error, 'telling of a process that has ended');
+      if (!isExpected(error)) onError(error, 'reporting a process that has ended');
     });
   });
 }

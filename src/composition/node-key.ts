@@ -4,8 +4,8 @@ import { prepareDataDir } from '../p2p/data-dir.ts';
 import { loadOrCreateIdentity } from '../p2p/key-file.ts';
 
 /**
- * Returns the id of the node whose key is in `dataDir`, even while that node runs. Creates the directory and the key if they are missing.
- * Throws `DATA_DIR_UNUSABLE` and `KEY_INVALID`.
+ * Returns the id of the node whose key is in `dataDir`, even while that node runs.
+ * Creates the directory and the key if they are missing. Throws `DATA_DIR_UNUSABLE` and `KEY_INVALID`.
  */
 export async function ensureNodeKey(dataDir: string): Promise<NodeId> {
   await prepareDataDir(dataDir);

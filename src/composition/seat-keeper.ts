@@ -32,7 +32,7 @@ export interface SeatKeeperParts {
   readonly membership: Pick<Membership, 'on'>;
   /** Rejects when this process cannot run the validator at present. */
   readonly check: () => Promise<void>;
-  /** Starts the node whose data directory is the seat. Rejects with `DATA_DIR_LOCKED` when another process was first. */
+  /** Starts the node whose data directory is the seat. Rejects with `DATA_DIR_LOCKED` if another process was first. */
   readonly start: (signal: AbortSignal) => Promise<KeptNode>;
   readonly site: Pick<Site, 'isLast' | 'isWanted' | 'keep'>;
   readonly onError: (error: unknown, where: string) => void;

@@ -227,7 +227,7 @@ const backPatienceMs = 30_000;
 /** How long to wait otherwise. Other processes briefly take a lock to test whether it is free. */
 const glanceMs = 500;
 
-/** Locks a data directory, reclaiming it from a seat keeper if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
+/** Locks a data directory, reclaiming it from a keeper if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
 async function takeBack(
   root: string,
   path: string,
@@ -278,7 +278,7 @@ async function readSeat(root: string): Promise<string | undefined> {
   if (dirname(path) === root) return undefined;
   throw new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `What this mesh has agreed on is in ${path}, which is not there. Mount its disk. To start without it, delete ${file}.`,
+    `The agreed state of this mesh is in ${path}, which is missing. Mount its disk. To start without it, delete ${file}.`,
     { path },
   );
 }

@@ -91,7 +91,7 @@ export class Solitude {
     const more = silent.length > maxNamed ? ` and ${silent.length - maxNamed} more` : '';
     const why = [...new Set(silent.map(({ error }) => error?.data['why'] ?? noAnswer))].join('; ');
     const where = silent.length === 0 ? '' : ` Tried ${named.join(', ')}${more}: ${why}.`;
-    this.#found = `This node is alone in mesh '${meshName}', and goes on looking for others.${where}`;
+    this.#found = `This node is alone in mesh '${meshName}', and keeps looking for others.${where}`;
     logger.warn(this.#found);
   }
 

@@ -87,7 +87,7 @@ export async function openValidatorLog(
   if (isFirst) return createMemoryLog();
   throw new QuorateError(
     'VALIDATOR_FAILED',
-    `This validator kept its promises in memory only, and an earlier process of it has run: it has forgotten them and must not vote again. Replace it by a node with another key (\`validators.replace\`), or found groups with coordination.durable true. (${mark})`,
+    `This validator has run before with its log in memory only, so it has forgotten its votes and must not vote again. Replace it by a node with another key (\`validators.replace\`), or found groups with coordination.durable true. (${mark})`,
     { reason: 'forgotten', file: mark },
   );
 }
@@ -99,7 +99,7 @@ async function openDurableLog(directory: string, definition: GroupDefinition): P
   if ((await changedAt(mark)) !== undefined && (await changedAt(file)) === undefined) {
     throw new QuorateError(
       'VALIDATOR_FAILED',
-      `The log of this validator is gone: ${file}. Without it the validator could contradict what it has promised. Put the file back, or replace the validator by a node with another key (\`validators.replace\`).`,
+      `The log of this validator is gone: ${file}. Without it the validator could contradict its earlier votes. Put the file back, or replace the validator by a node with another key (\`validators.replace\`).`,
       { reason: 'log-missing', file },
     );
   }
@@ -152,6 +152,6 @@ async function changedAt(path: string): Promise<number | undefined> {
 
 export function noDirectory(): QuorateError {
   const problem =
-    'a validator keeps what it promised on disk: set dataDir, or coordination.durable to false if this group may forget everything';
+    'a validator keeps its log on disk: set dataDir, or coordination.durable to false if this group may forget everything';
   return wrongOptions({ dataDir: problem });
 }

@@ -33,7 +33,7 @@ export function sourceChoice({ membership, isConnected, rng, liars }: ChoicePart
         .ensureConnected(chosen.id)
         .then(
           () => true,
-          () => false, // Another one is tried.
+          () => false, // The caller tries another peer.
         );
     },
   };

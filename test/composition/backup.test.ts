@@ -59,7 +59,7 @@ it('brings back the only validator with what was agreed on, and agents with thei
 
 it('has no validator vote that may have promised more since', async () => {
   await expect(restoreDataDir(path('backup'), path('vague'))).rejects.toMatchObject(
-    refused('forgotten what it promised'),
+    refused('lost the votes that it cast'),
   );
   await using first = await start(path('first'));
   await using second = await beside([first], { mesh: 'kept', dataDir: path('second') });

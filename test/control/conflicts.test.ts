@@ -18,7 +18,7 @@ it('finds definitions that differ', async () => {
   await mesh.advance(5_000);
   for (const node of mesh.nodes) {
     expect(await found(node, 'limits')).toEqual([
-      expect.stringMatching(/'api' has other options on node .*requestsPerSecond/),
+      expect.stringMatching(/'api' has different options on node .*requestsPerSecond/),
     ]);
     expect(await found(node, 'monitors')).toEqual([expect.stringContaining("'lag' measures something else on node-")]);
   }

@@ -39,7 +39,7 @@ function checkOptions<Custom>(options: ResolvedOptions<Custom>): void {
     fields['listen'] = 'does not work in a page: others reach it through the nodes that it has joined';
   }
   if (announce.length > 0) fields['announce'] = 'does not work in a page, which has no address of its own';
-  if (measureCapacity) fields['measureCapacity'] = 'does not work in a page, which is not told what is free';
+  if (measureCapacity) fields['measureCapacity'] = 'does not work in a page, which cannot measure free resources';
   if (coordination.validators?.includes('self') === true) {
     fields['coordination.validators'] = 'must not name a page, which may be closed at any moment';
   }

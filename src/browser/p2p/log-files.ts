@@ -21,7 +21,7 @@ export async function openLogFiles(directory: string): Promise<LogFiles> {
   };
   return {
     remove,
-    sync: async () => undefined, // Each change is on disk when it is done.
+    sync: async () => undefined, // Every transaction is already durable.
     read: (name) =>
       transact(pathOf(name), 'readonly', async ({ values, pieces }) => {
         const log = await done<string | undefined>(values.get(pathOf(name)));

@@ -57,21 +57,21 @@ const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =
   items.reduce((total, item) => total + of(item), 0);
 
 export const figures: readonly Figure[] = [
-  told('rpc.client.call.duration', 'How long calls to agents took, with all retries, for those who made them'),
+  told('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
   told('rpc.server.call.duration', 'How long the agents of this node took for calls'),
   told('quorate.command.duration', 'How long the validators took to answer commands: locks, votes, tasks and the like'),
   told('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
   told('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
 
   gauge('quorate.ready', '1', '1 while this node is ready for work, else 0', ({ health }) => Number(health.ready)),
-  gauge('quorate.findings', '{finding}', 'What is not well with this node; `quorate doctor` says more', ({ health }) =>
+  gauge('quorate.findings', '{finding}', 'Health problems of this node; `quorate doctor` gives details', ({ health }) =>
     health.findings.map(({ check, level }): Reading => [1, { 'quorate.check': check, 'quorate.level': level }]),
   ),
   gauge('quorate.members', '{node}', 'Nodes of the mesh by state, as this one sees them', ({ members }) =>
     Object.entries(members).map(([state, count]): Reading => [count, { 'quorate.state': state }]),
   ),
   gauge('quorate.connections', '{connection}', 'Nodes that this one is connected with', ({ peers }) => peers.length),
-  gauge('quorate.round_trip', 's', 'Round-trip time to each of them', ({ peers }) =>
+  gauge('quorate.round_trip', 's', 'Round-trip time to each connected node', ({ peers }) =>
     peers.flatMap(({ id, name, rttMs }): Reading[] =>
       rttMs === undefined ? [] : [[rttMs / 1_000, { 'quorate.peer': name ?? id }]],
     ),
@@ -80,11 +80,11 @@ export const figures: readonly Figure[] = [
     [traffic.bytesSent, { 'network.io.direction': 'transmit' }],
     [traffic.bytesReceived, { 'network.io.direction': 'receive' }],
   ]),
-  counter('quorate.refusals', '{refusal}', 'What other nodes sent and this one refused, by reason', ({ refused }) =>
+  counter('quorate.refusals', '{refusal}', 'Input from other nodes that this node refused, by reason', ({ refused }) =>
     Object.entries(refused).map(([reason, count]): Reading => [count, { 'quorate.reason': reason }]),
   ),
   gauge('quorate.event_loop.lag', 's', 'How late timers of this process fire', ({ lag }) => lag.eventLoopMs / 1_000),
-  gauge('quorate.feeds.behind', '{node}', 'Neighbours that know something else than this node', ({ lag }) => {
+  gauge('quorate.feeds.behind', '{node}', 'Neighbours whose feeds differ from those of this node', ({ lag }) => {
     return lag.feedsBehind;
   }),
 
@@ -105,13 +105,13 @@ export const figures: readonly Figure[] = [
   gauge('quorate.validators', '{node}', 'Nodes that decide for the mesh', ({ coordination }) => {
     return coordination.validators.length;
   }),
-  gauge('quorate.validators.present', '{node}', 'Those of them that are there', ({ coordination }) => {
+  gauge('quorate.validators.present', '{node}', 'Validators that are present', ({ coordination }) => {
     return coordination.present.length;
   }),
   gauge(
     'quorate.validators.spare',
     '{node}',
-    'How many more of them may fail; below 0, nothing is decided',
+    'How many more validators may fail; below 0, nothing is decided',
     (status) => {
       const { present, quorum } = status.coordination;
       return quorum === 0 ? undefined : present.length - quorum;
@@ -147,7 +147,7 @@ export const figures: readonly Figure[] = [
   counter('quorate.limit.refused', '{call}', 'Calls of this node that a rate limit refused', ({ infrastructure }) =>
     infrastructure.limiters.map(({ id, refused }): Reading => [refused, { 'quorate.limit': id }]),
   ),
-  gauge('quorate.monitor.value', '1', 'What each monitor measures, in its own unit', ({ infrastructure }) =>
+  gauge('quorate.monitor.value', '1', 'The value of each monitor, in its own unit', ({ infrastructure }) =>
     infrastructure.monitors.flatMap(({ id, value }): Reading[] =>
       value === undefined ? [] : [[value, { 'quorate.monitor': id }]],
     ),

@@ -22,7 +22,9 @@ export interface Infrastructure {
    * Creates a circuit breaker for the calls that this node sends to an agent.
    *
    * @example
-   * mesh.infrastructure.circuitBreaker({ agent: 'inference', failureThreshold: 5, recoveryTimeMs: 30_000, fallbackAgents: ['backup-1'] });
+   * mesh.infrastructure.circuitBreaker({
+   *   agent: 'inference', failureThreshold: 5, recoveryTimeMs: 30_000, fallbackAgents: ['backup-1'],
+   * });
    */
   circuitBreaker(options: BreakerOptions): CircuitBreaker;
   /** Returns this node's breaker with the given id, unless it was disposed of. */
@@ -31,7 +33,9 @@ export interface Infrastructure {
    * Creates a rate limiter.
    *
    * @example
-   * const limiter = mesh.infrastructure.rateLimiter({ id: 'model-requests', requestsPerSecond: 1000, agent: { capabilities: 'llm' } });
+   * const limiter = mesh.infrastructure.rateLimiter({
+   *   id: 'model-requests', requestsPerSecond: 1000, agent: { capabilities: 'llm' },
+   * });
    */
   rateLimiter(options: RateLimiterOptions): RateLimiter;
   /**
@@ -45,7 +49,9 @@ export interface Infrastructure {
    * Creates a monitor.
    *
    * @example
-   * const monitor = mesh.infrastructure.monitor({ id: 'agree', metric: 'coordinationLatency', aggregation: 'p95', thresholds: { warning: 100, critical: 500 } });
+   * const monitor = mesh.infrastructure.monitor({
+   *   id: 'agree', metric: 'coordinationLatency', aggregation: 'p95', thresholds: { warning: 100, critical: 500 },
+   * });
    */
   monitor(options: MonitorOptions): Monitor;
   /**

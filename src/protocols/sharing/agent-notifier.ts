@@ -135,7 +135,7 @@ export function mayGetThrough(error: unknown): boolean {
 }
 
 const answeredByAnother = (agent: AgentId, by: AgentId): QuorateError =>
-  new QuorateError('NOT_DELIVERED', `Agent ${agent} was not told: its breaker is open, and ${by} answered.`, {
+  new QuorateError('NOT_DELIVERED', `Agent ${agent} was not notified: its breaker is open, and ${by} answered.`, {
     agent,
     by,
   });

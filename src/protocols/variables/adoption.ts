@@ -119,13 +119,13 @@ function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefin
   if (zone !== undefined) return `it belongs to zone '${zone}'`;
   if (kind === 'composite') return 'the schema of a composite is code, so define it in a program on this node';
   if (!builtInRules(kind).includes(rule)) {
-    return `its rule '${rule.slice(0, 100)}' is code of the application, so define it in a program on this node`;
+    return `its rule '${rule.slice(0, 100)}' is application code, so define it in a program on this node`;
   }
   const unknown = Object.keys(terms).filter((term) => !(termsOfAll.includes(term) || term in kinds[kind].options));
   if (unknown.length > 0) {
-    return `this version of Quorate does not know what is meant by '${unknown.slice(0, 5).join("', '").slice(0, 200)}'`;
+    return `this version of Quorate does not support the option '${unknown.slice(0, 5).join("', '").slice(0, 200)}'`;
   }
-  if (terms['affects'] !== undefined && !isAffects(terms['affects'])) return 'what it affects is malformed';
+  if (terms['affects'] !== undefined && !isAffects(terms['affects'])) return 'its list of affected agents is malformed';
   return undefined;
 }
 

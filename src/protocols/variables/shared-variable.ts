@@ -37,7 +37,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   readonly #audience: Audience | undefined;
   #conflictToldAt = Number.NEGATIVE_INFINITY;
 
-  /** Throws `DEFINITION_CONFLICT`, or what `SharedEntries.set` and `Audience` throw, and then leaves nothing running. */
+  /** Throws `DEFINITION_CONFLICT`, or what `SharedEntries.set` and `Audience` throw, and leaves nothing running. */
   constructor(definition: Definition<T>, tools: VariablesTools, onDispose: () => void) {
     super(definition, tools);
     this.name = definition.name;
@@ -89,7 +89,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
       return this.#agree(taken, options);
     }
     if (options.ifVersion !== undefined) {
-      throw this.#wrong('ifVersion', "needs sync: 'strong'; to agree on a value once: coordinate");
+      throw this.#wrong('ifVersion', "needs sync: 'strong'; to agree on a value once, use coordinate");
     }
     const { weight = this.#usualWeight() } = options;
     if (!(Number.isFinite(weight) && weight >= 0 && weight <= maxWeight)) {
@@ -104,7 +104,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     this.#refuseUnusable();
     if (!isPerformance(performance)) throw this.#wrong('performance', 'must be a number from 0 to 1');
     if (this.definition.sync === 'strong') {
-      throw this.#wrong('performance', 'has no meaning for a strong variable: its one value is not weighed');
+      throw this.#wrong('performance', 'has no meaning for a strong variable: it has no contributions to weigh');
     }
     const { entries, hlc } = this.#tools;
     const own = this.contributes ? this.own : undefined;

@@ -35,7 +35,7 @@ export interface Contribution<T> {
  * - `median`, `trimmedMean` (numbers): weighted by `weight` only. Malicious nodes with less than half of the weight
  * (a quarter for `trimmedMean`) cannot move the result outside the honest values.
  * - `max`, `min` (numbers), `lastWriter` (any kind): one malicious node can control the result, within the bounds.
- * - `majority` (any kind; default for booleans and choices): the value with the highest sum of `weight` × `performance`.
+ * - `majority` (any kind; default for booleans and choices): the value with the highest total `weight` × `performance`.
  */
 export type BuiltInRule =
   'weightedAverageByPerformance' | 'lastWriter' | 'max' | 'min' | 'median' | 'trimmedMean' | 'majority';

@@ -86,7 +86,7 @@ export interface VariableExplanation<T> {
   readonly source: 'default' | 'contributions' | 'agreed';
   /** Each contribution that counted, and its share of the decision, 0 to 1. */
   readonly counted: readonly (Contribution<T> & { readonly share: number })[];
-  /** The ignored entries with reasons: out of range, another version, definition or zone, or predating the agreement. */
+  /** Ignored entries with reasons: out of range, another version, definition or zone, or predating the agreement. */
   readonly ignored: readonly { readonly node: NodeId; readonly reason: string }[];
   /** A readable one-line summary. */
   readonly summary: string;
@@ -109,7 +109,7 @@ export interface Variable<T> extends Disposable {
   readonly version: number;
   /** The latest agreed value that this node has received (`coordinate`, `sync: 'strong'`). */
   readonly agreed: { readonly value: T; readonly version: number } | undefined;
-  /** A `DEFINITION_CONFLICT` error while a different definition prevails. This node's contributions are then ignored. */
+  /** A `DEFINITION_CONFLICT` error while a different definition prevails. This node's contribution is then ignored. */
   readonly conflict: Error | undefined;
   /**
    * Sets this node's contribution, or the value of a strong variable.
@@ -226,7 +226,9 @@ export interface Variables {
    * Defines a floating-point variable.
    *
    * @example
-   * const temperature = mesh.variables.float('temperature', { min: 0, max: 2, default: 0.7, affects: { capabilities: 'llm' } });
+   * const temperature = mesh.variables.float('temperature', {
+   *   min: 0, max: 2, default: 0.7, affects: { capabilities: 'llm' },
+   * });
    */
   float(name: string, options: NumberOptions): Variable<number>;
   integer(name: string, options: NumberOptions): Variable<number>;

@@ -87,7 +87,7 @@ export class MeshBreaker implements CircuitBreaker {
     refuseUnknown('trip', options, { agent: true, ms: true });
     const { agent, ms } = options;
     if (ms !== undefined && !(Number.isFinite(ms) && ms > 0)) {
-      throw new QuorateError('INVALID_ARGUMENT', 'A breaker is tripped for a number of milliseconds above 0.', { ms });
+      throw new QuorateError('INVALID_ARGUMENT', 'Cannot trip the breaker: ms must be a finite number above 0.', { ms });
     }
     this.#named(agent).trip(ms ?? Infinity);
   }
@@ -108,7 +108,7 @@ export class MeshBreaker implements CircuitBreaker {
   #known(agent: AgentId | undefined): AgentBreaker | undefined {
     const { id } = this.agents;
     const name = agent ?? id;
-    if (name === undefined) throw wrongAgent('it protects by criteria, so name the agent');
+    if (name === undefined) throw wrongAgent('it selects agents by criteria, so pass the id of one');
     if (id !== undefined && name !== id) throw wrongAgent(`it protects agent ${id} and no other`);
     return this.#byAgent.get(name) ?? (this.#disposed ? undefined : this.#agentBreaker(name));
   }
@@ -169,12 +169,12 @@ export class MeshBreaker implements CircuitBreaker {
 }
 
 function wrongVerdict(verdict: unknown): QuorateError {
-  const problem = `must answer 'success', 'failure' or 'ignore', not ${String(verdict)}`;
+  const problem = `must return 'success', 'failure' or 'ignore', not ${String(verdict)}`;
   return invalid('This breaker cannot count the call', { classify: problem });
 }
 
 function wrongAgent(why: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', `This breaker cannot say that: ${why}.`);
+  return new QuorateError('INVALID_ARGUMENT', `Invalid agent for this breaker: ${why}.`);
 }
 
 /** Failures that are not the agent's fault: the caller cancelled, made a mistake, or was rejected by its own node. */

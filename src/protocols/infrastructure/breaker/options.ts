@@ -21,7 +21,7 @@ const schema = v.strictObject({
   slowCallMs: v.optional(numberFrom(0.001, longestMs)),
   scope,
   fallbackAgents: v.optional(
-    v.pipe(v.array(text(256), 'must be a list of agents'), v.maxLength(16, 'has 16 at most')),
+    v.pipe(v.array(text(256), 'must be a list of agents'), v.maxLength(16, 'must name at most 16 agents')),
     [],
   ),
   classify: v.optional(functionOf<NonNullable<BreakerOptions['classify']>>()),

@@ -92,7 +92,7 @@ export class ScopeBreaker {
     this.#sequence += 1;
   }
 
-  /** Sets the other nodes' reports. `agentNode` may trip the breaker for all, since it could reject all calls anyway. */
+  /** Sets the other nodes' reports. `agentNode` may trip the breaker for all, as it could reject all calls anyway. */
   setReports(others: ReadonlyMap<NodeId, Report>, agentNode: NodeId | undefined): void {
     this.#others = others;
     this.#trusted = agentNode;

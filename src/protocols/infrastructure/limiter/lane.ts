@@ -200,7 +200,7 @@ export abstract class Lane {
     if (hopeless !== undefined) throw hopeless;
     if (this.waiting >= maxQueue) {
       const soonestMs = this.soonestMs(tokens, this.awaited, now);
-      throw usedUp(id, soonestMs, 'queue-full', `${maxQueue} wait already, which is the limit`);
+      throw usedUp(id, soonestMs, 'queue-full', `${maxQueue} requests are already waiting (maxQueue)`);
     }
     await this.#enqueue(options, now);
   }
@@ -214,7 +214,7 @@ export abstract class Lane {
   ): QuorateError | undefined {
     const { id } = this.parts.terms;
     const pausedMs = this.#pausedMs(now);
-    if (pausedMs > leftMs) return refusal(id, pausedMs, 'paused', 'a caller was told to wait, so all do. Try');
+    if (pausedMs > leftMs) return refusal(id, pausedMs, 'paused', 'it is paused. Try');
     // Do not estimate from the current share: it grows with this node's demand, which includes waiting callers.
     const soonestMs = this.soonestMs(tokens, ahead, now);
     if (soonestMs <= leftMs) return undefined;

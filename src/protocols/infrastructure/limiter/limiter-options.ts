@@ -46,7 +46,7 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
   const problems: Problems = {};
   // An option that failed validation is absent here, and must not also be reported as missing.
   if ('requestsPerSecond' in options && Number.isNaN(rate) && 'total' in options && total === undefined) {
-    problems['requestsPerSecond'] = 'must be given, or a total';
+    problems['requestsPerSecond'] = 'is required unless total is set';
   }
   if (!strict && total === undefined) return problems;
   if (within !== 'cluster')

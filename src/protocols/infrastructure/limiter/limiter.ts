@@ -40,7 +40,7 @@ export interface RateLimiterOptions {
   readonly key?: ((call: { readonly agent: AgentId; readonly method: string }) => string) | undefined;
   /** The maximum number of keys per node. The least recently used key is evicted. Default 10,000. */
   readonly maxKeys?: number | undefined;
-  /** Limits calls to this agent, or to all agents that match these criteria. Default: none; you call the limiter yourself. */
+  /** Limits calls to this agent, or to all agents that match. Default: none; you call the limiter yourself. */
   readonly agent?: AgentId | Criteria | undefined;
   readonly method?: string | undefined;
   /**
@@ -51,8 +51,9 @@ export interface RateLimiterOptions {
   /** The maximum number of waiting requests. Further requests are rejected. Default 1,000. */
   readonly maxQueue?: number | undefined;
   /**
-   * Uses quotas from the validators instead of shares. The limit then holds in every second of agreed time, even with partitions or
-   * malicious nodes, but needs a quorum. Reservations never exceed `total`; without `strict` they may exceed it by 5 %. Default false.
+   * Uses quotas from the validators instead of shares. The limit then holds in every second of agreed time, even
+   * with partitions or malicious nodes, but needs a quorum.
+   * Reservations never exceed `total`; without `strict` they may exceed it by 5 %. Default false.
    */
   readonly strict?: boolean | undefined;
 }
@@ -112,8 +113,8 @@ export interface Reservation extends Disposable {
   /** The estimated cost. */
   readonly tokens: number;
   /**
-   * Reports the actual cost, 0 or more. Unused tokens are freed at once. If the cost is above the estimate, later requests wait longer.
-   * Only the first call counts. Throws `INVALID_ARGUMENT`.
+   * Reports the actual cost, 0 or more. Unused tokens are freed at once. If the cost is above the estimate, later
+   * requests wait longer. Only the first call counts. Throws `INVALID_ARGUMENT`.
    */
   settle(tokens: number): void;
   /** Returns all tokens, unless the reservation was settled. */
@@ -178,7 +179,7 @@ export interface RateLimiter extends Disposable {
    * if (response.status === 429) limiter.pause(response.headers.get('retry-after') ?? 1_000);
    */
   pause(time: number | Date | string): void;
-  /** Ends the pause in the whole scope of the limit. Calling `pause` with a shorter time, or with 0, does not. Throws `STOPPED`. */
+  /** Ends the pause in the limit's whole scope. Calling `pause` with a shorter time does not. Throws `STOPPED`. */
   resume(): void;
   status(): RateLimiterStatus;
   [Symbol.dispose](): void;

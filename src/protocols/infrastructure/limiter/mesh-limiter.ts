@@ -125,7 +125,7 @@ export class MeshLimiter implements RateLimiter {
     let isOpen = true;
     const settle = (used: number): void => {
       if (!(used >= 0 && used <= Number.MAX_SAFE_INTEGER)) {
-        throw invalid(`what was used must be a number of at least 0, not ${String(used)}`, { limit: this.id, used });
+        throw invalid(`the number of tokens used must be at least 0, not ${String(used)}`, { limit: this.id, used });
       }
       if (isOpen) this.#settle(key, tokens, used);
       isOpen = false;
@@ -136,7 +136,7 @@ export class MeshLimiter implements RateLimiter {
   pause(time: number | Date | string): void {
     if (this.#stopped) throw this.#stoppedError();
     const asked = typeof time === 'number' ? time : waitMsOf(time, this.#clock.wallNow());
-    if (!(asked >= 0)) throw invalid(`a pause is 0 ms or more, or until a date, not ${String(time)}`, { ms: asked });
+    if (!(asked >= 0)) throw invalid(`a pause must be at least 0 ms, or a valid date, not ${String(time)}`, { ms: asked });
     const ms = Math.min(asked, maxPauseMs);
     if (ms <= this.#lanes.pausedMs) return;
     this.#lanes.pause(this.#clock.now() + ms);
@@ -164,7 +164,7 @@ export class MeshLimiter implements RateLimiter {
     this.#check(tokens, key);
     if (!(timeoutMs > 0 && timeoutMs <= longestWaitMs)) {
       const text = `timeoutMs must be above 0 and at most ${longestWaitMs}, not ${String(timeoutMs)}`;
-      throw invalid(`${text}; to ask without waiting: wait: false`, { timeoutMs });
+      throw invalid(`${text}; to avoid waiting, pass wait: false`, { timeoutMs });
     }
     const maxWaitMs = wait ? timeoutMs : 0;
     const latest = this.#clock.now() + maxWaitMs;
@@ -204,7 +204,7 @@ export class MeshLimiter implements RateLimiter {
     if (endedAt > this.#pausedAt) this.#lanes.resume();
     if (own !== undefined && own.at < endedAt) {
       this.#ownPause = undefined;
-      this.#pauses.withdraw(); // It would count again once the node that ended it has gone.
+      this.#pauses.withdraw(); // Otherwise it would apply again once the resuming node has left.
     }
     this.#pausedAt = Math.max(this.#pausedAt, at);
     this.#lanes.pause(this.#clock.now() + until - this.#clock.wallNow());
@@ -269,7 +269,7 @@ export class MeshLimiter implements RateLimiter {
       );
     }
     if (typeof key !== 'string' || key.length > maxKeyLength) {
-      throw invalid(`a key is text of at most ${maxKeyLength} characters`, { limit: this.id });
+      throw invalid(`a key must be a string of at most ${maxKeyLength} characters`, { limit: this.id });
     }
   }
 
@@ -298,7 +298,7 @@ function conflictOf(
   for (const [node, there] of others) {
     const difference = differenceOf(here, there);
     if (difference === '') continue;
-    return `The limit '${here.id}' has other options on node ${entries.nameOf(node)}: ${difference}. Give it the same ones in all programs.`;
+    return `The limit '${here.id}' has different options on node ${entries.nameOf(node)}: ${difference}. Use the same options in all programs.`;
   }
   return undefined;
 }
@@ -311,4 +311,4 @@ function waitMsOf(time: Date | string, wallNow: number): number {
 }
 
 const invalid = (why: string, data: Readonly<Record<string, unknown>>): QuorateError =>
-  new QuorateError('INVALID_ARGUMENT', `The limiter cannot do that: ${why}.`, data);
+  new QuorateError('INVALID_ARGUMENT', `Invalid request to a rate limiter: ${why}.`, data);

@@ -107,7 +107,7 @@ export class QuotaLane extends Lane {
 
   protected override obstacle(now: number): string | undefined {
     if (!this.#failing && !(this.#asking && now - this.#askedAt >= patienceMs)) return undefined;
-    return 'the validators, who give out its quotas, do not answer';
+    return 'the validators that grant its quotas do not answer';
   }
 
   override stop(error: unknown): void {
@@ -175,5 +175,5 @@ export class QuotaLane extends Lane {
 const noValidators = (): QuorateError =>
   new QuorateError(
     'NO_VALIDATORS',
-    'A strict limit takes its quotas from validators, and this mesh has no coordination.',
+    'A strict limit needs quotas from validators, but this mesh has no coordination. Add validators, or omit strict.',
   );

@@ -128,7 +128,7 @@ export class SharedShare {
   #tellSoon(now: number): void {
     const waitMs = this.#budget.waitFor(1);
     if (waitMs === 0) this.#tell();
-    else this.#alarm.setBy(now + Math.max(1, waitMs)); // What is less may be lost by rounding, and then no time passes.
+    else this.#alarm.setBy(now + Math.max(1, waitMs)); // A shorter delay could be rounded to 0.
   }
 
   #tell(): void {

@@ -140,7 +140,7 @@ export class TotalLane extends Lane {
 
   protected override obstacle(now: number): string | undefined {
     if (!this.#isReporting || now - this.#reportedAt < patienceMs) return undefined;
-    return 'the validators, who keep its total, do not answer';
+    return 'the validators that count its total do not answer';
   }
 
   /** Returns false until the period ends, because the last response lets the next request pass immediately. */

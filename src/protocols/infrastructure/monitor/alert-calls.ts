@@ -86,7 +86,7 @@ class AlertedAgent implements Outbox {
   failed(error: unknown): boolean {
     this.#attempts += 1;
     if (this.#attempts < maxAttempts && mayGetThrough(error)) return true;
-    this.#options.onError(error, `telling agent '${this.#agent}' of an alert`);
+    this.#options.onError(error, `sending an alert to agent '${this.#agent}'`);
     this.acknowledged();
     return false;
   }

@@ -45,7 +45,7 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
   const { agent, metric = '', direction = 'above', thresholds: { warning, critical } = {} } = options;
   const problems: Problems = {};
   if (agent !== undefined && !byAgent.has(metric) && v.is(v.picklist(builtInMetrics), metric)) {
-    problems['agent'] = `says nothing for ${metric}, which no agent has of its own`;
+    problems['agent'] = `does not apply to ${metric}, which is not measured per agent`;
   }
   const isBetter = (a: number, b: number): boolean => (direction === 'above' ? a < b : a > b);
   if (warning !== undefined && critical !== undefined && isBetter(critical, warning)) {

@@ -35,7 +35,7 @@ export class Monitors {
     this.#options = options;
   }
 
-  /** Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS` for an id this node has with other options, `LIMIT_EXCEEDED`, `STOPPED`. */
+  /** Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS`, `LIMIT_EXCEEDED`, `STOPPED`. */
   monitor(options: MonitorOptions): Monitor {
     const terms = monitorTerms(options);
     return this.#monitors.obtain(terms.id, terms, () => {

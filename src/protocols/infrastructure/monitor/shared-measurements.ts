@@ -174,7 +174,7 @@ export class SharedMeasurements {
   #conflict(node: NodeId): QuorateError {
     return new QuorateError(
       'CONFLICT',
-      `Monitor '${this.#options.id}' measures something else on ${this.#tools.entries.nameOf(node)}: metric, agent, window or scope differ. Their measurements are not put together; give it the same options everywhere, or another id.`,
+      `Monitor '${this.#options.id}' measures something else on ${this.#tools.entries.nameOf(node)}: metric, agent, window or scope differ. Their measurements are not merged; use the same options on all nodes, or another id.`,
       { id: this.#options.id, node },
     );
   }

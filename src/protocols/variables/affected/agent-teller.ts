@@ -164,7 +164,7 @@ export class AgentTeller implements Outbox {
     if (isQuorateError(error, 'REJECTED') && error.data['reason'] === 'no-such-method') {
       this.#givenUp = `it has no method '${method}'`;
       this.#queue.abandon(this.#givenUp);
-      this.#tools.onError(error, `variable '${variable}' affects agent '${agent}', which is told nothing`);
+      this.#tools.onError(error, `variable '${variable}' affects agent '${agent}', which cannot be notified`);
       return false;
     }
     const hasRun = isQuorateError(error, 'HANDLER_FAILED');
@@ -174,7 +174,7 @@ export class AgentTeller implements Outbox {
     }
     const isHopeless = !mayGetThrough(error) && !hasRun && !isQuorateError(error, 'STOPPED');
     if (isHopeless || (this.#handlerFailures >= maxHandlerFailures && this.#queue.length > 1)) {
-      this.#tools.onError(error, `variable '${variable}': a notice to agent '${agent}' was left out`);
+      this.#tools.onError(error, `variable '${variable}': a notice to agent '${agent}' was skipped`);
       this.#queue.skip(reason);
       this.#calm();
       return false;

@@ -38,7 +38,7 @@ export type Acknowledgements = Pick<VariableWrite<unknown>, 'acknowledged' | 'un
 const maxRemembered = 1_000;
 
 const cancelled = 'the wait was cancelled';
-const stopped = 'this node has stopped, or given the variable up';
+const stopped = 'this node has stopped, or disposed of the variable';
 
 interface Listener {
   readonly node: NodeId;
@@ -185,7 +185,7 @@ export class Audience {
     const { id, node, claimedAt } = record;
     const known = this.#agents.get(id);
     if (known?.node === node && known.claimedAt === claimedAt) return;
-    if (known !== undefined) this.#end(id, known, 'it was registered anew');
+    if (known !== undefined) this.#end(id, known, 'it was registered again');
     const { name, present } = this.#options;
     const target = { variable: name, agent: id, method: this.#affected.method, present };
     const agent: Listener = { node, claimedAt, teller: new AgentTeller(this.#tools, target) };

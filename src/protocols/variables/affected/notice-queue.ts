@@ -141,7 +141,7 @@ export class NoticeQueue {
     this.#entries.push(entry);
     this.#last = entry;
     if (this.#entries.length > this.#limit) {
-      this.#pushOut(this.#sending ? 1 : 0, `it was pushed out: ${this.#limit} later notices wait for this agent`);
+      this.#pushOut(this.#sending ? 1 : 0, `it was dropped: ${this.#limit} later notices wait for this agent`);
     }
     return entry;
   }

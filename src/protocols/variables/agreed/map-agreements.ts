@@ -149,7 +149,7 @@ export class MapAgreements {
       this.#hear(name, found.version, this.#parse(found.value, found.version));
     } catch (error) {
       if (this.#followed.get(name) !== followed) return;
-      if (!isRetryable(error)) this.#tools.onError(error, `what is agreed on variable '${name}'`);
+      if (!isRetryable(error)) this.#tools.onError(error, `reading the agreed value of variable '${name}'`);
       followed.retry = this.#tools.clock.after(retryMs, () => this.#read(name, followed));
     }
   }

@@ -65,7 +65,7 @@ export const booleans: KindDefinition<boolean, Partial<VariableOptions<boolean>>
     facts: {},
     accept(value) {
       if (typeof value === 'boolean') return value;
-      throw new QuorateError('INVALID_ARGUMENT', `Variable "${variable}" is true or false; set one of them.`, {
+      throw new QuorateError('INVALID_ARGUMENT', `Variable "${variable}" is a boolean; set it to true or false.`, {
         fields: { value: 'must be true or false' },
       });
     },

@@ -120,7 +120,7 @@ export class CompositeKind<S extends StandardSchemaV1> implements Kind<StandardS
   #refused(issues: readonly string[]): QuorateError {
     return new QuorateError(
       'OUT_OF_RANGE',
-      `Variable "${this.#variable}" does not allow this value: ${issues.join('; ')}; set one that its schema and constraints take.`,
+      `Variable "${this.#variable}" does not allow this value: ${issues.join('; ')}; set one that satisfies its schema and constraints.`,
       { variable: this.#variable, issues },
     );
   }

@@ -48,7 +48,7 @@ function boundsProblems(
   if (max - min === Number.POSITIVE_INFINITY) return { max: 'is too far from `min`' };
   if (step === undefined)
     return name === 'integer' && largest > maxInteger ? { max: 'must be within 2^45 of zero' } : {};
-  if (step > max - min) return { step: 'must not exceed `max` less `min`' };
+  if (step > max - min) return { step: 'must not exceed `max` minus `min`' };
   return step < largest * finestStep ? { step: 'is too fine for numbers of this size' } : {};
 }
 

@@ -323,7 +323,7 @@ describe('strict', () => {
     const limiter = limiters.rateLimiter(options);
     const short = expect(limiter.acquire({ timeoutMs: 500 })).rejects.toMatchObject({
       code: 'RATE_LIMITED',
-      message: expect.stringContaining('the validators, who give out its quotas, do not answer'),
+      message: expect.stringContaining('the validators that grant its quotas do not answer'),
     });
     const long = expect(limiter.acquire()).rejects.toMatchObject({ code: 'NO_QUORUM', data: { silent: ['v'] } });
     await clock.advance(5_000);
@@ -390,7 +390,7 @@ describe('a total', () => {
     const { limiters } = local();
     const wrong = (options: object) => expect(() => limiters.rateLimiter({ id: 'l', ...options }));
     const fields = (names: object) => expect.objectContaining({ code: 'INVALID_ARGUMENT', data: { fields: names } });
-    wrong({}).toThrow(fields({ requestsPerSecond: 'must be given, or a total' }));
+    wrong({}).toThrow(fields({ requestsPerSecond: 'is required unless total is set' }));
     wrong({ total: 5, scope: 'node' }).toThrow(fields({ scope: expect.stringContaining('total') }));
     wrong({ total: 5, per: 'week' }).toThrow(fields({ per: expect.any(String) }));
   });
@@ -452,7 +452,7 @@ describe('a total', () => {
     for (let call = 0; call < 5; call++) await limiter.acquire({ tokens: 10 });
     const refused = expect(limiter.acquire({ tokens: 10 })).rejects.toMatchObject({
       code: 'RATE_LIMITED',
-      message: expect.stringContaining('the validators, who keep its total, do not answer'),
+      message: expect.stringContaining('the validators that count its total do not answer'),
     });
     await order.clock.advance(5_000);
     await refused;

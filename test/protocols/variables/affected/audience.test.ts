@@ -134,7 +134,7 @@ describe('telling', () => {
     expect(told.filter(({ value }) => value === 0)).toHaveLength(10);
     expect(told.at(-1)).toMatchObject({ value: 1, skipped: 1 });
     expect(process.errors).toHaveLength(1);
-    expect(process.errors[0]).toContain("agent 'a' was left out");
+    expect(process.errors[0]).toContain("agent 'a' was skipped");
   });
 
   test('a slow handler runs once for a notice, whose repeats join it', async () => {
