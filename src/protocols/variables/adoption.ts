@@ -121,7 +121,8 @@ function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefin
   if (!builtInRules(kind).includes(rule)) {
     return `its rule '${rule.slice(0, 100)}' is application code, so define it in a program on this node`;
   }
-  const unknown = Object.keys(terms).filter((term) => !(termsOfAll.includes(term) || term in kinds[kind].options));
+  const known = [...termsOfAll, ...Object.keys(kinds[kind].options)];
+  const unknown = Object.keys(terms).filter((term) => !known.includes(term));
   if (unknown.length > 0) {
     return `this version of Quorate does not support the option '${unknown.slice(0, 5).join("', '").slice(0, 200)}'`;
   }

@@ -170,8 +170,10 @@ export function differences(here: Facts, there: Facts): readonly Difference[] {
   const additional = Object.keys(there).filter((field) => !Object.hasOwn(here, field));
   for (const field of [...Object.keys(here).sort(), ...additional]) {
     if (found.length === maxDifferences) break;
-    if (Buffer.compare(encodeValue(here[field]), encodeValue(there[field])) === 0) continue;
-    found.push({ field: shortened(field), here: textOf(here[field]), there: textOf(there[field]) });
+    // Other nodes choose the field names, and `toString` must not find the inherited method.
+    const [ours, theirs] = [here, there].map((facts) => (Object.hasOwn(facts, field) ? facts[field] : undefined));
+    if (Buffer.compare(encodeValue(ours), encodeValue(theirs)) === 0) continue;
+    found.push({ field: shortened(field), here: textOf(ours), there: textOf(theirs) });
   }
   return found.sort((a, b) => (a.field < b.field ? -1 : 1));
 }

@@ -60,6 +60,17 @@ describe('announced variables', () => {
     expect(three.variables.announced()[0]?.here).toBeUndefined();
   });
 
+  it('are listed although a node contradicts one with a field named like a method of every object', async () => {
+    const fleet = await fleetOf('a', 'a');
+    const [one, liar] = fleet.nodes as [Fleet['nodes'][0], Fleet['nodes'][0]];
+    one.variables.boolean('open');
+    await fleet.run(100);
+    liar.shared.set('d/open', writeDefinition({ version: 1, facts: { ...facts, toString: 1 }, at: liar.hlc.now() }));
+    await fleet.run(100);
+    const difference = [{ field: 'toString', stands: 'undefined', differs: '1' }];
+    expect(one.variables.announced()).toMatchObject([{ conflicts: [{ node: liar.shared.self, difference }] }]);
+  });
+
   it('show the version that most nodes have, so that one node cannot hide it behind another', async () => {
     const fleet = await fleetOf('a', 'a', 'a', 'a');
     const [one, two, liar, looker] = fleet.nodes as Fleet['nodes'][0][] & { length: 4 };
