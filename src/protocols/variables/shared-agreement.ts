@@ -87,9 +87,12 @@ export class SharedAgreement<T> {
     const read = agreed === undefined ? undefined : this.#read(agreed);
     const isAgreed = agreed !== undefined && read?.ok === true;
     this.#agreed = isAgreed ? { value: read.value, version: agreed.version, at: agreed.at } : undefined;
-    // Every node that receives the agreement publishes the hint, so that it outlives the proposing node.
-    if (isAgreed && this.#options.definition.sync !== 'strong') this.#options.entries.set(this.#hintKey, true);
-    this.#options.onAgreed();
+    try {
+      // Every node that receives the agreement publishes the hint, so that it outlives the proposing node.
+      if (isAgreed && this.#options.definition.sync !== 'strong') this.#options.entries.set(this.#hintKey, true);
+    } finally {
+      this.#options.onAgreed();
+    }
   }
 
   #read({ definition, value }: Agreed): Checked<T> {

@@ -14,6 +14,9 @@ class Meshes {
   readonly #order = new SharedOrder([new MapReducer()]);
   /** Names that were asked for at the validators. */
   readonly followed: string[] = [];
+  onError = (error: unknown): void => {
+    throw error;
+  };
 
   join(): FleetNode {
     const { clock } = this.fleet.world.time;
@@ -21,9 +24,7 @@ class Meshes {
       coordination: atomsOver(this.#order.node()),
       clock,
       hlc: new HybridClock(clock.wallNow),
-      onError: (error) => {
-        throw error;
-      },
+      onError: (error) => this.onError(error),
     });
     const follow = agreements.follow.bind(agreements);
     agreements.follow = (name, listener) => {
@@ -77,6 +78,20 @@ it('what was agreed on under another definition is void, that of an older versio
   await meshes.settle();
   // Not what version 1 can read.
   expect([next.value, percent.value, percent.agreed]).toEqual([0.6, 10, undefined]);
+});
+
+it('a node shows the agreed value although its store has no room for the hint', async () => {
+  const meshes = new Meshes();
+  const errors: unknown[] = [];
+  meshes.onError = (error) => void errors.push(error);
+  const one = meshes.join();
+  const variable = one.variables.integer('quota', options);
+  const full = new Error('full');
+  one.shared.set = () => {
+    throw full;
+  };
+  await variable.coordinate({ consistency: 'strong', value: 70 });
+  expect([variable.value, errors]).toEqual([70, [full]]);
 });
 
 it('after being disposed of nothing is heard, and nothing is hinted at', async () => {
