@@ -27,7 +27,7 @@ export function variablesOver<Custom>(
   { self, entries, hlc, registry, messaging, coordination, former }: VariablesParts,
 ): { readonly variables: MeshVariables; stop(): void } {
   // Restore the hints: every node that published one may have ended, while the validators still hold the value.
-  for (const key of formerHints(former)) if (entries.of(key).size === 0) entries.set(key, true);
+  for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
   const agreements = new MapAgreements({ coordination, clock, hlc, onError });
   const variables = new MeshVariables({
     entries,

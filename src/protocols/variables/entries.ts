@@ -7,8 +7,9 @@
 import * as v from 'valibot';
 import type { FormerFeed } from '../../crdt/feed-file.ts';
 import { isPlainObject } from '../../crdt/registry-record.ts';
+import type { NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
-import { digestOf } from './definition.ts';
+import { digestOf, variableName } from './definition.ts';
 import type { Checked, Facts } from './kinds/kind.ts';
 
 export const definitionKey = (name: string): string => `d/${name}`;
@@ -16,10 +17,24 @@ export const contributionKey = (name: string): string => `c/${name}`;
 const agreedHintPrefix = 'a/';
 export const agreedHintKey = (name: string): string => agreedHintPrefix + name;
 
-/** Returns the keys of the agreement hints that any node had published when this node last ran. */
-export function formerHints(former: readonly FormerFeed[]): ReadonlySet<string> {
-  const keys = former.flatMap(({ store, entries }) => (store === 'variables' ? [...entries.keys()] : []));
-  return new Set(keys.filter((key) => key.startsWith(agreedHintPrefix)));
+/** Twice as many as a node has variables. With the longest names, they take an eighth of a node's store. */
+const maxFormerHints = 2_000;
+
+/**
+ * Returns the keys of the agreement hints that any node had published when this node last ran.
+ * The number is bounded, because other nodes may have written any number. Hints of this node's variables come first.
+ */
+export function formerHints(former: readonly FormerFeed[], self: NodeId): readonly string[] {
+  const feeds = former.filter(({ store }) => store === 'variables');
+  const namesIn = ({ entries }: FormerFeed): string[] =>
+    [...entries.keys()]
+      .filter((key) => key.startsWith(agreedHintPrefix))
+      .map((key) => key.slice(agreedHintPrefix.length))
+      .filter((name) => v.is(variableName, name));
+  const own = feeds
+    .filter(({ author }) => author === self)
+    .flatMap((feed) => namesIn(feed).filter((name) => feed.entries.has(definitionKey(name))));
+  return [...new Set([...own, ...feeds.flatMap(namesIn)])].slice(0, maxFormerHints).map(agreedHintKey);
 }
 
 export interface DefinitionEntry {

@@ -1,7 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../../src/codec.ts';
+import type { FormerFeed } from '../../../src/crdt/feed-file.ts';
+import type { NodeId } from '../../../src/node-id.ts';
 import {
+  formerHints,
   readContribution,
   readDefinition,
   writeContribution,
@@ -88,4 +91,20 @@ describe('entries of variables', () => {
     for (const wrong of bad)
       expect(readContribution({ ...good, ...wrong })).toEqual({ ok: false, reason: 'malformed' });
   });
+});
+
+it('a restart restores few hints of agreements, whatever others wrote, and those of its own variables first', () => {
+  const feed = (author: string, keys: readonly string[]): FormerFeed => {
+    const entries = new Map(keys.map((key) => [key, true]));
+    return { author: author as NodeId, store: 'variables', epoch: 1, entries, envelopes: [] };
+  };
+  const flood = Array.from({ length: 5_000 }, (_, n) => `a/${n}`);
+  const former = [
+    feed('honest', ['d/model', 'a/model']),
+    feed('liar', [`a/${'x'.repeat(500)}`, ...flood]),
+    feed('self', [...flood, 'd/quota', 'a/quota']),
+  ];
+  const hints = [...formerHints(former, 'self' as NodeId)];
+  expect(hints).toHaveLength(2_000);
+  expect(hints.slice(0, 3)).toEqual(['a/quota', 'a/model', 'a/0']);
 });
