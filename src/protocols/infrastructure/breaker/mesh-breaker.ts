@@ -15,6 +15,8 @@ import type { BreakerTerms } from './options.ts';
 
 /** The maximum number of agents that one breaker tracks. Idle agents are evicted first. */
 const maxAgents = 10_000;
+/** The number of agents at which departed ones are first dropped. */
+const firstSweepAt = 64;
 
 export class MeshBreaker implements CircuitBreaker {
   readonly id: string;
@@ -23,6 +25,7 @@ export class MeshBreaker implements CircuitBreaker {
   readonly #emitter: Emitter<{ change: BreakerChange }>;
   readonly #host: AgentBreakerHost;
   readonly #onDispose: () => void;
+  #sweepAt = firstSweepAt;
   #disposed = false;
   #refused = 0;
   #fallbacks = 0;
@@ -120,10 +123,20 @@ export class MeshBreaker implements CircuitBreaker {
   }
 
   #agentBreaker(agent: AgentId): AgentBreaker {
+    if (this.#byAgent.size >= this.#sweepAt) this.#dropDeparted();
     if (this.#byAgent.size >= maxAgents) this.#makeRoom();
     const breaker = new AgentBreaker(this.#host, agent);
     this.#byAgent.set(agent, breaker);
     return breaker;
+  }
+
+  /** Drops idle agents that have left the registry. Runs whenever the table has doubled, so its cost is amortized. */
+  #dropDeparted(): void {
+    const { registry } = this.#host.tools;
+    for (const [agent, breaker] of this.#byAgent) {
+      if (breaker.isIdle && registry.lookup(agent) === undefined) this.#forget(agent, breaker);
+    }
+    this.#sweepAt = Math.max(firstSweepAt, 2 * this.#byAgent.size);
   }
 
   /** Evicts all idle agents, then the oldest if still full. An evicted agent's state is recreated on its next call. */

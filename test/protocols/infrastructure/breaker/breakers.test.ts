@@ -182,6 +182,27 @@ describe('what is protected', () => {
     expect(breaker.state('a')).toBe('closed');
   });
 
+  test('agents that have left the registry are forgotten, unless they are open', async () => {
+    const world = new World();
+    const { breakers } = world.node();
+    const breaker = breakers.circuitBreaker({ agent: { capabilities: 'llm' }, failureThreshold: 1, windowMs: 10 });
+    const callOnce = (id: string, error?: unknown): void => {
+      world.register(id, { capabilities: ['llm'] });
+      call(breakers, error, id);
+    };
+    callOnce('stays');
+    callOnce('open', failed);
+    world.records.delete('open');
+    for (let n = 0; n < 300; n++) {
+      callOnce(`brief-${n}`);
+      world.records.delete(`brief-${n}`);
+      if (n % 10 === 0) await world.run(20);
+    }
+    const kept = breaker.status().agents.map(({ agent: id }) => id);
+    expect(kept.length).toBeLessThan(100);
+    expect(kept.slice(0, 2)).toEqual(['stays', 'open']);
+  });
+
   test('two breakers on one agent: both are told, and one that refuses costs the other nothing', async () => {
     const world = new World();
     const { breakers } = world.node();
