@@ -36,13 +36,11 @@ export async function connectWebSocket(address: Multiaddr, signal: AbortSignal):
 function streamOf(webSocket: WebSocket): MessageSocket {
   const socket = new MessageSocket({
     send(message, sent) {
-      if (webSocket.readyState !== WebSocket.OPEN) {
-        sent(new Error('The WebSocket is closed.'));
-        return;
-      }
-      webSocket.send(message as Uint8Array<ArrayBuffer>);
+      if (webSocket.readyState === WebSocket.OPEN) webSocket.send(message as Uint8Array<ArrayBuffer>);
       const look = (): void => {
-        if (webSocket.bufferedAmount < maxBufferedBytes) sent();
+        // Check the state each time, because `bufferedAmount` never falls once the WebSocket has closed.
+        if (webSocket.readyState !== WebSocket.OPEN) sent(new Error('The WebSocket is closed.'));
+        else if (webSocket.bufferedAmount < maxBufferedBytes) sent();
         else setTimeout(look, lookMs);
       };
       look();
