@@ -141,7 +141,8 @@ function ofAgreement(
 function* ofValidator({ failure, replica }: OrderingStatus, open: Finding | undefined): Generator<Finding> {
   const behind = replica?.behind ?? 0;
   if (failure !== undefined) {
-    const advice = 'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
+    const advice =
+      'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
     yield fail('validator', `the validator here does not run: ${failure}`, advice);
   } else if (exceeds(behind, manyBatches, open)) {
     const found = `the validator here is ${behind.toLocaleString('en-US')} batches behind the others`;

@@ -72,7 +72,7 @@ export function hybridCoordination<Custom>(
     { ...parts, name: mesh, files: host.meshFiles ?? host.files, isOptional: true },
   );
   const stopping = new AbortController();
-  const silence = untilNobodySays(host.identity.id, assembly);
+  const silence = untilSearchEnds(host.identity.id, assembly);
   /** Founds the zone's group. Nodes take turns, so that those that start together found only one. */
   const found = async (): Promise<void> => {
     const { self } = host.network;
@@ -111,7 +111,7 @@ export function hybridCoordination<Custom>(
 }
 
 /** Resolves when no reachable node is left that could report the zone's validators, or after a timeout. */
-function untilNobodySays<Custom>(
+function untilSearchEnds<Custom>(
   self: NodeId,
   { options, clock, events, neighbours = [] }: Assembly<Custom>,
 ): Promise<void> {

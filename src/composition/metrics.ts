@@ -24,9 +24,6 @@ export function metricSources(parts: MetricParts): MetricSources {
         mailboxes().reduce((sum, box) => (agent === undefined || box.agent === agent ? sum + box.queued : sum), 0),
     },
     variableSkew: { kind: 'sampled', sample: variableSkewMs },
-    replicationLag:
-      replicationLag === undefined
-        ? undefined
-        : { kind: 'sampled', sample: (): number | undefined => replicationLag() },
+    replicationLag: replicationLag && { kind: 'sampled', sample: replicationLag },
   };
 }

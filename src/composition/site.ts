@@ -203,7 +203,7 @@ async function takeDirectory(
   maySit: boolean,
   signal: AbortSignal | undefined,
 ): Promise<Taken> {
-  if (maySit && seat !== undefined && dirname(seat) === root && (await isToBeHad(root, seat))) {
+  if (maySit && seat !== undefined && dirname(seat) === root && (await isAvailable(root, seat))) {
     try {
       return await takeBack(root, seat, seat, signal);
     } catch (error) {
@@ -217,7 +217,7 @@ async function takeDirectory(
   }
 }
 
-const isToBeHad = async (root: string, seat: string): Promise<boolean> =>
+const isAvailable = async (root: string, seat: string): Promise<boolean> =>
   (await isLocked(join(root, keptName))) || (await isFree(seat));
 
 const keptName = 'kept';

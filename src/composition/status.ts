@@ -3,6 +3,7 @@
 import type { Clock } from '../clock.ts';
 import type { Feeds, StoreName } from '../crdt/feeds.ts';
 import type { ErrorCode } from '../errors.ts';
+import { keepNewest } from '../newest.ts';
 import type { NodeId } from '../node-id.ts';
 import type { CoordinationStatus } from '../protocols/coordination/coordination.ts';
 import type { InfrastructureStatus } from '../protocols/infrastructure/infrastructure.ts';
@@ -128,10 +129,7 @@ export class RefusalCounts {
   add(reason: string, from?: string): void {
     const about = `${from} ${reason}`;
     const times = (this.#last.get(about)?.times ?? 0) + 1;
-    this.#last.delete(about);
-    this.#last.set(about, { reason, from, times, at: this.#clock.wallNow() });
-    const [oldest] = this.#last.keys();
-    if (this.#last.size > maxRemembered && oldest !== undefined) this.#last.delete(oldest);
+    keepNewest(this.#last, about, { reason, from, times, at: this.#clock.wallNow() }, maxRemembered);
     const key = this.#counts.has(reason) || this.#counts.size < maxReasons ? reason : 'other';
     this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
   }

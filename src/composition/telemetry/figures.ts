@@ -33,7 +33,7 @@ export interface NodeTelemetry extends Telemetry {
 
 export type Reading = readonly [value: number, labels?: Facts];
 
-const told = (name: string, description: string): Figure => ({ name, kind: 'histogram', unit: 's', description });
+const histogram = (name: string, description: string): Figure => ({ name, kind: 'histogram', unit: 's', description });
 
 const read =
   (kind: 'counter' | 'gauge') =>
@@ -57,11 +57,14 @@ const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =
   items.reduce((total, item) => total + of(item), 0);
 
 export const figures: readonly Figure[] = [
-  told('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
-  told('rpc.server.call.duration', 'How long the agents of this node took for calls'),
-  told('quorate.command.duration', 'How long the validators took to answer commands: locks, votes, tasks and the like'),
-  told('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
-  told('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
+  histogram('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
+  histogram('rpc.server.call.duration', 'How long the agents of this node took for calls'),
+  histogram(
+    'quorate.command.duration',
+    'How long the validators took to answer commands: locks, votes, tasks and the like',
+  ),
+  histogram('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
+  histogram('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
 
   gauge('quorate.ready', '1', '1 while this node is ready for work, else 0', ({ health }) => Number(health.ready)),
   gauge('quorate.findings', '{finding}', 'Health problems of this node; `quorate doctor` gives details', ({ health }) =>

@@ -64,7 +64,7 @@ class OpenTelemetry implements NodeTelemetry {
 
   begin(work: Work): Activity {
     const parent = this.#parentOf(work);
-    return new Doing(this.#api, work, parent, this.#spanFor(work, parent), this.#durations);
+    return new TracedActivity(this.#api, work, parent, this.#spanFor(work, parent), this.#durations);
   }
 
   record(metric: string, ms: number): void {
@@ -139,7 +139,7 @@ class OpenTelemetry implements NodeTelemetry {
   }
 }
 
-class Doing implements Activity {
+class TracedActivity implements Activity {
   readonly trace: TraceContext | undefined;
   readonly #api: Api;
   readonly #work: Work;

@@ -95,7 +95,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     const { breakers, limiters, monitors } = this.#parts;
     const ended = breakers.admit(attempt);
     const admitted = (): AttemptEnd | undefined =>
-      bothEnds(bothEnds(ended, monitors.admit(attempt)), this.#told(attempt));
+      bothEnds(bothEnds(ended, monitors.admit(attempt)), this.#reportEnd(attempt));
     const refused = (error: unknown): never => {
       ended?.(error);
       throw error;
@@ -114,7 +114,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     this.#setPolicy(this);
   }
 
-  #told({ agent, method }: AttemptInfo): AttemptEnd | undefined {
+  #reportEnd({ agent, method }: AttemptInfo): AttemptEnd | undefined {
     if (this.#onCall.size === 0) return undefined;
     const { clock, onError } = this.#parts;
     const startedAt = clock.now();

@@ -47,13 +47,13 @@ export class SharedFold<Entry, Folded> {
   readonly #options: SharedFoldOptions<Entry, Folded>;
   readonly #unsubscribe: (() => void)[] = [];
   /** Each node's raw value and parsed entry (undefined if malformed), ordered by node id. */
-  #heard = new Map<NodeId, { readonly value: Value; readonly entry: Entry | undefined }>();
+  #parsed = new Map<NodeId, { readonly value: Value; readonly entry: Entry | undefined }>();
   #folded: { readonly value: Folded } | undefined;
   /** Whether `touch` was called since the last `onChange`. */
   #isTouched = false;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #readAt = Number.NEGATIVE_INFINITY;
   /** Fires when the `everyMs` interval has passed. */
-  readonly #hearing: Alarm;
+  readonly #reading: Alarm;
   readonly #writes: Allowance;
   /** Fires when the throttled value may be written. */
   readonly #writing: Alarm;
@@ -65,15 +65,15 @@ export class SharedFold<Entry, Folded> {
     this.#options = options;
     const { entries, clock } = tools;
     const { key, scope, silent } = options;
-    this.#hearing = new Alarm(clock, () => this.#look());
+    this.#reading = new Alarm(clock, () => this.#read());
     this.#writes = new Allowance(clock, writesPerSecond, writesAtOnce);
     this.#writing = new Alarm(clock, () => this.tryWrite(this.#waiting));
     if (scope === 'node') return;
     if (scope === 'cluster') entries.holdAll();
-    this.#take();
-    this.#unsubscribe.push(entries.onKey(key, () => this.#hear()));
+    this.#parseNew();
+    this.#unsubscribe.push(entries.onKey(key, () => this.#readSoon()));
     if (silent !== undefined) this.#unsubscribe.push(entries.onNodes(() => this.touch()));
-    else if (scope === 'zone') this.#unsubscribe.push(entries.onNodes(() => this.#hear()));
+    else if (scope === 'zone') this.#unsubscribe.push(entries.onNodes(() => this.#readSoon()));
   }
 
   /** Writes this node's entry, except in scope `node`. An immediate write throws what `SharedEntries.set` throws. */
@@ -107,7 +107,7 @@ export class SharedFold<Entry, Folded> {
   }
 
   get value(): Folded {
-    this.#folded ??= { value: this.#options.fold(this.#said()) };
+    this.#folded ??= { value: this.#options.fold(this.#entries()) };
     return this.#folded.value;
   }
 
@@ -127,34 +127,34 @@ export class SharedFold<Entry, Folded> {
   /** Triggers `onChange` although no entry has changed. Use it when another input of the listener has changed. */
   touch(): void {
     this.#isTouched = true;
-    this.#hear();
+    this.#readSoon();
   }
 
   /** Parses a node's entry again, for parsers whose result depends on the current time. */
   reread(node: NodeId): void {
-    this.#heard.delete(node);
-    this.#hear();
+    this.#parsed.delete(node);
+    this.#readSoon();
   }
 
   /** Stops all calls of `onChange`, even for a change that is being dispatched. */
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    this.#hearing.cancel();
+    this.#reading.cancel();
     this.#writing.cancel();
   }
 
-  #hear(): void {
+  #readSoon(): void {
     if (this.#hasStopped) return;
     const { everyMs = 0 } = this.#options;
-    if (this.#tools.clock.now() >= this.#lookedAt + everyMs) this.#look();
-    else this.#hearing.setBy(this.#lookedAt + everyMs);
+    if (this.#tools.clock.now() >= this.#readAt + everyMs) this.#read();
+    else this.#reading.setBy(this.#readAt + everyMs);
   }
 
-  #look(): void {
-    this.#lookedAt = this.#tools.clock.now();
-    this.#hearing.cancel();
-    const changed = this.#take();
+  #read(): void {
+    this.#readAt = this.#tools.clock.now();
+    this.#reading.cancel();
+    const changed = this.#parseNew();
     if (changed.length === 0 && !this.#isTouched) return;
     this.#isTouched = false;
     this.#folded = undefined;
@@ -162,32 +162,33 @@ export class SharedFold<Entry, Folded> {
   }
 
   /** Parses new entries, and returns the nodes whose entries changed or disappeared. */
-  #take(): readonly NodeId[] {
+  #parseNew(): readonly NodeId[] {
     const { entries } = this.#tools;
     const { key, scope, parse } = this.#options;
     const seen = entries.of(key);
     const changed: NodeId[] = [];
-    const { size } = this.#heard;
+    const { size } = this.#parsed;
     for (const [node, value] of seen) {
-      if (node === entries.self || this.#heard.get(node)?.value === value || !isInScope(entries, scope, node)) continue;
+      if (node === entries.self || this.#parsed.get(node)?.value === value || !isInScope(entries, scope, node))
+        continue;
       const entry = parse(value, node);
       if (entry === undefined) entries.countMalformed();
-      this.#heard.set(node, { value, entry });
+      this.#parsed.set(node, { value, entry });
       changed.push(node);
     }
-    if (this.#heard.size > size) this.#heard = new Map([...this.#heard].sort(([a], [b]) => (a < b ? -1 : 1)));
-    for (const node of this.#heard.keys()) {
+    if (this.#parsed.size > size) this.#parsed = new Map([...this.#parsed].sort(([a], [b]) => (a < b ? -1 : 1)));
+    for (const node of this.#parsed.keys()) {
       if (seen.has(node) && isInScope(entries, scope, node)) continue;
-      this.#heard.delete(node);
+      this.#parsed.delete(node);
       changed.push(node);
     }
     return changed;
   }
 
-  #said(): ReadonlyMap<NodeId, Entry> {
+  #entries(): ReadonlyMap<NodeId, Entry> {
     const { silent } = this.#options;
     const said = new Map<NodeId, Entry>(silent === undefined ? [] : this.nodes().map((node) => [node, silent]));
-    for (const [node, { entry }] of this.#heard) if (entry !== undefined) said.set(node, entry);
+    for (const [node, { entry }] of this.#parsed) if (entry !== undefined) said.set(node, entry);
     return said;
   }
 }

@@ -90,7 +90,9 @@ export class MeshBreaker implements CircuitBreaker {
     refuseUnknown('trip', options, { agent: true, ms: true });
     const { agent, ms } = options;
     if (ms !== undefined && !(Number.isFinite(ms) && ms > 0)) {
-      throw new QuorateError('INVALID_ARGUMENT', 'Cannot trip the breaker: ms must be a finite number above 0.', { ms });
+      throw new QuorateError('INVALID_ARGUMENT', 'Cannot trip the breaker: ms must be a finite number above 0.', {
+        ms,
+      });
     }
     this.#named(agent).trip(ms ?? Infinity);
   }

@@ -29,7 +29,7 @@ export class Lanes {
   readonly #keyed = new Map<string, Lane>();
   readonly #awake = new Set<Lane>();
   /** The keys that are not published. */
-  readonly #untold = new Set<string>();
+  readonly #unpublished = new Set<string>();
   readonly #unsubscribe: () => void;
   readonly #pause = { until: Number.NEGATIVE_INFINITY };
   #crowded = 0;
@@ -113,11 +113,11 @@ export class Lanes {
 
   #giveShare(key: string, lane: SharedLane): void {
     if (this.#terms.scope === 'node') lane.setShare(this.#terms.rate);
-    else if (key === noName || this.#keyed.size - this.#untold.size < maxSharedKeys) {
+    else if (key === noName || this.#keyed.size - this.#unpublished.size < maxSharedKeys) {
       lane.share = this.#sharedShare(key, (share) => lane.setShare(share));
       if (key === noName) this.#wholeShare = lane.share;
     } else {
-      this.#untold.add(key);
+      this.#unpublished.add(key);
       this.#wholeShare?.setCrowded(true);
       lane.setShare(this.#equalShare);
     }
@@ -135,13 +135,13 @@ export class Lanes {
       onHeard: () => {
         if (key === noName) this.#crowdingChanged();
       },
-      reservedFor: (heard) => (key === noName ? 0 : this.#usedUntold(heard)),
+      reservedFor: (heard) => (key === noName ? 0 : this.#reservedForCrowded(heard)),
       onShare,
     });
   }
 
   /** Returns the rate to reserve for crowded nodes, which may use an equal part of any key without publishing it. */
-  #usedUntold(heard: ReadonlyMap<NodeId, LimitEntry>): number {
+  #reservedForCrowded(heard: ReadonlyMap<NodeId, LimitEntry>): number {
     const others = this.#wholeShare?.heard() ?? new Map<NodeId, LimitEntry>();
     let untold = 0;
     for (const [node, { crowded }] of others) if (crowded && !heard.has(node)) untold += 1;
@@ -160,7 +160,7 @@ export class Lanes {
 
   #keyedChanged(): void {
     for (const [key, lane] of this.#keyed) {
-      if (lane instanceof SharedLane && this.#untold.has(key)) lane.setShare(this.#equalShare);
+      if (lane instanceof SharedLane && this.#unpublished.has(key)) lane.setShare(this.#equalShare);
       else lane.surroundingsChanged();
     }
   }
@@ -202,6 +202,6 @@ export class Lanes {
     lane.stop(undefined);
     this.#keyed.delete(key);
     this.#awake.delete(lane);
-    if (this.#untold.delete(key) && this.#untold.size === 0) this.#wholeShare?.setCrowded(false);
+    if (this.#unpublished.delete(key) && this.#unpublished.size === 0) this.#wholeShare?.setCrowded(false);
   }
 }

@@ -70,9 +70,9 @@ export class MeshLimiter implements RateLimiter {
       scope: terms.scope,
       parse: (value) => parsePause(value, this.#clock.wallNow() + maxPauseMs),
       fold: (said) => [...said.values()],
-      onChange: () => this.#heedPause(),
+      onChange: () => this.#applyPause(),
     });
-    this.#heedPause();
+    this.#applyPause();
     const said = sharedTerms(terms);
     this.#others = new SharedFold(tools, {
       key: termsKey(terms.id),
@@ -136,20 +136,21 @@ export class MeshLimiter implements RateLimiter {
   pause(time: number | Date | string): void {
     if (this.#stopped) throw this.#stoppedError();
     const asked = typeof time === 'number' ? time : waitMsOf(time, this.#clock.wallNow());
-    if (!(asked >= 0)) throw invalid(`a pause must be at least 0 ms, or a valid date, not ${String(time)}`, { ms: asked });
+    if (!(asked >= 0))
+      throw invalid(`a pause must be at least 0 ms, or a valid date, not ${String(time)}`, { ms: asked });
     const ms = Math.min(asked, maxPauseMs);
     if (ms <= this.#lanes.pausedMs) return;
     this.#lanes.pause(this.#clock.now() + ms);
-    this.#say(Math.ceil(this.#clock.wallNow() + ms));
+    this.#publishPause(Math.ceil(this.#clock.wallNow() + ms));
   }
 
   resume(): void {
     if (this.#stopped) throw this.#stoppedError();
     this.#lanes.resume();
-    this.#say(0);
+    this.#publishPause(0);
   }
 
-  #say(until: number): void {
+  #publishPause(until: number): void {
     this.#pausedAt = Math.max(Math.ceil(this.#clock.wallNow()), this.#pausedAt + 1);
     this.#ownPause = { until, at: this.#pausedAt };
     this.#pauses.tryWrite([until, this.#pausedAt]);
@@ -198,7 +199,7 @@ export class MeshLimiter implements RateLimiter {
     this.#totals?.of(key).settle(reserved, used);
   }
 
-  #heedPause(): void {
+  #applyPause(): void {
     const own = this.#ownPause;
     const { until, at, endedAt } = foldPauses([...this.#pauses.value, ...(own === undefined ? [] : [own])]);
     if (endedAt > this.#pausedAt) this.#lanes.resume();

@@ -20,7 +20,7 @@ const entriesAtOnce = 4;
 /** Remote changes within this interval are processed together. */
 const lookEveryMs = 5;
 /** The smallest relative decrease of a share that is published. */
-const worthTelling = 0.02;
+const worthPublishing = 0.02;
 
 export interface ShareParts {
   readonly tools: LimitersTools;
@@ -41,7 +41,7 @@ export class SharedShare {
   /** Fires when the verdict may change without new input, or when publishing is allowed again. */
   readonly #alarm: Alarm;
   readonly #others: SharedFold<LimitEntry, ReadonlyMap<NodeId, LimitEntry>>;
-  #said: LimitEntry = { share: 0, demand: 0, crowded: false };
+  #published: LimitEntry = { share: 0, demand: 0, crowded: false };
   #demand = 0;
   #live = 1;
   #crowded = false;
@@ -66,7 +66,7 @@ export class SharedShare {
       everyMs: lookEveryMs,
     });
     this.#core.begin(this.#view(0));
-    this.#tell();
+    this.#publish();
   }
 
   get share(): number {
@@ -77,7 +77,7 @@ export class SharedShare {
   shares(): Record<NodeId, number> {
     const { self } = this.#parts.tools.entries;
     const others = [...this.#others.value].map(([node, { share }]) => [node, share] as const);
-    return Object.fromEntries([[self, this.#said.share], ...others]) as Record<NodeId, number>;
+    return Object.fromEntries([[self, this.#published.share], ...others]) as Record<NodeId, number>;
   }
 
   heard(): ReadonlyMap<NodeId, LimitEntry> {
@@ -116,27 +116,27 @@ export class SharedShare {
     if (this.#stopped) return;
     const now = this.#parts.tools.clock.now();
     const before = this.#core.share;
-    const { allowed, lookAgainMs } = this.#core.look(this.#view(this.#said.demand));
+    const { allowed, lookAgainMs } = this.#core.look(this.#view(this.#published.demand));
     const { share } = this.#core;
     if (share !== before) this.#parts.onShare(share);
     this.#alarm.set(lookAgainMs === undefined ? Number.POSITIVE_INFINITY : now + Math.max(1, lookAgainMs));
-    const lowered = this.#said.share > share * (1 + worthTelling);
-    const news = this.#demand !== this.#said.demand || this.#crowded !== this.#said.crowded;
-    if (lowered || news || allowed > share * (1 + worthRaising)) this.#tellSoon(now);
+    const lowered = this.#published.share > share * (1 + worthPublishing);
+    const news = this.#demand !== this.#published.demand || this.#crowded !== this.#published.crowded;
+    if (lowered || news || allowed > share * (1 + worthRaising)) this.#publishSoon(now);
   }
 
-  #tellSoon(now: number): void {
+  #publishSoon(now: number): void {
     const waitMs = this.#budget.waitFor(1);
-    if (waitMs === 0) this.#tell();
+    if (waitMs === 0) this.#publish();
     else this.#alarm.setBy(now + Math.max(1, waitMs)); // A shorter delay could be rounded to 0.
   }
 
-  #tell(): void {
+  #publish(): void {
     this.#budget.allows();
     const { allowed } = this.#core.look(this.#view(this.#demand));
     const said = { share: Number(allowed.toPrecision(6)), demand: this.#demand, crowded: this.#crowded };
     if (this.#others.tryWrite(encodeLimitEntry(said))) {
-      this.#said = said;
+      this.#published = said;
       // Raise only after publishing: a node never uses more than it has claimed.
       this.#core.raise(said.share);
     }

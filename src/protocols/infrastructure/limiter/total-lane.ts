@@ -35,8 +35,8 @@ export class TotalLane extends Lane {
   readonly #terms: TotalTerms;
   readonly #limit = limitKey(this.parts.terms.id, this.parts.key);
   readonly #alarm = new Alarm(this.parts.tools.clock, () => this.#report());
-  /** Callers of `ask` that wait for the next report. */
-  readonly #asking = new Set<() => void>();
+  /** Shared by the callers of `ask` that wait for the next report. */
+  #asking: PromiseWithResolvers<void> | undefined;
   /** The number of running calls, and the tokens that they have reserved. */
   #calls = 0;
   #reserved = 0;
@@ -66,11 +66,10 @@ export class TotalLane extends Lane {
   }
 
   /** Resolves when the next report has finished, and has updated `known` if it succeeded. */
-  async ask(): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#asking.add(resolve);
+  ask(): Promise<void> {
+    this.#asking ??= Promise.withResolvers();
     this.#plan();
-    await promise;
+    return this.#asking.promise;
   }
 
   override get isNeeded(): boolean {
@@ -164,7 +163,7 @@ export class TotalLane extends Lane {
     const now = this.parts.tools.clock.now();
     const again = Math.max(now, this.#reportedAt + askAgainMs);
     const notBefore = this.#isFailing ? again : now;
-    if (this.#hasNews || this.#asking.size > 0) this.#alarm.setBy(notBefore);
+    if (this.#hasNews || this.#asking !== undefined) this.#alarm.setBy(notBefore);
     else if (this.waiting > 0) this.#alarm.setBy(now + askAgainMs);
     else if (this.#spent > 0 || this.#spare !== 0) {
       this.#alarm.setBy(Math.max(notBefore, this.#reportedAt + reportEveryMs));
@@ -194,8 +193,8 @@ export class TotalLane extends Lane {
     const wants = [...this.wanted, missed - kept].filter((tokens) => tokens > 0).slice(0, maxWants);
     const reserved = this.#reserved + kept;
     const brief = this.briefAmong(maxWants);
-    const asking = [...this.#asking];
-    this.#asking.clear();
+    const asking = this.#asking;
+    this.#asking = undefined;
     try {
       this.#known = await quotas.report({ limit: this.#limit, ...this.#terms, spent, reserved, wants });
       this.#spare += unasked + this.#known.granted;
@@ -209,7 +208,7 @@ export class TotalLane extends Lane {
       this.#isFailing = true;
     }
     this.#isReporting = false;
-    for (const tell of asking) tell();
+    asking?.resolve();
     this.wake();
     this.refuse(brief);
     this.#plan();

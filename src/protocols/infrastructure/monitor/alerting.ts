@@ -30,7 +30,7 @@ export class Alerting {
   readonly #onAlert: (alert: Alert) => void;
   readonly #prefix: string;
   readonly #calls: AlertCalls | undefined;
-  readonly #judges: boolean;
+  readonly #hasThresholds: boolean;
   readonly #pauseMs: number;
   readonly #madeAt: number;
   /** Fires when an evaluation is due. */
@@ -38,7 +38,7 @@ export class Alerting {
   readonly #others: SharedFold<AlertState, AlertState | undefined>;
   #state: AlertState | undefined;
   #ownerSince = Number.POSITIVE_INFINITY;
-  #judgedAt = Number.NEGATIVE_INFINITY;
+  #evaluatedAt = Number.NEGATIVE_INFINITY;
   /** Whether there are unevaluated measurements. If so, the alarm is set. */
   #isNew = false;
   #written: AlertState | undefined;
@@ -61,14 +61,14 @@ export class Alerting {
       scope === 'cluster'
         ? options.id
         : `${options.id}@${scope === 'zone' ? entries.zoneOf(entries.self) : entries.self}`;
-    this.#judges = thresholds.warning !== undefined || thresholds.critical !== undefined;
+    this.#hasThresholds = thresholds.warning !== undefined || thresholds.critical !== undefined;
     this.#pauseMs = publishPauseMs(options.windowMs, 1) / 5;
     this.#madeAt = clock.now();
     this.#alarm = new Alarm(clock, (dueAt) => this.#onAlarm(dueAt));
     this.#calls = notify === undefined ? undefined : new AlertCalls({ ...tools, ...notify });
     this.#others = new SharedFold(tools, {
       key: alertKey(options.id),
-      scope: this.#judges ? scope : 'node',
+      scope: this.#hasThresholds ? scope : 'node',
       parse: (value) => parseAlertEntry(value, clock.wallNow()),
       fold: latestOf,
       onChange: () => this.#hear((alert) => this.#onAlert(alert)),
@@ -95,7 +95,7 @@ export class Alerting {
 
   /** Recomputes the owner after the set of nodes with this monitor has changed. */
   onMembers(): void {
-    if (!this.#judges) return;
+    if (!this.#hasThresholds) return;
     const { entries, clock } = this.#tools;
     const isOwner =
       this.#options.scope === 'node' || ownerOf(this.#prefix, this.#measurements.members()) === entries.self;
@@ -129,24 +129,24 @@ export class Alerting {
   }
 
   #arm(wanted: number): void {
-    if (!this.#stopped) this.#alarm.setBy(Math.max(wanted, this.#judgedAt + this.#pauseMs, this.#settledAt));
+    if (!this.#stopped) this.#alarm.setBy(Math.max(wanted, this.#evaluatedAt + this.#pauseMs, this.#settledAt));
   }
 
   #onAlarm(dueAt: number): void {
     const now = this.#tools.clock.now();
     // After a process stall another node may have taken over, so wait like a new owner.
     if (now - dueAt > settleMs && this.#isOwner) this.#ownerSince = now;
-    this.#judge();
+    this.#evaluate();
   }
 
-  #judge(): void {
+  #evaluate(): void {
     const { clock, entries } = this.#tools;
     const now = clock.now();
     if (now < this.#settledAt) {
       this.#arm(this.#settledAt);
       return;
     }
-    this.#judgedAt = now;
+    this.#evaluatedAt = now;
     this.#isNew = false;
     const { thresholds } = this.#options;
     const { aggregate, until } = this.#measurements.current();
@@ -159,7 +159,7 @@ export class Alerting {
       const said = nextState(this.#state, { level, value, threshold }, { ...source, wallNow: clock.wallNow(), told });
       this.#take(said, (alert) => this.#onAlert(alert));
     }
-    this.#carry();
+    this.#publish();
     const silenceAt =
       this.#options.minSamples === 0 && value === undefined ? this.#madeAt + this.#options.windowMs : Infinity;
     this.#arm(Math.min(until, silenceAt));
@@ -199,7 +199,7 @@ export class Alerting {
   }
 
   /** Publishes the latest state, whichever node raised it, for later owners. Notifies the agents if still needed. */
-  #carry(): void {
+  #publish(): void {
     const state = this.#state;
     if (state === undefined || this.#stopped) return;
     if (this.#written !== state && this.#others.tryWrite(alertValue(state))) this.#written = state;
@@ -214,7 +214,7 @@ export class Alerting {
     const state = this.#state;
     if (state === undefined || state.at !== at || state.raisedBy !== raisedBy) return;
     this.#state = { ...state, told: true };
-    if (this.#isOwner) this.#carry();
+    if (this.#isOwner) this.#publish();
   }
 
   /** Withdraws a former owner's entry once another node has published the same or a later state. */

@@ -117,7 +117,7 @@ export class AgentTeller implements Outbox {
   release(): void {
     this.#mine = false;
     this.#queue.release();
-    if (this.#queue.length === 0) this.#calm();
+    if (this.#queue.length === 0) this.#resetFailures();
     this.#lookLater();
   }
 
@@ -128,11 +128,11 @@ export class AgentTeller implements Outbox {
       return () => undefined;
     }
     const cancel = this.#queue.wait(news, news.at ?? this.#tools.stamp(), settle);
-    this.#calm();
+    this.#resetFailures();
     this.#notifier.wake();
     return () => {
       cancel();
-      if (this.#queue.length === 0) this.#calm();
+      if (this.#queue.length === 0) this.#resetFailures();
     };
   }
 
@@ -152,7 +152,7 @@ export class AgentTeller implements Outbox {
 
   acknowledged(): void {
     this.#queue.acknowledged();
-    this.#calm();
+    this.#resetFailures();
     this.#lookLater();
   }
 
@@ -176,12 +176,12 @@ export class AgentTeller implements Outbox {
     if (isHopeless || (this.#handlerFailures >= maxHandlerFailures && this.#queue.length > 1)) {
       this.#tools.onError(error, `variable '${variable}': a notice to agent '${agent}' was skipped`);
       this.#queue.skip(reason);
-      this.#calm();
+      this.#resetFailures();
       return false;
     }
     this.#queue.failed();
     if (this.#queue.length > 0) return true;
-    this.#calm();
+    this.#resetFailures();
     return false;
   }
 
@@ -215,7 +215,7 @@ export class AgentTeller implements Outbox {
     return `variable/${name}/${version}${again}`;
   }
 
-  #calm(): void {
+  #resetFailures(): void {
     this.#notifier.calm();
     this.#handlerFailures = 0;
     this.#lastFailure = undefined;

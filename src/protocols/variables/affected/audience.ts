@@ -7,6 +7,7 @@ import type { Criteria } from '../../../crdt/registry-criteria.ts';
 import type { AgentRecord } from '../../../crdt/registry-record.ts';
 import { duration } from '../../../duration.ts';
 import { QuorateError } from '../../../errors.ts';
+import { keepNewest } from '../../../newest.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
 import { maxMethodBytes } from '../../messaging/limits.ts';
@@ -68,7 +69,7 @@ export class Audience {
 
   #begin(): void {
     const events = this.#tools.registry.watch(this.#affected.criteria, { signal: this.#over.signal });
-    this.#meetAll();
+    this.#addAll();
     void this.#follow(events);
   }
 
@@ -87,7 +88,7 @@ export class Audience {
     news: News,
     { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
   ): Promise<Acknowledgements> {
-    this.#meetAll();
+    this.#addAll();
     const acknowledged: AgentId[] = [];
     const unacknowledged = new Map<AgentId, string>();
     for (const id of this.#affected.ids) {
@@ -152,8 +153,8 @@ export class Audience {
   async #follow(events: AsyncIterable<RegistryEvent<unknown>>): Promise<void> {
     try {
       for await (const event of events) {
-        if (event.type === 'down') this.#part(event.record, event.reason);
-        else this.#meet(event.record, this.#options.definers());
+        if (event.type === 'down') this.#remove(event.record, event.reason);
+        else this.#add(event.record, this.#options.definers());
       }
     } catch (error) {
       if (this.#over.signal.aborted) return;
@@ -170,18 +171,18 @@ export class Audience {
   }
 
   /** Adds all agents that match now, including those that the watch has not reported yet. */
-  #meetAll(): void {
+  #addAll(): void {
     if (this.#over.signal.aborted) return;
     try {
       const definers = this.#options.definers();
-      for (const record of this.#tools.registry.query(this.#affected.criteria)) this.#meet(record, definers);
+      for (const record of this.#tools.registry.query(this.#affected.criteria)) this.#add(record, definers);
     } catch (error) {
       // A stopping mesh rejects queries. The agents known so far are still notified.
       if (!(error instanceof QuorateError && error.code === 'STOPPED')) throw error;
     }
   }
 
-  #meet(record: AgentRecord<unknown>, definers: readonly NodeId[]): void {
+  #add(record: AgentRecord<unknown>, definers: readonly NodeId[]): void {
     const { id, node, claimedAt } = record;
     const known = this.#agents.get(id);
     if (known?.node === node && known.claimedAt === claimedAt) return;
@@ -196,7 +197,7 @@ export class Audience {
     if (sent !== undefined) agent.teller.remember(sent);
   }
 
-  #part({ id, node, claimedAt }: AgentRecord<unknown>, reason: string): void {
+  #remove({ id, node, claimedAt }: AgentRecord<unknown>, reason: string): void {
     const known = this.#agents.get(id);
     // Ignore the event if the agent has registered again since.
     if (known === undefined || known.node !== node || known.claimedAt !== claimedAt) return;
@@ -206,9 +207,7 @@ export class Audience {
   #end(id: AgentId, { teller }: Listener, reason: string): void {
     this.#agents.delete(id);
     const { sent } = teller;
-    if (sent !== undefined) this.#remembered.set(id, sent);
-    const [oldest] = this.#remembered.keys();
-    if (oldest !== undefined && this.#remembered.size > maxRemembered) this.#remembered.delete(oldest);
+    if (sent !== undefined) keepNewest(this.#remembered, id, sent, maxRemembered);
     teller.stop(reason);
   }
 
