@@ -119,7 +119,7 @@ function obstacleTo({ kind, rule, zone, terms }: Announcement): string | undefin
   if (zone !== undefined) return `it belongs to zone '${zone}'`;
   if (kind === 'composite') return 'the schema of a composite is code, so define it in a program on this node';
   if (!builtInRules(kind).includes(rule)) {
-    return `its rule '${rule.slice(0, 100)}' is application code, so define it in a program on this node`;
+    return `its rule '${rule.slice(0, 100)}' is code, so define it in a program on this node`;
   }
   const known = [...termsOfAll, ...Object.keys(kinds[kind].options)];
   const unknown = Object.keys(terms).filter((term) => !known.includes(term));
