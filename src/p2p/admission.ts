@@ -1,21 +1,21 @@
 /**
- * One connection's way from encrypted to admitted: the conversation of `handshake.ts` as a small state
- * machine, used by both networks. It does no I/O: frames come in by `receive`, go out by `port.send`.
+ * The state machine that takes an encrypted connection through the exchange in `handshake.ts` until it is admitted.
+ * Both networks use it. It does no I/O: frames arrive through `receive` and leave through `port.send`.
  *
- * Invariants. `onAdmitted` and `onRefused` exclude each other, and each happens at most once. Nothing the
- * peer sends throws; what it may not send now is reported as a violation, and the adapter cuts it off.
+ * Invariants. At most one of `onAdmitted` and `onRefused` is called, at most once. No input from the peer throws.
+ * An unexpected frame is reported as a violation, and the adapter then disconnects the peer.
  */
 import { type Decision, decide, type Hello, type HelloFrame, type RefusalCode, type Rival } from './handshake.ts';
 
 export interface AdmissionPort {
   send(frame: HelloFrame): void;
-  /** Why the peer may not come in; asked when its hello arrives. */
+  /** Returns why the peer is not allowed, if it is not. Called when its hello arrives. */
   denial(): string | undefined;
-  /** What the peer says when it has the network key of this node. Default: this node has none. */
+  /** The proof expected from a peer that has this node's network key. Default: this node has no key. */
   readonly proof?: Uint8Array | undefined;
-  /** Another connection with the same peer id, if there is one; asked when its hello arrives. */
+  /** Returns the rival: another connection with the same peer id, if any. Called when the peer's hello arrives. */
   rival(): Rival | undefined;
-  /** Asks the rival whether anybody is still there; resolves true when it answers in time. Never rejects. */
+  /** Pings the rival, and resolves to true if it answers in time. Never rejects. */
   probeRival(): Promise<boolean>;
   /** Drops the rival, which did not answer. */
   dropRival(): void;
@@ -40,7 +40,7 @@ export class Admission {
     this.#port = port;
   }
 
-  /** Decided, either way. */
+  /** True once the connection is admitted or refused. */
   get settled(): boolean {
     return this.#state !== 'greeting';
   }
@@ -53,7 +53,7 @@ export class Admission {
     return this.#state === 'admitted';
   }
 
-  /** The admission was decided here, whatever the peer says. */
+  /** Refuses the connection regardless of the peer's hello. Does nothing if admission is already settled. */
   refuse(refusal: Extract<Decision, { type: 'refuse' }>): void {
     if (this.#state === 'greeting') this.#follow(refusal);
   }
@@ -66,7 +66,7 @@ export class Admission {
     this.#port.send({ type: 'hello', hello: this.#mine });
   }
 
-  /** One decoded frame; undefined stands for bytes that were none. */
+  /** Handles one decoded frame. `undefined` stands for bytes that are not a valid frame. */
   receive(frame: HelloFrame | undefined): void {
     if (this.#state === 'refused') return;
     switch (frame?.type) {
@@ -79,7 +79,7 @@ export class Admission {
         return;
       case 'refuse':
         if (this.#state === 'greeting') this.#refused(frame.code, frame.detail, 'them');
-        // It accepted this connection, and then another one of the two nodes.
+        // The peer accepted this connection, but then chose another connection between the two nodes.
         else this.#port.onBye();
         return;
       case 'bye':

@@ -1,4 +1,4 @@
-/** What a peer may send or ask for: so much `perSecond` on average, and a `burst` after a pause. */
+/** Rate limits for what a peer may send or request: `perSecond` tokens on average, and up to `burst` after a pause. */
 import type { Clock } from '../clock.ts';
 import { keepNewest } from '../newest.ts';
 import type { NodeId } from '../node-id.ts';
@@ -13,38 +13,38 @@ export class Allowance {
     this.#bucket = new TokenBucket({ rate: perSecond, capacity: burst, tokens: burst, now: clock.now() });
   }
 
-  /** What may be taken now; negative after more was taken than there was. */
+  /** The tokens available now. Negative after `take` has overdrawn the bucket. */
   get left(): number {
     return this.#bucket.level(this.#clock.now());
   }
 
-  /** Takes so much even when it is not there. */
+  /** Takes `amount` tokens, even if that overdraws the bucket. */
   take(amount: number): void {
     this.#bucket.spend(amount, this.#clock.now());
   }
 
-  /** Gives back what was taken for nothing. */
+  /** Refunds tokens that were taken but not needed. */
   giveBack(amount: number): void {
     this.#bucket.refund(amount, this.#clock.now());
   }
 
-  /** Takes so much if it is there. */
+  /** Takes `amount` tokens if they are available, and returns whether they were. */
   allows(amount = 1): boolean {
     return this.#bucket.take(amount, this.#clock.now());
   }
 
-  /** Milliseconds until so much is there. */
+  /** Returns the milliseconds until `amount` tokens are available. */
   waitFor(amount: number): number {
     return this.#bucket.waitMs(amount, 0, this.#clock.now());
   }
 }
 
-/** Identities cost nothing, so there is a bound. */
+/** An attacker can create identities for free, so the table is bounded. */
 const maxRemembered = 4_096;
 
 /**
- * One allowance for each peer, or each of something else. They outlive connections, or connecting anew would renew them; the
- * one asked for longest ago is forgotten first.
+ * One allowance per peer, or per other key. Allowances outlive connections, so that reconnecting does not reset them.
+ * The least recently used allowance is evicted first.
  */
 export class Allowances<Key extends string = NodeId> {
   readonly #fresh: () => Allowance;

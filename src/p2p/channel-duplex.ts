@@ -1,23 +1,23 @@
 /**
- * A `Channel` as iterables of frames, with backpressure both ways: reading pauses the channel when
- * the reader falls behind, writing waits for `drained` when the peer does.
+ * A `Channel` as iterables of frames, with backpressure in both directions. The channel is paused when the local reader
+ * falls behind, and the writer waits for `drained` when the peer falls behind.
  *
- * A channel has no half close, so the end of what is written does not close it: the protocol on top says
+ * A channel cannot be half-closed, so it stays open after the last frame is written. The protocol on top decides
  * when both sides are done, and its driver closes the channel.
  */
 import type { Channel } from './network.ts';
 
-/** Frames read ahead of the reader, above which the channel is paused. Guess: a few round trips' worth. */
+/** The channel is paused when more than this is buffered for the reader. An estimate: a few round trips of data. */
 const readAheadBytes = 262_144;
 
 export interface FrameDuplex {
-  /** The frames of the peer, once; throws when the channel ends with an error. */
+  /** The peer's frames. Can be iterated once. Throws if the channel ends with an error. */
   readonly source: AsyncGenerator<Uint8Array, void, undefined>;
   /** Sends all frames; rejects when the channel closes before that. */
   sink(frames: AsyncIterable<Uint8Array>): Promise<void>;
 }
 
-/** Listens to the channel from now on. */
+/** Wraps a channel, and starts listening to it immediately. */
 export function channelDuplex(channel: Channel): FrameDuplex {
   const inbox = new Inbox(channel);
   channel.listen({ onFrame: (frame) => inbox.push(frame), onClose: (error) => inbox.end(error) });
@@ -77,7 +77,7 @@ class Inbox {
         }
       }
     } finally {
-      // Nobody reads any more: what still comes is dropped, and the channel must not stay paused for it.
+      // The reader has stopped. Later frames are dropped, so the channel must not stay paused.
       this.#abandoned = true;
       this.#frames.length = 0;
       this.#resume();
@@ -97,18 +97,18 @@ class Inbox {
 }
 
 export interface Conversation<Said, Heard> {
-  /** What this side says; may wait for what it hears. */
+  /** The messages that this side sends. Producing one may wait for a message from the peer. */
   readonly speak: AsyncIterable<Said>;
   encode(message: Said): Uint8Array;
   /** Throws for a frame that is not a valid message. */
   decode(frame: Uint8Array): Heard;
-  /** Returns when the peer has said all; what comes later is dropped. */
+  /** Consumes the peer's messages, and returns after the last expected one. Later frames are dropped. */
   hear(messages: AsyncIterable<Heard>): Promise<void>;
 }
 
 /**
- * Talks over a channel until both sides have said all. Rejects when either part fails or the channel ends
- * before; closing or aborting the channel is the caller's.
+ * Exchanges messages over a channel until both sides are done. Rejects if sending or receiving fails, or if the channel
+ * ends early. The caller must close or abort the channel.
  */
 export async function converse<Said, Heard>(channel: Channel, parts: Conversation<Said, Heard>): Promise<void> {
   const { source, sink } = channelDuplex(channel);

@@ -1,4 +1,4 @@
-/** One owner per data directory, by a lock on a file in it. */
+/** Gives each data directory a single owner, by locking a file in it. */
 import { constants } from 'node:fs';
 import { access, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -9,7 +9,7 @@ import { type FileLock, lockFile } from '../file-lock.ts';
 import { codeOf, createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
 
 export const lockName = 'node.lock';
-/** Tells people which process has the lock. It is another file, since only the owner can read the locked one. */
+/** Names the process that holds the lock. This is a separate file because only the owner can read the locked one. */
 const ownerName = 'node.owner';
 
 export interface DataDirLock {
@@ -28,8 +28,8 @@ export async function prepareDataDir(path: string): Promise<void> {
 }
 
 /**
- * Creates the directory and those above it. `mkdir` with `recursive` would do the same, but never returns where no directory
- * can be made in one that exists, as in `/proc`.
+ * Creates the directory and its parents. `mkdir` with `recursive` is not used because it never returns
+ * when an existing parent cannot contain new directories, as in `/proc`.
  */
 async function makeDirectory(path: string): Promise<void> {
   const make = async (): Promise<void> => {
@@ -48,7 +48,7 @@ async function makeDirectory(path: string): Promise<void> {
   }
 }
 
-/** On a read-only file system Node.js says only that the directory is not there. */
+/** Finds the real cause of a failed `mkdir`. On a read-only file system, Node.js reports only `ENOENT`. */
 async function whyNotMade(path: string, cause: unknown): Promise<unknown> {
   let parent = resolve(path);
   for (;;) {
@@ -62,7 +62,10 @@ async function whyNotMade(path: string, cause: unknown): Promise<unknown> {
   }
 }
 
-/** Returns false when no process has the lock of the directory, or one took it just now. True is not certain: a killed owner leaves its file. */
+/**
+ * Returns false if no process holds the directory's lock, or a process has only just taken it.
+ * True may be stale, because a killed owner leaves its file behind.
+ */
 export async function hasOwner(path: string): Promise<boolean> {
   return access(join(path, ownerName)).then(
     () => true,
@@ -70,7 +73,10 @@ export async function hasOwner(path: string): Promise<boolean> {
   );
 }
 
-/** Creates the directory when it is missing, and takes it until `release`. Throws `DATA_DIR_LOCKED` naming the owner, and `DATA_DIR_UNUSABLE`. */
+/**
+ * Creates the directory if it is missing, and locks it until `release` is called.
+ * Throws `DATA_DIR_LOCKED`, which names the owner, or `DATA_DIR_UNUSABLE`.
+ */
 export async function lockDataDir(path: string): Promise<DataDirLock> {
   await prepareDataDir(path);
   const owner = join(path, ownerName);
@@ -78,7 +84,7 @@ export async function lockDataDir(path: string): Promise<DataDirLock> {
   await removeLeftovers(path);
   const letGo = async (): Promise<void> => {
     try {
-      // Before the next owner writes its own.
+      // Remove the file while the lock is still held, before the next owner writes its own.
       await rm(owner, { force: true });
     } finally {
       lock.release();
@@ -99,11 +105,11 @@ export async function lockDataDir(path: string): Promise<DataDirLock> {
   };
 }
 
-/** Rises when an earlier version of Quorate would misread the files of a later one. */
+/** The version of the directory layout. Raise it when an older Quorate would misread the files of a newer one. */
 export const layout = 1;
 const layoutName = 'layout';
 
-/** Throws `DATA_DIR_UNUSABLE` when a later version of Quorate has written there. The caller has locked the directory. */
+/** Throws `DATA_DIR_UNUSABLE` if a newer Quorate has written to the directory. The caller must hold the lock. */
 export async function checkLayout(path: string): Promise<void> {
   const file = join(path, layoutName);
   try {
@@ -120,7 +126,7 @@ export function otherLayout(found: string): string {
   return `a newer version of Quorate has written it (layout ${found}; this one reads ${layout}). Start that version, or choose another directory`;
 }
 
-/** Removes files that a start or a compaction left when it was killed or found the disk full. Nothing reads them, and they fill the disk. */
+/** Removes unused files left by a start or a compaction that was killed or ran out of disk space. */
 async function removeLeftovers(path: string): Promise<void> {
   for (const name of await readdir(path, { recursive: true }).catch(() => [])) {
     const file = join(path, name);
@@ -130,7 +136,7 @@ async function removeLeftovers(path: string): Promise<void> {
   }
 }
 
-/** A new temporary file may be a key that is being made, which needs no lock and takes a moment. */
+/** Returns whether a temporary file is stale. A recent one may be a key that another process is still creating. */
 async function isOld(file: string): Promise<boolean> {
   const found = await stat(file).catch(() => undefined);
   return found !== undefined && Math.abs(Date.now() - found.mtimeMs) > 60_000;

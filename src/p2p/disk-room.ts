@@ -1,4 +1,4 @@
-/** Whether a directory can still be written to, found out without writing. */
+/** Checks whether a directory is still writable, without writing to it. */
 import { constants } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -7,11 +7,11 @@ import { ifThere, unusable } from './whole-file.ts';
 
 export interface DiskRoom {
   readonly freeBytes: number;
-  /** Why nothing can be written, room or not. */
+  /** Why the directory is not writable, regardless of free space. */
   readonly problem?: string;
 }
 
-/** Never rejects. */
+/** Returns the free space of the directory's disk, or why the directory is not writable. Never rejects. */
 export async function lookAtDisk(directory: string): Promise<DiskRoom> {
   try {
     await access(directory, constants.W_OK);

@@ -1,4 +1,4 @@
-/** Callers that wait until a channel's buffer is below its mark; the same for every implementation of `Channel`. */
+/** Callers that wait for a channel's buffer to fall below its high-water mark. Used by every kind of `Channel`. */
 import { untilAborted } from '../waiting.ts';
 
 export class DrainWaiters {
@@ -15,7 +15,7 @@ export class DrainWaiters {
     this.#drained = undefined;
   }
 
-  /** Asks for the reason only when a caller waits: most channels end without one, and an error costs as much as a small call. */
+  /** Rejects all waiters. Calls `reason` only if there is a waiter: creating an error costs as much as a small call. */
   rejectAll(reason: () => Error): void {
     this.#drained?.reject(reason());
     this.#drained = undefined;

@@ -1,41 +1,42 @@
 /**
- * Dials that led to nobody, by the host they went to, and by the peer that announced the address.
+ * Limits dials that reach no peer, per target host and per peer that announced the address.
  *
- * Intuition. What members announce as their addresses is hearsay: one can name a host that has nothing to do with the mesh, under
- * ever new identities and ports, and all others would dial it. So a host where no peer was ever met is dialled a few times and then
- * less and less often. Where peers were met, dials go on at a steady pace: they may be back at any moment. Each peer there has a pace
- * of its own, so one that announces closed ports keeps nobody from reaching its neighbours.
+ * Intuition. Announced addresses are unverified. A malicious member could announce an unrelated host under ever new
+ * identities and ports, and all other nodes would dial it. So a host where no peer was ever found gets a few dials,
+ * followed by exponential backoff. A host where peers were found is dialled at a steady rate, because they may return
+ * at any moment. Each peer on that host has its own rate limit, so a peer that announces closed ports cannot block
+ * dials to its neighbours.
  *
- * Invariant. A dial counts from its begin on, so those under way are bounded as well.
+ * Invariant. A dial counts from its start, so dials in flight are bounded too.
  */
 import type { Clock } from '../clock.ts';
 import { keepNewest } from '../newest.ts';
 import type { NodeId } from '../node-id.ts';
 import { Allowance, Allowances } from './allowance.ts';
 
-/** Dials of a host where nobody was met, before it is given rest. A peer has up to 16 addresses, and may come up late. */
+/** Dials before backoff starts, on a host where no peer was found. A peer has up to 16 addresses and may start late. */
 const freeDials = 32;
 const firstRestMs = 1_000;
 const longestRestMs = 3_600_000;
-/** Futile dials of one peer on a host where peers were met, on average and at once. */
+/** The rate and burst of failed dials for one peer, on a host where peers were found. */
 const dialsPerSecond = 5;
 const dialBurst = 100;
-/** Peers that can use up their dials of one host before it is dialled less often for all. Identities cost nothing, so there is a bound. */
+/** The limit for a whole host equals that of this many peers. It is needed because identities are free to create. */
 const peersPerHost = 5;
-/** Hosts remembered; the one dialled longest ago is forgotten first. */
+/** The most hosts to track. The least recently dialled host is evicted first. */
 const maxHosts = 4_096;
 
 interface Host {
   futile: number;
   restsUntil: number;
-  /** Present where somebody was met. */
+  /** Set once a peer has been found on this host. */
   known: Allowance | undefined;
 }
 
 export class FutileDials {
   readonly #clock: Clock;
   readonly #hosts = new Map<string, Host>();
-  /** By host and peer, where somebody was met. */
+  /** Keyed by host and peer, for hosts where a peer was found. */
   readonly #peers: Allowances<string>;
 
   constructor(clock: Clock) {
@@ -43,7 +44,7 @@ export class FutileDials {
     this.#peers = new Allowances(clock, dialsPerSecond, dialBurst);
   }
 
-  /** Whether `peer` may be dialled at that host now; if so, that is taken for futile until `met` is called. */
+  /** Returns whether `peer` may be dialled at `host` now. If so, the dial counts as failed until `met` is called. */
   begin(host: string, peer: NodeId | undefined): boolean {
     const there = this.#recall(host);
     if (there.known !== undefined) return this.#peers.of(`${host} ${peer}`).allows() && there.known.allows();
@@ -55,7 +56,7 @@ export class FutileDials {
     return true;
   }
 
-  /** Notes that the peer is at that host. Either side may have dialled. */
+  /** Records that the peer was found at `host`. Either side may have dialled. */
   met(host: string, peer: NodeId | undefined): void {
     const there = this.#recall(host);
     there.known ??= new Allowance(this.#clock, peersPerHost * dialsPerSecond, peersPerHost * dialBurst);

@@ -1,14 +1,14 @@
 /**
- * The hello: what two nodes tell each other on a fresh, already encrypted connection, and whether they let each other in.
- * Pure: bytes to frames, and two hellos to a decision. The adapters run it on `/quorate/hello/1`.
+ * The hello: the frames that two nodes exchange on a new, encrypted connection to decide whether to admit each other.
+ * This file is pure: it decodes frames, and turns two hellos into a decision. Adapters run it on `/quorate/hello/1`.
  *
- * Intuition. Both sides send a `hello` at once and judge the other's. Each then says `accept`, or `refuse`
- * with the reason, so that both ends of a refused connection can name it. A connection counts as admitted
- * when both accepted. The stream stays open: `bye` announces a close on purpose, and `ping`/`pong` answer
- * the one question that needs asking later: is the other process with this identity still there?
+ * Intuition. Both sides send a `hello` immediately and check the other's. Each then sends `accept`, or `refuse` with
+ * a reason that both ends can report. A connection is admitted when both sides have accepted. The stream stays open
+ * afterwards. `bye` announces an intentional close. `ping` and `pong` check whether the peer is still running when
+ * a second connection claims its identity.
  *
- * Invariants. Decoding never throws. Unknown fields of a hello are ignored, so that later versions can add
- * some; the version range decides whether two nodes can talk. Nothing longer than `maxHelloBytes` is read.
+ * Invariants. Decoding never throws. Unknown fields of a hello are ignored, so that later versions can add some.
+ * The version range decides whether two nodes are compatible. No frame longer than `maxHelloBytes` is read.
  */
 import * as v from 'valibot';
 import { sameBytes } from '../byte-fields.ts';
@@ -17,9 +17,9 @@ import { type ErrorCode, QuorateError } from '../errors.ts';
 import type { Value } from '../value.ts';
 
 export const helloProtocol = '/quorate/hello/1';
-/** Far above any honest frame (about 120 bytes), far below what could hurt. */
+/** Far above the size of an honest frame (about 120 bytes), and small enough to be harmless. */
 export const maxHelloBytes = 1_024;
-/** The range of wire versions this code speaks; raised when a protocol changes incompatibly. */
+/** The range of wire versions that this code supports. Raise it when a protocol changes incompatibly. */
 export const wireVersions = { min: 1, max: 1 } as const;
 
 /** In UTF-16 units: two such names and the rest of a hello stay below `maxHelloBytes` in any script. */
@@ -32,17 +32,17 @@ const helloShape = v.pipe(
   v.object({
     wireMin: count,
     wireMax: count,
-    /** Name of the mesh; nodes of different meshes never talk. */
+    /** The name of the mesh. Nodes of different meshes refuse each other. */
     mesh: name,
-    /** Version of the quorate package, for people. */
+    /** The version of the quorate package, for display only. */
     version: name,
-    /** 16 random bytes drawn at process start: tells two processes with one identity apart. */
+    /** 16 random bytes generated at process start. Distinguishes two processes that have the same identity. */
     instance: v.custom<Uint8Array>((value) => value instanceof Uint8Array && value.length === 16),
-    /** The node's start counter, strictly rising over its restarts. */
+    /** The node's start counter, which strictly increases across restarts. */
     epoch: count,
-    /** The node passes on connections of others (libp2p/relays.ts). */
+    /** The node relays connections for other nodes (libp2p/relays.ts). */
     relays: v.exactOptional(v.literal(true)),
-    /** Present when the node has a network key: proves that to this one peer. */
+    /** Proof that the node has the network key, valid for this peer only. Absent if the node has no key. */
     proof: v.exactOptional(v.custom<Uint8Array>((value) => value instanceof Uint8Array && value.length === 32)),
   }),
   v.check(({ wireMin, wireMax }) => wireMin <= wireMax),
@@ -89,7 +89,7 @@ export function encodeHelloFrame(frame: HelloFrame): Uint8Array {
   return encodeValue([number]);
 }
 
-/** The frame in `bytes`, or undefined for anything that is none. */
+/** Decodes a frame. Returns undefined if `bytes` is not a valid frame. */
 export function decodeHelloFrame(bytes: Uint8Array): HelloFrame | undefined {
   if (bytes.length > maxHelloBytes) return undefined;
   const decoded = decodeValue(bytes);
@@ -125,8 +125,8 @@ function clip(text: string): string {
 export type Decision =
   | { readonly type: 'admit' }
   /**
-   * The peer is connected already. Ask that connection: when it answers, this one is refused with `code`;
-   * when not, the other end of it is gone, and this one takes its place.
+   * The peer is already connected, so ping the existing connection. If it answers, refuse the new one with `otherwise`.
+   * If it does not, its remote end is gone and the new connection replaces it.
    */
   | { readonly type: 'probe'; readonly otherwise: Refusal }
   | Refusal;
@@ -141,21 +141,21 @@ export interface Refusal {
 export interface Rival {
   readonly instance: Uint8Array;
   readonly admitted: boolean;
-  /** Which of the two stays when both have the same instance at the other end; both sides must agree. */
+  /** Which connection to keep if both lead to the same instance. Both sides must agree. */
   readonly preferred: 'rival' | 'this' | 'neither';
 }
 
 export interface DecisionInput {
   readonly mine: Hello;
   readonly theirs: Hello;
-  /** Why this peer may not come in, or undefined when it may. */
+  /** Why this peer is not allowed, or undefined if it is allowed. */
   readonly denial: string | undefined;
   readonly rival: Rival | undefined;
-  /** What the peer says when it has the network key of this node; undefined when this node has none. */
+  /** The proof expected from a peer that has this node's network key. Undefined if this node has no key. */
   readonly proof: Uint8Array | undefined;
 }
 
-/** Judges the other side's hello; deterministic, and symmetric but for `denial` and `rival`. */
+/** Decides on the peer's hello. The result is deterministic, and symmetric except for `denial` and `rival`. */
 export function decide(input: DecisionInput): Decision {
   const { mine, theirs, rival, proof } = input;
   if (input.denial !== undefined) return { type: 'refuse', code: 'NOT_ALLOWED', detail: input.denial };
@@ -173,7 +173,7 @@ export function decide(input: DecisionInput): Decision {
   return rival === undefined ? { type: 'admit' } : decideBesideRival(theirs, rival);
 }
 
-/** Takes the same time wherever they differ, so that nobody finds the right one byte by byte. */
+/** Compares in constant time, so that an attacker cannot find the proof byte by byte. */
 function isSameProof(proof: Uint8Array, theirs: Uint8Array | undefined): boolean {
   return (
     theirs !== undefined && proof.reduce((difference, byte, at) => difference | (byte ^ (theirs[at] ?? 0)), 0) === 0
@@ -184,7 +184,7 @@ function decideBesideRival(theirs: Hello, rival: Rival): Decision {
   if (!sameBytes(rival.instance, theirs.instance)) {
     return rival.admitted ? { type: 'probe', otherwise: identityInUse } : { type: 'admit' };
   }
-  // Both ends keep the connection that the lower node id dialled, so that they never refuse one each.
+  // Both ends keep the connection that the lower node id dialled. Otherwise each might refuse a different one.
   if (rival.preferred === 'this') return { type: 'admit' };
   if (rival.admitted) return { type: 'probe', otherwise: duplicate };
   return rival.preferred === 'rival' ? duplicate : { type: 'admit' };
@@ -202,11 +202,12 @@ export const duplicate: Refusal = {
   detail: 'the two nodes are already connected',
 };
 
-/** What `connect` rejects with after a refusal said by either side. */
+/** Returns the error with which `connect` rejects after either side has refused the connection. */
 export function refusalError(code: RefusalCode, detail: string, by: 'us' | 'them', address: string): QuorateError {
   const refusal = by === 'us' ? `This node refused the one at ${address}` : `The node at ${address} refused this one`;
   const message = `${refusal}: ${detail}. ${remedies[code]}`;
-  // `IDENTITY_IN_USE` ends the start of this node. That is wrong when it is the peer that has two processes, as it may seem to while it restarts.
+  // `IDENTITY_IN_USE` aborts this node's start. That would be wrong if it is the peer that has two processes,
+  // which can appear to be the case while the peer restarts.
   const mayPass = code === 'DUPLICATE' || (code === 'IDENTITY_IN_USE' && by === 'us');
   return new QuorateError(mayPass ? 'PEER_UNREACHABLE' : code, message, { address, by });
 }

@@ -1,21 +1,22 @@
 /**
- * What the questions and commands of each peer cost this process, so that nobody takes more than a fair share of it.
+ * Tracks the event-loop time that each peer's queries and commands cost, so that no peer takes more than a fair share.
  *
- * Intuition: all peers share one event loop. How long it was busy for each of them is measured, whatever it was that they asked, and halved every quarter of a second. While all together
- * leave it enough time for the agreement itself, nobody is refused anything. When they do not, those are refused that have taken more than their share, and ask again later.
+ * Intuition: all peers share one event loop. The time spent on each peer is measured, whatever the request, and decays
+ * with a half-life of 250 ms. No request is refused while the total leaves enough time for the agreement protocol.
+ * Otherwise, peers that have exceeded their share are refused, and retry later.
  *
- * Messages of the agreement between validators are not counted: a group that works cannot do with fewer.
+ * Agreement messages between validators are not counted, because the group needs all of them to make progress.
  */
 import { LRUCache } from 'lru-cache';
 import type { Clock } from '../clock.ts';
 import type { NodeId } from '../node-id.ts';
 
 const halfLifeMs = 250;
-/** Of the time of the event loop. The rest is for the votes of validators, and for the agents of this node. */
+/** The fraction of event-loop time for all peers together. The rest is for validators' votes and local agents. */
 const shareOfAll = 0.5;
-/** What a peer spends that asks all the time, so that the loop does nothing else: the sum of 1 + ½ + ¼ … over time. */
+/** The decayed total of a peer that keeps the event loop fully busy: the integral of the decay over time. */
 const fullMs = halfLifeMs / Math.LN2;
-/** A peer that has cost less than this is not counted among those that share. */
+/** A peer that has cost less than this is not counted when the budget is divided. */
 const negligibleMs = 1;
 const recountMs = 20;
 
@@ -28,7 +29,7 @@ export class InboundBudget {
   readonly #clock: Clock;
   readonly #peers = new LRUCache<NodeId, Account>({ max: 4_096 });
   readonly #all: Account = { spentMs: 0, at: 0 };
-  /** Charged within the measurement that is under way: for the one is not for the other. */
+  /** Time charged by calls nested in the current `measure`. It is subtracted so that it is not charged twice. */
   #withinMs = 0;
   #sharing = 1;
   #countedAt = Number.NEGATIVE_INFINITY;
@@ -37,7 +38,7 @@ export class InboundBudget {
     this.#clock = clock;
   }
 
-  /** Whether the peer may ask for something now. */
+  /** Returns whether the peer may make a request now. */
   allows(peer: NodeId): boolean {
     const now = this.#clock.now();
     const mostMs = shareOfAll * fullMs;
@@ -47,7 +48,7 @@ export class InboundBudget {
     return spentBy(account, now) < mostMs / this.#sharers(now);
   }
 
-  /** Counted now and then: under a flood this is asked thousands of times a second. */
+  /** Returns the number of active peers. The count is cached, because a flood calls this thousands of times a second. */
   #sharers(now: number): number {
     if (now < this.#countedAt + recountMs) return this.#sharing;
     this.#countedAt = now;
@@ -57,7 +58,7 @@ export class InboundBudget {
     return this.#sharing;
   }
 
-  /** Runs what the peer has asked for, at its cost. */
+  /** Runs a peer's request, and charges the peer for the time it takes. */
   measure<T>(peer: NodeId, run: () => T): T {
     const outerMs = this.#withinMs;
     this.#withinMs = 0;
@@ -71,7 +72,7 @@ export class InboundBudget {
     }
   }
 
-  /** For what its question costs elsewhere, or later. */
+  /** Charges the peer for work that its request causes elsewhere or later. */
   charge(peer: NodeId, ms: number): void {
     const now = this.#clock.now();
     const account = this.#peers.get(peer) ?? { spentMs: 0, at: now };

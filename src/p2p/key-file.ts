@@ -1,9 +1,9 @@
 /**
- * What a node keeps of itself between its runs: its private key and its start counter, the epoch.
+ * The state that identifies a node across restarts: its private key, and its start counter (the epoch).
  *
- * The epoch numbers a node's runs. Two runs with one epoch would look to everybody like a node that
- * contradicts itself, and get it quarantined; so a new epoch is on disk before it is used. It is also at
- * least the wall clock in milliseconds, so that a node that lost the file but kept its key still rises.
+ * The epoch numbers a node's runs. Two runs with the same epoch would look like a node that contradicts itself, and
+ * other nodes would quarantine it. So a new epoch is persisted before it is used. The epoch is also at least the wall
+ * clock time in milliseconds, so it still increases if a node loses the epoch file but keeps its key.
  */
 import { createHash, createPrivateKey } from 'node:crypto';
 import { open, readFile } from 'node:fs/promises';
@@ -21,9 +21,9 @@ const maxKeyFileBytes = 4_096;
 const pkcs8Header = Buffer.from('302e020100300506032b657004220420', 'hex');
 
 /**
- * The identity kept in `<dataDir>/node.key`, made at the first call. The file is PKCS #8 in PEM, mode 0600.
- * Throws `KEY_INVALID` when it is damaged or others can read it, `DATA_DIR_UNUSABLE` when the directory
- * cannot be used. The first caller makes the key, so the directory need not be locked.
+ * Loads the identity in `<dataDir>/node.key`, or creates it if it is missing. The file is PKCS #8 in PEM, mode 0600.
+ * Throws `KEY_INVALID` if the file is damaged or other users can access it, and `DATA_DIR_UNUSABLE` if the directory
+ * cannot be used. Concurrent callers all get the first caller's key, so the directory need not be locked.
  */
 export async function loadOrCreateIdentity(dataDir: string): Promise<Identity> {
   const file = join(dataDir, keyName);
@@ -32,7 +32,7 @@ export async function loadOrCreateIdentity(dataDir: string): Promise<Identity> {
     if (kept !== undefined) return kept;
     const fresh = createIdentity();
     if (await createWhole(file, toPem(fresh.seed))) return fresh;
-    // Somebody else made one meanwhile, and theirs is the one that is kept.
+    // Another process created a key in the meantime. Use that one.
     return (await readKey(file)) ?? fresh;
   } catch (error) {
     throw unusable(dataDir, error);
@@ -60,7 +60,7 @@ function toPem(seed: Uint8Array): string {
   return `-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`;
 }
 
-/** The identity that the text of a key file holds. Throws `KEY_INVALID`. */
+/** Parses the text of a key file. Throws `KEY_INVALID`. */
 export function identityIn(text: string, file: string): Identity {
   let der: Buffer;
   try {
@@ -79,8 +79,8 @@ function damaged(file: string, cause?: unknown): QuorateError {
 }
 
 /**
- * The number of this run: higher than all before, on disk before it is returned, and never given twice,
- * whatever crashes in between. Throws `DATA_DIR_UNUSABLE` when the file is damaged or cannot be written.
+ * Persists and returns the epoch of this run. It is higher than all earlier epochs, even after a crash.
+ * Throws `DATA_DIR_UNUSABLE` if the file is damaged or cannot be written.
  */
 export async function nextEpoch(dataDir: string, clock: Pick<Clock, 'wallNow'> = realClock): Promise<number> {
   const file = join(dataDir, epochName);
@@ -89,7 +89,7 @@ export async function nextEpoch(dataDir: string, clock: Pick<Clock, 'wallNow'> =
     const epoch = Math.max(last + 1, Math.floor(clock.wallNow()));
     const content = `${epoch} ${checksum(epoch)}\n`;
     await replaceWhole(file, content).catch(async (error: unknown) => {
-      // A device with a full disk must start, too: nobody else may be there to make room.
+      // A device with a full disk must still start, because it may have no operator to free space.
       const isAsLong = `${epoch}`.length === `${last}`.length;
       if (whyOfDisk(error) === undefined || !isAsLong) throw error;
       await overwrite(file, content);
@@ -100,13 +100,13 @@ export async function nextEpoch(dataDir: string, clock: Pick<Clock, 'wallNow'> =
   }
 }
 
-/** The last epoch given, 0 when there was none. */
+/** Returns the last epoch used, or 0 if there is none. */
 async function readEpoch(file: string): Promise<number> {
   const text = await ifThere(readFile(file, 'utf8'));
   if (text === undefined) return 0;
   const match = /^(\d{1,16}) ([0-9a-f]{16})\n$/.exec(text);
   const epoch = Number(match?.[1]);
-  // Above half the safe range only a wrong clock or a tampered file can have brought it.
+  // Only a wrong clock or a tampered file can produce an epoch above half the safe integer range.
   if (match !== null && epoch <= Number.MAX_SAFE_INTEGER / 2 && match[2] === checksum(epoch)) return epoch;
   const message = `The epoch file ${file} is damaged. A wrong epoch would get this node quarantined, so it is not guessed. Restore the file from a backup; or delete it if this machine's clock has never been ahead; or delete ${keyName} too, and the node gets a new id.`;
   throw new QuorateError('DATA_DIR_UNUSABLE', message, { file });

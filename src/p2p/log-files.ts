@@ -1,4 +1,4 @@
-/** What the log needs of a file system, and the real one. A failing or crashing one takes its place in tests. */
+/** The file system interface of the log, and its real implementation. Tests substitute one that fails or crashes. */
 import { constants, fdatasync, close as fsClose, open as fsOpen, write as fsWrite } from 'node:fs';
 import { mkdir, open, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -7,21 +7,21 @@ import { ifThere, syncDirectory } from './whole-file.ts';
 
 export interface LogFile {
   /**
-   * Writes at `offset`. Resolves when what it wrote is on disk, with how many bytes that was: perhaps fewer than
-   * given. `bytes` must not change until then.
+   * Writes at `offset`, and resolves once the data is on disk. Returns the number of bytes written, which may be
+   * fewer than given. `bytes` must not change until then.
    */
   write(bytes: Uint8Array, offset: number): Promise<number>;
   close(): Promise<void>;
 }
 
-/** One directory. Names are on disk after `sync` only. */
+/** The files of one directory. Changes to file names are durable only after `sync`. */
 export interface LogFiles {
-  /** The whole content; undefined when there is no such file. */
+  /** Returns the whole content, or undefined if the file does not exist. */
   read(name: string): Promise<Uint8Array | undefined>;
-  /** A new empty file in place of what has that name. */
+  /** Creates an empty file, replacing any file of that name. */
   create(name: string): Promise<LogFile>;
   rename(from: string, to: string): Promise<void>;
-  /** Nothing happens when there is no such file. */
+  /** Removes the file, if it exists. */
   remove(name: string): Promise<void>;
   sync(): Promise<void>;
 }
@@ -29,17 +29,17 @@ export interface LogFiles {
 const readChunkBytes = 64 << 20;
 
 /**
- * Linux writes and syncs in one call, so a commit waits for one trip to the thread pool instead of two: measured
- * 121 to 145 µs instead of 135 to 161. Blocking calls take 95 to 100 on an idle machine; but with busy neighbours 1.8 to
- * 3.5 ms, since who has used its share of the processor waits when it wakes, and on a slow disk everything stops. Elsewhere
- * `fdatasync` is asked, which on macOS also empties the cache of the disk, as O_DSYNC does not.
+ * On Linux, O_DSYNC writes and syncs in one call, so a commit needs one trip to the thread pool instead of two.
+ * Measured: 121 to 145 µs instead of 135 to 161 µs. Blocking calls take 95 to 100 µs on an idle machine, but 1.8 to
+ * 3.5 ms on a busy one, where a thread that has used its CPU share must wait after waking. They would also stall the
+ * whole process on a slow disk. Other systems use `fdatasync`, which on macOS flushes the disk cache, unlike O_DSYNC.
  */
 const writesAreSynced = process.platform === 'linux';
 
 const openFd = promisify(fsOpen);
 const closeFd = promisify(fsClose);
 
-/** Makes the directory (0700) when it is missing. */
+/** Opens a directory of log files, and creates it (0700) if it is missing. */
 export async function openLogFiles(directory: string): Promise<LogFiles> {
   const path = resolve(directory);
   await makeDirectory(path);
@@ -58,7 +58,7 @@ async function makeDirectory(path: string): Promise<void> {
   for (let made = path; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));
 }
 
-/** Not `readFile`, which refuses 2 GiB. */
+/** Reads a whole file. `readFile` is not used because it rejects files of 2 GiB or more. */
 async function readWhole(file: string): Promise<Uint8Array | undefined> {
   const handle = await ifThere(open(file, 'r'));
   if (handle === undefined) return undefined;
@@ -82,7 +82,7 @@ async function createFile(file: string): Promise<LogFile> {
   const flags = constants.O_CREAT | constants.O_EXCL | constants.O_RDWR;
   const fd = await openFd(file, writesAreSynced ? flags | constants.O_DSYNC : flags, 0o600);
   return {
-    // The callbacks, not a FileHandle: half the overhead per call.
+    // The callback API has half the overhead per call of a FileHandle.
     write: (bytes, offset) =>
       new Promise((done, failed) => {
         fsWrite(fd, bytes, 0, bytes.length, offset, (error, written) => {

@@ -1,4 +1,4 @@
-/** What a `Network` throws, the real one and the simulated one alike. */
+/** The errors of a `Network`, shared by the real and the simulated implementation. */
 import { QuorateError } from '../errors.ts';
 import type { NodeId } from '../node-id.ts';
 
@@ -17,17 +17,17 @@ export function unreachable(address: string, why: string, cause?: unknown, data:
   return new QuorateError('PEER_UNREACHABLE', message, { address, why, ...data }, { cause });
 }
 
-/** The same when the host answered that no process listens. */
+/** Returns `PEER_UNREACHABLE` for a host that answered that no process is listening. */
 export function refused(address: string, cause?: unknown): QuorateError {
   return unreachable(address, 'no process listens there (connection refused)', cause, { refused: true });
 }
 
-/** The same when nothing came back. Then a process may run there or not. */
+/** Returns `PEER_UNREACHABLE` for a dial that got no response. A process may or may not be running at the address. */
 export function unanswered(address: string, why: string, cause?: unknown): QuorateError {
   return unreachable(address, why, cause, { unanswered: true });
 }
 
-/** The same for an address of another kind of network. */
+/** Returns `PEER_UNREACHABLE` for an address of a kind that this network cannot dial. */
 export function undialable(address: string): QuorateError {
   return unreachable(address, 'this node has no means to dial addresses of that kind', undefined, { undialable: true });
 }
@@ -52,7 +52,7 @@ export function channelEnded({ peer, protocol }: ChannelName, how: string, cause
   return new QuorateError('PEER_UNREACHABLE', message, { peer, protocol }, { cause });
 }
 
-/** `length` is undefined for a frame of the peer, of which only the start was read. */
+/** Returns `PAYLOAD_TOO_LARGE`. `length` is undefined for an inbound frame, of which only the start was read. */
 export function frameTooLong(length: number | undefined, maxFrameBytes: number): QuorateError {
   const what = length === undefined ? 'A frame from the peer' : `A frame of ${length} bytes`;
   const message = `${what} is over this channel's limit of ${maxFrameBytes} bytes. Send it in pieces.`;

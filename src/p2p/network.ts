@@ -1,12 +1,12 @@
 /**
- * What the rest of Quorate asks of a network, and nothing more: authenticated peers, framed channels and
- * a validated broadcast. Two implementations: libp2p (real) and the seeded simulated network (tests).
- * A network knows no agent and no proposal.
+ * The interface that Quorate needs from a network: authenticated peers, framed channels and a validated broadcast.
+ * There are two implementations: libp2p, and a seeded simulated network for tests.
+ * A network has no notion of agents or proposals.
  */
 import type { ErrorCode } from '../errors.ts';
 import type { NodeId } from '../node-id.ts';
 
-/** What a validator says of a broadcast message: pass on, drop quietly, or drop and blame the sender. */
+/** The result of validating a broadcast message: forward it, drop it silently, or drop it and penalise the sender. */
 export type Verdict = 'accept' | 'ignore' | 'reject';
 
 /**
@@ -19,23 +19,24 @@ export interface Channel {
   /** True once closed by either side or lost; `send` then does nothing. */
   readonly closed: boolean;
   /**
-   * Queues a frame, which must not be changed afterwards. False when the buffer is above its high-water mark: the frame is queued all the same,
-   * but the caller should wait for `drained` before it sends more.
+   * Queues a frame, which must not be modified afterwards. Returns false if the buffer is above its high-water mark.
+   * The frame is still queued, but the caller should wait for `drained` before sending more.
    */
   send(frame: Uint8Array): boolean;
   /** Resolves when the buffer is below its mark again; rejects when the channel closes or `signal` aborts. */
   drained(signal?: AbortSignal): Promise<void>;
   /**
-   * Takes the frames, from the first on; call once, at once after `open` or inside the handler. Frames
-   * that came earlier are kept. A frame may be a view of a larger buffer: copy what you keep for long. `onClose` is called exactly once; `error` is absent after a graceful end.
+   * Delivers all frames to `receiver`, including those that have already arrived. Call it once, immediately after
+   * `open` or inside the handler. A frame may be a view of a larger buffer, so copy any frame that you keep for long.
+   * `onClose` is called exactly once, without `error` after a graceful close.
    */
   listen(receiver: ChannelReceiver): void;
-  /** Stops and resumes reading; the peer feels it as backpressure. */
+  /** Stops reading until `resume` is called, which applies backpressure to the peer. */
   pause(): void;
   resume(): void;
-  /** Ends gracefully: what was queued is sent first. */
+  /** Closes the channel gracefully, after sending the queued frames. */
   close(): Promise<void>;
-  /** Ends at once; the peer sees an error. */
+  /** Closes the channel immediately. The peer sees an error. */
   abort(reason: Error): void;
 }
 
@@ -47,7 +48,7 @@ export interface ChannelReceiver {
 export interface ChannelLimits {
   /** A longer frame, in or out, is an error that closes the channel. Bytes. */
   readonly maxFrameBytes: number;
-  /** Inbound channels of this protocol one peer may have open; one more is refused. */
+  /** The most inbound channels of this protocol that one peer may have open. Further channels are refused. */
   readonly maxInboundPerPeer: number;
 }
 
@@ -56,18 +57,18 @@ export interface NetworkEvents {
   'peer:connected': { readonly peer: NodeId; readonly addresses: readonly string[]; readonly outbound: boolean };
   /** The last connection to a peer is gone. `graceful` when one of the two sides closed it on purpose. */
   'peer:disconnected': { readonly peer: NodeId; readonly graceful: boolean };
-  /** Others reach this node at other addresses than before. */
+  /** The addresses at which other nodes can reach this node have changed. */
   moved: Record<never, never>;
-  /** Something from outside was refused; for counters and logs, never for control flow. */
+  /** Input from the network was refused. Use this for counters and logs, never for control flow. */
   refused: {
     readonly peer?: NodeId;
     readonly reason: string;
-    /** The host from which a connection came that was refused. */
+    /** The host that the refused connection came from. */
     readonly from?: string | undefined;
     /** Set when a connection was refused in its hello, and by which side. */
     readonly code?: ErrorCode | 'DUPLICATE';
     readonly by?: 'us' | 'them';
-    /** Set when no honest peer sends that, as opposed to a limit that one may meet. */
+    /** Set if no honest peer would send this input. An honest peer can hit a limit, which is not a violation. */
     readonly violation?: true;
   };
 }
@@ -80,21 +81,21 @@ export interface NetworkCounters {
 export interface ConnectOptions {
   readonly signal?: AbortSignal;
   readonly timeoutMs: number;
-  /** Default false. */
+  /** True if the operator configured the address, as opposed to a peer announcing it. Default false. */
   readonly configured?: boolean;
 }
 /**
- * How long a dialled address may take to answer at all, before anything is said. Milliseconds. Two packets are lost before one is given
- * up for it, and a second attempt finds a link that is mended sooner than the system's own, ever rarer ones.
+ * How long to wait for the first response from a dialled address, in milliseconds. A dial fails only after two packets
+ * are lost. A new dial then finds a repaired link sooner than the system's retransmissions, which back off.
  */
 export const connectTimeoutMs = 2_500;
 
 export interface Network {
   readonly self: NodeId;
   readonly counters: Readonly<NetworkCounters>;
-  /** Where others can dial this node, as multiaddrs ending in `/p2p/<id>`. Empty before `start`. */
+  /** Returns the multiaddrs at which other nodes can dial this node, ending in `/p2p/<id>`. Empty before `start`. */
   addresses(): readonly string[];
-  /** Throws `PORT_IN_USE` when an address to listen on is taken. */
+  /** Starts listening. Throws `PORT_IN_USE` if a listen address is taken. */
   start(): Promise<void>;
   /** Closes everything, gracefully first; idempotent. */
   stop(): Promise<void>;
@@ -103,25 +104,30 @@ export interface Network {
    * Dials one multiaddr and resolves with the peer's id once the connection is authenticated and admitted
    * by both sides. Rejects with `PEER_UNREACHABLE`, `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`,
    * `NOT_ALLOWED` or `IDENTITY_IN_USE`; an address of this node itself with `INVALID_ARGUMENT` and
-   * `data.self` true. `data.unanswered` is true when nothing came back, which says nothing of a process there. An address of a connected peer resolves at once.
+   * `data.self` true. `data.unanswered` is true if there was no response, so a process may or may not be running there.
+   * Resolves immediately for the address of a connected peer.
    *
-   * Where dials have led to nobody again and again, an address is not dialled for a while: peers may have named it to harm somebody
-   * else. `configured` says that the operator named it.
+   * After repeated dials that reach no peer, a host is not dialled for a while, because a malicious peer may have
+   * announced it to attack a third party. Addresses marked `configured` are exempt.
    */
   connect(address: string, options: ConnectOptions): Promise<NodeId>;
-  /** Resolves when a process takes connections at the address, and leaves it alone. Rejects like `connect`; also with `data.self` true for an address that is one of this machine anywhere. */
+  /**
+   * Resolves if a process accepts connections at the address, without starting a handshake. Rejects like `connect`.
+   * Also rejects with `data.self` true for an address that always refers to the local machine.
+   */
   knock(address: string, timeoutMs: number): Promise<void>;
   /** Closes all connections to a peer. */
   disconnect(peer: NodeId): Promise<void>;
-  /** Ends all connections to a peer that does not answer: at once, without a goodbye that it could not hear. */
+  /** Aborts all connections to an unresponsive peer immediately, without sending `bye`. */
   hangUp(peer: NodeId): void;
   /** Closes all connections to a peer and refuses new ones for `forMs`. */
   ban(peer: NodeId, forMs: number, reason: string): void;
   isConnected(peer: NodeId): boolean;
   peers(): readonly NodeId[];
   /**
-   * A number that changes while bytes come from the peer, or while it takes those that wait here; undefined when it is not connected.
-   * A large message on a slow link holds up the answers behind it, and is a sign of life itself.
+   * Returns a number that changes whenever bytes arrive from the peer or the peer accepts bytes buffered here.
+   * Returns undefined if the peer is not connected. A large message on a slow link delays the replies behind it,
+   * but its progress shows that the peer is alive.
    */
   progress(peer: NodeId): number | undefined;
 
@@ -133,8 +139,8 @@ export interface Network {
   /** Broadcasts to every subscriber in the mesh, best effort; bytes over the topic's limit throw `PAYLOAD_TOO_LARGE`. */
   publish(topic: string, data: Uint8Array): Promise<void>;
   /**
-   * Receives a topic's messages, each at most once; the validator runs after deduplication and decides
-   * whether the message is passed on. `from` is the neighbour it came through, not its author.
+   * Receives a topic's messages, each at most once. `validate` runs after deduplication and decides whether the
+   * message is forwarded. `from` is the neighbour that forwarded the message, not its author.
    * Call before `start`.
    */
   subscribe(

@@ -1,8 +1,8 @@
 /**
- * A channel to one peer for one protocol: opened when there is something to send, then kept.
+ * A channel to one peer for one protocol. It is opened when there is a frame to send, and then kept open.
  *
- * Frames wait here while it opens, and while the peer does not read. A frame that waits here has certainly not left this
- * node, and its owner is told so when it is dropped. A frame that the channel took may have arrived.
+ * Frames are queued while the channel opens, and while the peer is not reading. A queued frame has not left this node,
+ * and its owner is notified if it is dropped. A frame that was passed to the channel may have arrived.
  */
 
 import type { Clock, Timer } from '../clock.ts';
@@ -10,9 +10,9 @@ import type { NodeId } from '../node-id.ts';
 import { Deadline } from '../waiting.ts';
 import type { Channel, Network } from './network.ts';
 
-/** Learns what became of a frame. */
+/** Is notified of the outcome of a frame. */
 export interface FrameOwner {
-  /** The channel takes the frame now. */
+  /** The frame is being passed to the channel. */
   onSent(channel: Channel): void;
   /** The frame never left this node. */
   onUndelivered(reason: 'unreachable' | 'connection-lost', cause: unknown): void;
@@ -31,18 +31,21 @@ export interface OutboundChannelOptions extends Omit<Route, 'ensureConnected'> {
   /** Default: only a connected peer is reached. */
   readonly ensureConnected?: Route['ensureConnected'] | undefined;
   readonly maxQueuedBytes: number;
-  /** The frames that give way when more would wait. */
+  /** Which frames are dropped when the queue is full. */
   readonly drops: 'new' | 'oldest';
-  /** After a failure to open, the next try waits, longer each time. Default false: the next frame tries at once. */
+  /** Backs off exponentially after a failure to open. Default false: the next frame triggers an immediate retry. */
   readonly pauses?: boolean | undefined;
   readonly onFrame: (frame: Uint8Array, channel: Channel) => void;
-  /** Called before the frames that waited are sent. */
+  /** Called before the queued frames are sent. */
   readonly onOpened?: () => void;
   readonly onUnreachable?: () => void;
   readonly onClosed: (channel: Channel, error: Error | undefined) => void;
 }
 
-/** Opens a channel, and connects first when there is no connection. A node may learn that a connection has ended only when it uses it. Then it connects again, once. */
+/**
+ * Opens a channel, connecting first if necessary. A node may only detect that a connection has ended when it uses the
+ * connection. In that case this function reconnects once.
+ */
 export async function reach(
   { peer, protocol, network, ensureConnected }: Route,
   signal: AbortSignal,
@@ -90,7 +93,7 @@ export class OutboundChannel {
     return this.#queuedBytes;
   }
 
-  /** Sends or queues a frame. Returns false when it was not taken because too much waits already. */
+  /** Sends or queues a frame. Returns false if the frame was dropped because the queue is full. */
   send(frame: Uint8Array, owner?: FrameOwner): boolean {
     const channel = this.#channel;
     if (channel !== undefined && !this.#congested && !channel.closed) {
@@ -109,7 +112,7 @@ export class OutboundChannel {
     if (this.state === 'closed' && this.#pause === undefined) void this.#open();
   }
 
-  /** Sends on this channel from now on; an earlier one stays open for what the peer sends on it. */
+  /** Sends on this channel from now on. An earlier channel stays open to receive the peer's frames. */
   use(channel: Channel): void {
     this.#channel = channel;
     this.#congested = false;
@@ -122,7 +125,7 @@ export class OutboundChannel {
     this.#flush();
   }
 
-  /** Takes back a frame that waits, because its owner gave up. */
+  /** Removes the owner's frame from the queue, because the owner no longer wants it sent. */
   withdraw(owner: FrameOwner): void {
     for (const queued of this.#queue) {
       if (queued.owner !== owner) continue;
@@ -131,12 +134,12 @@ export class OutboundChannel {
     }
   }
 
-  /** Ends the channel when what it took has been sent. The next frame opens another one. */
+  /** Closes the channel once it has sent its buffered frames. The next frame opens a new channel. */
   async close(): Promise<void> {
     await this.#channel?.close();
   }
 
-  /** Ends the channel, or the attempt to open it, and drops the frames that wait. The next frame opens a channel again. */
+  /** Aborts the channel or the attempt to open it, and drops the queued frames. The next frame opens a new channel. */
   abort(reason: Error): void {
     this.#pause?.cancel();
     this.#pause = undefined;
@@ -215,7 +218,7 @@ export class OutboundChannel {
     }
   }
 
-  /** A frame that alone is longer than the limit may still wait where the oldest give way. */
+  /** Returns whether a new frame may be queued. With `drops: 'oldest'` it always may, even if it exceeds the limit. */
   #makeRoom(bytes: number): boolean {
     const { maxQueuedBytes, drops } = this.#options;
     if (drops === 'new') return this.#queuedBytes + bytes <= maxQueuedBytes;

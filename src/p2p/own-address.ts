@@ -1,29 +1,32 @@
-/** Which addresses are those of this machine. */
+/** Determines whether an address belongs to this machine. */
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { multiaddr } from '@multiformats/multiaddr';
 
-/** All addresses of a name. */
+/** Resolves a name to all of its addresses. */
 type Resolve = (host: string, options: { readonly all: true }) => Promise<LookupAddress[]>;
 
-/** Whether a node that listens on `listen` is reached at `address`. False for a name that cannot be resolved now. */
+/** Returns whether `address` reaches a node here that listens on `listen`. False if the name does not resolve. */
 export async function isHere(address: string, listen: readonly string[], resolve?: Resolve): Promise<boolean> {
   const ports = listen.map((one) => hostAndPort(one)?.port);
   return ports.includes(hostAndPort(address)?.port) && (await isOfThisMachine(address, resolve));
 }
 
-/** Whether any node of this machine can be reached at `address`. False for a name that cannot be resolved now. */
+/** Returns whether `address` refers to this machine, on any port. False if the name does not resolve. */
 export async function isOfThisMachine(address: string, resolve: Resolve = lookup): Promise<boolean> {
   const target = hostAndPort(address);
   if (target === undefined) return false;
   const found = await resolve(target.host, { all: true }).catch(() => []);
-  // One name may lead to all machines of a mesh. Then it says nothing of this one.
+  // One name may resolve to all machines of a mesh. Such a name does not identify this machine.
   return found.length > 0 && found.every(isOwn());
 }
 
-/** Looks up a name for a connection. Where it leads to several machines, this one comes last: its own address would answer first, and nobody else would be found. */
+/**
+ * Resolves a name for a connection, and sorts this machine's addresses last.
+ * Otherwise its own address would answer first, and the node would never find another machine.
+ */
 export const lookupOthers = lookupOthersBy(lookup);
 
 export function lookupOthersBy(resolve: Resolve): LookupFunction {
@@ -46,7 +49,7 @@ function isOwn(): (entry: LookupAddress) => boolean {
   return ({ address }) => address.startsWith('127.') || own.includes(address);
 }
 
-/** Empty when the system does not list them: in a sandbox, or while the process has no file descriptor left. */
+/** Returns this machine's addresses, or none if listing them fails: in a sandbox, or without a free file descriptor. */
 function ownAddresses(): readonly string[] {
   try {
     return Object.values(networkInterfaces()).flatMap((entries) => entries?.map((entry) => entry.address) ?? []);

@@ -1,4 +1,4 @@
-/** Long-lived channels with peers, for a protocol whose frames may be lost: a sender repeats what matters. */
+/** Long-lived channels to peers, for a protocol that tolerates lost frames by resending the important ones. */
 import type { NodeId } from '../node-id.ts';
 import { Allowances } from './allowance.ts';
 import type { Channel, Network } from './network.ts';
@@ -10,25 +10,25 @@ export interface PeerChannelsOptions
     'clock' | 'protocol' | 'ensureConnected' | 'maxQueuedBytes' | 'drops' | 'pauses'
   > {
   readonly network: Network;
-  /** Longer frames are not sent, and not taken. */
+  /** Longer frames are neither sent nor accepted. */
   readonly maxFrameBytes: number;
   /** Both sides send on the same channel, whichever opened it. Otherwise each side sends on a channel that it opened. */
   readonly shared: boolean;
-  /** Frames that a peer may send per second in the long run, and at once after a pause. Others are dropped and counted. */
+  /** The sustained rate and the burst of frames that a peer may send. Excess frames are dropped and counted. */
   readonly allowance?: { readonly perSecond: number; readonly burst: number };
   /** `channel` is absent for a frame that this node sent to itself. */
   readonly onFrame: (from: NodeId, frame: Uint8Array, channel?: Channel) => void;
   /** A channel to the peer was opened: frames sent before may be lost. */
   readonly onOpened?: (peer: NodeId) => void;
-  /** The peer can't be reached now: the frames that waited are lost. */
+  /** The peer cannot be reached now. The queued frames were dropped. */
   readonly onUnreachable?: (peer: NodeId) => void;
   /** The channel on which this node sent was closed or lost: frames sent last may be lost. */
   readonly onClosed?: (peer: NodeId) => void;
-  /** The peer has no channel of its own to this node any more. Never called for shared channels. */
+  /** The last channel that the peer opened to this node has closed. Never called for shared channels. */
   readonly onGone?: (peer: NodeId) => void;
 }
 
-/** Frames. */
+/** Counts of frames. */
 export interface ChannelCounters {
   sent: number;
   received: number;
@@ -47,7 +47,7 @@ export class PeerChannels {
   readonly #allowances: Allowances | undefined;
   #stopped = false;
 
-  /** To be made before the network starts. */
+  /** Must be called before the network starts. */
   constructor(options: PeerChannelsOptions) {
     const { network, clock, protocol, maxFrameBytes, allowance } = options;
     this.#options = options;
@@ -55,7 +55,7 @@ export class PeerChannels {
     network.handle(protocol, { maxFrameBytes, maxInboundPerPeer: 2 }, (channel) => this.#accept(channel));
   }
 
-  /** Sends a frame, best effort. Returns false when it is certain already that the frame will not arrive. */
+  /** Sends a frame, best effort. Returns false if it is already certain that the frame will not arrive. */
   send(to: NodeId, frame: Uint8Array): boolean {
     const { network, ensureConnected, maxFrameBytes, onFrame } = this.#options;
     if (this.#stopped || frame.length > maxFrameBytes) return false;
@@ -113,7 +113,7 @@ export class PeerChannels {
   #accept(channel: Channel): void {
     const { peer } = channel;
     if (this.#stopped) channel.abort(stopping());
-    // When both sides open one at once, both stay, and each side sends on the one that it learnt of last.
+    // If both sides open a channel at once, both channels stay open. Each side sends on the one it saw last.
     else if (this.#options.shared) this.#to(peer).use(channel);
     else {
       this.#inbound.add(channel);

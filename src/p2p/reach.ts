@@ -1,4 +1,4 @@
-/** From how far away a host can be reached. */
+/** Classifies a host by scope: reachable from this machine, from a private network, or from everywhere. */
 import { isPrivateIp } from '@libp2p/utils';
 
 export const reaches = { nowhere: 0, machine: 1, network: 2, everywhere: 3 } as const;

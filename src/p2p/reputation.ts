@@ -1,21 +1,24 @@
 /**
- * How long a neighbour that passes on rejected messages is put up with.
+ * Decides when to disconnect a neighbour that forwards invalid messages.
  *
- * Intuition: a leaky bucket per neighbour. Each rejected message adds one, time drains it, and a bucket
- * that overflows cuts the neighbour off. An honest neighbour never fills it, because it validates before it
- * passes on; a single rejection after an upgrade or a race is forgiven. Gossipsub keeps a score of its own,
- * which stops listening to such a peer but keeps its connection; this one closes it.
+ * Intuition: a leaky bucket per neighbour. Each rejected message adds one, and the bucket drains over time. A neighbour
+ * is banned when its bucket overflows. An honest neighbour never fills it, because it validates before forwarding.
+ * A single rejection after an upgrade or a race is tolerated. Gossipsub has its own score, which ignores such a peer
+ * but keeps the connection. This one closes the connection.
  */
 import type { Clock } from '../clock.ts';
 import { keepNewest } from '../newest.ts';
 import type { NodeId } from '../node-id.ts';
 import { Allowances } from './allowance.ts';
 
-/** Rejections within about `drainMs` that cut a neighbour off. Guess: far above any honest race, and reached by a flood in milliseconds. */
+/**
+ * The rejections tolerated within about `drainMs`.
+ * An estimate: far more than honest races cause, but a flood reaches it in milliseconds.
+ */
 export const rejectionsTolerated = 20;
-/** A neighbour has all of them again after this long without rejections. Guess. */
+/** A neighbour's tolerance is fully restored after this long without rejections. An estimate. */
 const drainMs = 60_000;
-/** How long a neighbour that used them up stays out. Guess. */
+/** How long a neighbour that exceeds its tolerance is banned. An estimate. */
 export const misbehaviourBanMs = 60_000;
 
 export class Reputation {
@@ -25,7 +28,7 @@ export class Reputation {
     this.#tolerance = new Allowances(clock, (1_000 * rejectionsTolerated) / drainMs, rejectionsTolerated);
   }
 
-  /** Counts one rejected message; true when the neighbour should be cut off now. */
+  /** Counts one rejected message. Returns true if the neighbour should be banned now. */
   rejected(peer: NodeId): boolean {
     if (this.#tolerance.of(peer).allows()) return false;
     this.#tolerance.forget(peer);
@@ -36,7 +39,7 @@ export class Reputation {
 /** Beyond this many the oldest ban ends early. */
 const maxBans = 10_000;
 
-/** Who is kept out, and until when. */
+/** The banned peers, and when each ban expires. */
 export class Bans {
   readonly #clock: Clock;
   readonly #until = new Map<NodeId, number>();

@@ -1,30 +1,30 @@
 /**
- * Inbound connections that are not admitted yet. The number of places is limited, and a silent connection must not keep
- * newcomers out.
+ * Inbound connections that are not admitted yet. The number of places is limited, and idle connections must not block
+ * new ones.
  *
- * Intuition. When all places are taken, the network address that has most of them gives one up: that of its connection that
- * has waited longest. So a flood from one address takes places from itself. Where no address has more than its share, the
- * connection that has waited longest goes, once it has waited longer than an honest peer does.
+ * Intuition. When all places are taken, the network address with the most places loses its oldest connection. So a
+ * flood from one address only evicts its own connections. If no address has more than its share, the oldest
+ * connection overall is evicted, provided that it has waited longer than an honest peer would.
  *
- * Invariant. Never more than `places` connections wait. A connection that loses its place is told once.
+ * Invariant. At most `places` connections wait. An evicted connection is notified once.
  */
 import type { Clock } from '../clock.ts';
 
 /** Enough for a mesh whose nodes all start at once. */
 const places = 512;
-/** An honest peer says its hello within milliseconds of its turn; a busy machine may take a while. */
+/** An honest peer sends its hello within milliseconds, but a busy machine may take longer. */
 const patienceMs = 2_000;
 
 interface Place {
   readonly address: string;
   readonly since: number;
-  /** The place goes to somebody else. */
+  /** Called when the connection is evicted. */
   readonly lose: () => void;
 }
 
 export class WaitingRoom {
   readonly #clock: Clock;
-  /** In the order in which they came. */
+  /** Each set is in order of arrival. */
   readonly #byAddress = new Map<string, Set<Place>>();
   #taken = 0;
 
@@ -32,7 +32,7 @@ export class WaitingRoom {
     this.#clock = clock;
   }
 
-  /** Gives a place and how to leave it; undefined when there is none for this newcomer. */
+  /** Takes a place and returns a function that frees it. Returns undefined if no place is available. */
   enter(address: string, lose: () => void): (() => void) | undefined {
     if (this.#taken >= places && !this.#makeRoomFor(address)) return undefined;
     const place = { address, since: this.#clock.now(), lose };
@@ -49,7 +49,7 @@ export class WaitingRoom {
     return true;
   }
 
-  /** Of an address that would still have as many places as the newcomer's. */
+  /** Returns the oldest place of the busiest address, unless eviction would leave it with fewer than `newcomer`. */
   #inLargestCrowd(newcomer: string): Place | undefined {
     let most = (this.#byAddress.get(newcomer)?.size ?? 0) + 1;
     let found: Place | undefined;

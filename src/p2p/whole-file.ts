@@ -1,10 +1,10 @@
-/** Writes files that are whole or absent, also after a crash, and explains the errors of the file system. */
+/** Writes files atomically, even across a crash, and explains file system errors. */
 import { randomBytes } from 'node:crypto';
 import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, QuorateError } from '../errors.ts';
 
-/** Creates a file (0600) with this content, on disk before it appears. Returns false when there is one already. */
+/** Creates a file (0600) whose content is on disk before its name appears. Returns false if the file exists. */
 export async function createWhole(file: string, content: string | Uint8Array): Promise<boolean> {
   const temporary = await writeTemporary(file, content);
   try {
@@ -19,7 +19,7 @@ export async function createWhole(file: string, content: string | Uint8Array): P
   return true;
 }
 
-/** Replaces a file's content: after a crash it has the old content or the new one, and after this call the new one. */
+/** Replaces a file's content atomically and durably. A crash leaves either the old content or the new. */
 export async function replaceWhole(file: string, content: string): Promise<void> {
   const temporary = await writeTemporary(file, content);
   try {
@@ -31,7 +31,7 @@ export async function replaceWhole(file: string, content: string): Promise<void>
   await syncDirectory(dirname(file));
 }
 
-/** Writes over the beginning of a file, which needs no room. Less than a sector of a disk is written whole, or not at all. */
+/** Overwrites the start of a file, which needs no free space. A write of less than one disk sector is atomic. */
 export async function overwrite(file: string, content: string): Promise<void> {
   const handle = await open(file, 'r+');
   try {
@@ -52,7 +52,7 @@ export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** Returns whether it is the name of a temporary file, which is written before it gets its place. */
+/** Returns whether `name` is the name of a temporary file created by this module. */
 export const isTemporary = (name: string): boolean => /\.\d+\.[0-9a-f]{8}\.tmp$/.test(name);
 
 async function writeTemporary(file: string, content: string | Uint8Array): Promise<string> {
@@ -99,7 +99,7 @@ const reasons: Readonly<Record<string, string>> = {
   EROFS: 'the file system is read-only. Choose another directory',
 };
 
-/** Says what to do when a disk takes nothing more; undefined for any other error. */
+/** Returns advice for a full disk or an exhausted quota, and undefined for any other error. */
 export function whyOfDisk(error: unknown): string | undefined {
   const code = codeOf(error);
   return code !== undefined && fullCodes.has(code) ? reasons[code] : undefined;

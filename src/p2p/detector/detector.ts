@@ -1,19 +1,18 @@
 /**
- * The failure detector of one node over the nodes it observes: a pure state machine.
+ * A node's failure detector for the nodes that it observes (its subjects). It is a pure state machine.
  *
  * Sources: SWIM (Das, Gupta, Motivala, DSN 2002) for probes and indirect probes; Lifeguard (Dadgar,
  * Phillips, Currey, DSN-W 2018) for local health; RFC 6298 for adaptive timeouts; Rapid for the choice of observers.
  *
- * Intuition. A node that is heard, by any frame, is alive. A reset connection that two re-dials cannot restore
- * means that the process ended, and is known in milliseconds. Silence means little by itself: it is timed
- * from the sending of the first unanswered probe, others are asked to probe too, and only a long silence
- * becomes an accusation. A node whose own event loop stalled starts all its timing anew and becomes up
- * to eight times as patient, for the fault was its own.
+ * Intuition. Any frame from a node shows that it is alive. If a connection is reset and two re-dials are refused, the
+ * process has ended, which is detected in milliseconds. Silence is weaker evidence. It is timed from the first
+ * unanswered probe, other nodes are asked to probe too, and only a long silence leads to an accusation. If this node's
+ * own event loop stalls, it restarts its timers and makes its timeouts up to eight times as long.
  *
  * Invariants:
  * - No node is accused for silence earlier than `silenceMs` after the first unanswered probe was sent, and
- *   no time during which this node itself stood still counts.
- * - Each accusation is followed by a retraction as soon as the accused is heard.
+ *   time during which this node itself was stalled does not count.
+ * - An accusation is retracted as soon as a frame arrives from the accused node.
  * - Timers, memory and traffic are O(subjects). Effects come in the order they must happen.
  */
 import type { NodeId } from '../../node-id.ts';
@@ -47,8 +46,8 @@ import {
 } from './watch.ts';
 
 /**
- * Failed dials before an accusation. Fewer than `minMisses`, since they take long when either side is busy: a handshake is the
- * work of a thousand probes. A dial that is still in progress says nothing, however long it takes.
+ * Failed dials before an accusation. This is less than `minMisses` because dials are slow when either side is busy:
+ * a handshake costs as much as a thousand probes. A dial in flight is not evidence, however long it takes.
  */
 const minFailedDials = 2;
 
@@ -117,7 +116,7 @@ export class FailureDetector {
     return this.#effects;
   }
 
-  /** Returns false when hearing `peer` once more changes nothing, so that the frames of a busy peer cost little. */
+  /** Returns whether a `heard` input for `peer` would change its status. Drivers skip the input for a busy peer. */
   hearingIsNews(peer: NodeId): boolean {
     const watch = this.#watches.get(peer);
     return watch !== undefined && (watch.silentSince !== undefined || watch.status !== 'ok');
@@ -152,12 +151,12 @@ export class FailureDetector {
     return this.#watches.get(peer)?.rttMs;
   }
 
-  /** Local health score: 0 is well, 7 is so unwell that every deadline is eight times as long. */
+  /** The local health score, from 0 (healthy) to 7 (every timeout is eight times as long). */
   get health(): number {
     return this.#health.score;
   }
 
-  /** Our own worst event-loop lag of the last seconds, as told to others. */
+  /** This node's worst recent event-loop lag, as reported to other nodes. */
   get lagMs(): number {
     return this.#health.lagMs(this.#now);
   }
@@ -207,7 +206,7 @@ export class FailureDetector {
     watch.awaiting = false;
     watch.refusals = 0;
     watch.nextAt = this.#now;
-    // A link that ended in good order is made again when it is needed.
+    // The link to a healthy peer that is not a subject is reopened on demand, so stop watching it.
     if (!watch.named && watch.status === 'ok') this.#forget(watch);
   }
 
@@ -226,7 +225,8 @@ export class FailureDetector {
     watch.nextAt = redialAt(watch, this.timings, this.#now);
     if (watch.status === 'accused') return;
     const flapping = watch.flaps >= maxFlaps && this.#now - watch.flapAt <= flapMemoryMs;
-    // A node that joins while the peer ends had no connection to lose. It believes one that had, unless a third reaches the peer: the address may be of no use from here.
+    // A node that joins while the peer exits had no connection to lose, so it trusts a node that had one.
+    // But if a third node reaches the peer, the address may just be unreachable from here.
     const isLost = watch.everLinked || (othersLost && watch.affirmers.size === 0);
     if (isLost && watch.refusals >= 2 && !flapping) {
       const what = watch.everLinked ? 'connection lost and' : 'connection of another node lost and';
@@ -238,7 +238,7 @@ export class FailureDetector {
   }
 
   #onFrame(peer: NodeId, frame: PeerFrame): void {
-    // First, since the probes that the peer has missed are forgotten when it is heard.
+    // Handle the ack first, because `#heard` discards the probes that the peer has missed.
     if (frame.type === 'ack') this.#probes.onAck(peer, frame.seq, this.#now);
     this.#heard(peer);
     if ('lagMs' in frame) this.#rememberPeerLag(peer, frame.lagMs);
@@ -261,13 +261,13 @@ export class FailureDetector {
     if (watch === undefined) return;
     const { misses, status } = watch;
     this.#absolve(watch);
-    // It lives; but the connection with it is as silent as before.
+    // The peer is alive, but this connection to it is still silent.
     if (watch.linked) watch.misses = misses;
-    // It was doubted wrongly here. What is said against a node that answers makes its observers no more patient.
+    // Extend the timeout only if this node wrongly suspected the peer, not if only other nodes accused it.
     if (status !== 'ok') watch.refutations += 1;
-    // It lives, so a refused dial says nothing any more about the end of its process.
+    // The peer is alive, so a refused dial no longer implies that its process has ended.
     if (!watch.linked) watch.everLinked = false;
-    // As often as a lost peer, and no more: one that defends itself all the time would have all others dial without a pause.
+    // Keep the redial rate of a lost peer. Otherwise a peer that refutes constantly would make all nodes dial nonstop.
     if (!watch.dialling) watch.nextAt = redialAt(watch, this.timings, this.#now);
   }
 
@@ -282,7 +282,7 @@ export class FailureDetector {
 
   // Time.
 
-  /** This process stood still: nodes that seem silent may have answered all the time. Asks again, and counts from now. */
+  /** Restarts the timing of silent nodes after a local stall, during which their replies may have gone unread. */
   #voidTimings(now: number): void {
     for (const watch of this.#watches.values()) {
       if (watch.status === 'accused' || watch.silentSince === undefined) continue;
@@ -343,7 +343,7 @@ export class FailureDetector {
     if (watch.linked) watch.nextAt = nextTurn(watch.subject, this.#now);
   }
 
-  /** Takes back what was said against the node, and forgets its silence. */
+  /** Retracts any suspicion or accusation of the node, and resets its silence. */
   #absolve(watch: Watch): void {
     const peer = watch.subject.id;
     if (watch.status !== 'ok') this.#emit({ type: 'suspect', peer, on: false });
@@ -357,22 +357,23 @@ export class FailureDetector {
     clearSilence(watch);
   }
 
-  /** Returns when the silence becomes an accusation; infinite while there is none. */
+  /** Returns when the silence becomes an accusation. Returns infinity if the node is not silent or already accused. */
   #verdictAt(watch: Watch): number {
     if (watch.silentSince === undefined || watch.status === 'accused') return Number.POSITIVE_INFINITY;
     const limit = silenceLimitMs(watch, this.timings, this.health, this.#now);
     const from = Math.max(watch.silentSince, watch.affirmedAt);
-    // When no other node is heard either, the fault is more likely here.
+    // If all other nodes are silent too, the fault is more likely local.
     const alone = this.#watches.size >= 2 && this.#lastHeardAny <= watch.silentSince;
     const at = from + (alone ? 2 * limit : limit);
     if (watch.affirmers.size >= 2) return at;
-    // One helper may lie to shield a dead subject, so what it says alone counts for a limited time. A refutation proved it right.
+    // A single helper may lie to shield a dead subject, so its report counts only for a limited time.
+    // If the subject has refuted an accusation, that confirms the helper's report.
     const isDisputed = watch.helpersFailed > 0 && watch.refutations === 0;
     const factor = isDisputed ? disputedHelperFactor : loneHelperFactor;
     return Math.min(at, watch.silentSince + factor * limit);
   }
 
-  /** Returns when the connection with a silent peer is given up: an open socket proves nothing, and a new one may work at once. */
+  /** Returns when to abort the connection to a silent peer. An open socket proves nothing, and a new one may work. */
   #hangUpAt(watch: Watch): number {
     if (!watch.linked || watch.mutedSince === undefined) return Number.POSITIVE_INFINITY;
     return watch.mutedSince + patienceMs(this.timings.hangUpMs, watch, this.timings, this.health, this.#now);

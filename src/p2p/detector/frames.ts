@@ -25,7 +25,7 @@ export type ControlFrame =
   | { readonly type: 'ping-req'; readonly seq: number; readonly target: string }
   | { readonly type: 'ping-reply'; readonly seq: number; readonly ok: boolean };
 
-/** The short name of a node in a ping-req: the first 8 bytes of SHA-256 of its id, in hexadecimal. */
+/** Returns a node's short name in a ping-req: the first 8 bytes of the SHA-256 of its id, in hexadecimal. */
 export function targetKey(id: NodeId): string {
   return createHash('sha256').update(id).digest('hex').slice(0, 16);
 }
@@ -46,7 +46,7 @@ export function encodeControlFrame(frame: ControlFrame): Uint8Array {
   }
 }
 
-/** The frame in `bytes`, or undefined for anything else. */
+/** Decodes a frame. Returns undefined if `bytes` is not a valid frame. */
 export function decodeControlFrame(bytes: Uint8Array): ControlFrame | undefined {
   if (bytes.length < 6) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

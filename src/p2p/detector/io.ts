@@ -1,4 +1,4 @@
-/** What goes into the failure detector, and what comes out of it. */
+/** The inputs and effects of the failure detector. */
 import type { NodeId } from '../../node-id.ts';
 import type { Subject } from './watch.ts';
 
@@ -15,21 +15,21 @@ export type DetectorInput =
   | { readonly type: 'connected'; readonly peer: NodeId }
   | { readonly type: 'disconnected'; readonly peer: NodeId }
   /**
-   * A dial failed; `refused` when the host answered at once that no process listens, not when it timed out. `othersLost`: another node accuses the peer, because
-   * its connection was reset.
+   * A dial failed. `refused` is true if the host answered that no process is listening, and false after a timeout.
+   * `othersLost` is true if another node accuses the peer because its connection was reset.
    */
   | { readonly type: 'dial-failed'; readonly peer: NodeId; readonly refused: boolean; readonly othersLost?: boolean }
   | { readonly type: 'frame'; readonly peer: NodeId; readonly frame: PeerFrame }
   | { readonly type: 'heard'; readonly peer: NodeId }
-  /** What `look` asked for. */
+  /** The result of a `look` effect. */
   | { readonly type: 'progress'; readonly peer: NodeId; readonly value: number }
   /** The peer is no longer a member, so a lost link with it need not be restored. */
   | { readonly type: 'gone'; readonly peer: NodeId }
-  /** The peer raised its incarnation: it lives, although this node may not hear it. */
+  /** The peer raised its incarnation, so it is alive even if this node cannot reach it. */
   | { readonly type: 'refuted'; readonly peer: NodeId }
   /** This node was accused itself: it must check its own accusations again, and retract or repeat them. */
   | { readonly type: 'recheck' }
-  /** Time passed; `lateMs` is how much later than asked for the call came. */
+  /** Time has passed. `lateMs` is how late the timer fired. */
   | { readonly type: 'tick'; readonly lateMs: number };
 
 export type Evidence = 'connection-reset' | 'missed-probes';
@@ -39,11 +39,11 @@ export type DetectorEffect =
   /** Connect to the peer; a failure comes back as `dial-failed`, success as `connected`. */
   | { readonly type: 'dial'; readonly peer: NodeId }
   /**
-   * It missed a probe: see how far its connection is (`Network.progress`), and say so by `progress`. A probe may wait behind a large
-   * message, there or on its way back, and what moves is not dead.
+   * The peer missed a probe. Read `Network.progress` and report it in a `progress` input. A probe or its ack may be
+   * queued behind a large message, and a connection that transfers bytes is not dead.
    */
   | { readonly type: 'look'; readonly peer: NodeId }
-  /** End the connection to the peer, on which nothing is heard, at once; `disconnected` is to follow. */
+  /** Abort the silent connection to the peer. A `disconnected` input must follow. */
   | { readonly type: 'hang-up'; readonly peer: NodeId }
   | { readonly type: 'suspect'; readonly peer: NodeId; readonly on: boolean }
   | { readonly type: 'accuse'; readonly peer: NodeId; readonly evidence: Evidence; readonly detail: string }

@@ -1,11 +1,11 @@
 /**
- * How well this node itself does (Lifeguard, section 4.1). A process that stood still heard no other node, which
- * says nothing about the others: its score multiplies all its patience, up to eight times, and falls by
- * one a second. It also reports the time that it lost to others, which then wait longer for it.
+ * The health of this node itself (Lifeguard, section 4.1). A stalled process receives nothing, which is no evidence
+ * against other nodes. So a stall raises a score that makes all timeouts up to eight times as long. The score falls by
+ * one per second. The node also reports its lag to other nodes, which then wait longer for it.
  */
 import { type DetectorTimings, maxHealth } from './timings.ts';
 
-/** Each such piece of a stall costs one point. */
+/** A stall adds one point to the score for each such period. */
 const stallPerPointMs = 500;
 const recoveryMs = 1_000;
 const lagHalfLifeMs = 1_000;
@@ -22,14 +22,14 @@ export class LocalHealth {
     this.#scoreAt = now;
   }
 
-  /** 0 is well. */
+  /** 0 is healthy. */
   get score(): number {
     return this.#score;
   }
 
   /**
-   * The worst lag lately, halved with every second since. A process that is always late reports that all the time;
-   * one that was stopped once is soon judged like any other, or its next stop would be excused by the last one.
+   * Returns the worst recent lag, halved for every second since. A process that always lags keeps reporting it.
+   * The lag of a single pause decays quickly, so that it does not excuse the next pause.
    */
   lagMs(now: number): number {
     return Math.floor(this.#lagMs * 2 ** ((this.#lagAt - now) / lagHalfLifeMs));
@@ -41,7 +41,7 @@ export class LocalHealth {
     this.#lagAt = now;
   }
 
-  /** True when the time since the last call, which should be a tick at most, shows that the process stood still. */
+  /** Updates the score. Returns true if the time since the last call, normally at most one tick, indicates a stall. */
   noticeStall(previous: number, now: number): boolean {
     const stalledMs = now - previous - this.#timings.tickMs;
     if (stalledMs >= this.#timings.stallMs) {

@@ -1,6 +1,6 @@
 /**
- * How a detector finds out whether a node answers: by probes that it sends, by those that it asks of others (SWIM's
- * ping-req), and by those that others ask of it. All of them are bounded. What a silence means is decided in `detector.ts`.
+ * The detector's probes: those that it sends directly, those that it requests from other nodes (SWIM's ping-req),
+ * and those that other nodes request from it. All are bounded. `detector.ts` decides what a silence means.
  */
 import { keepNewest } from '../../newest.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -15,7 +15,7 @@ const maxPending = 256;
 interface Relay {
   readonly asker: NodeId;
   readonly target: NodeId;
-  /** The asker's number. */
+  /** The sequence number of the asker's request. */
   readonly seq: number;
   readonly until: number;
 }
@@ -31,7 +31,7 @@ export class Probes {
   readonly #port: ProbesPort;
   readonly #sent = new Map<number, { readonly to: NodeId; readonly at: number }>();
   readonly #asked = new Map<number, { readonly helper: NodeId; readonly target: NodeId }>();
-  /** By the number of our probe. */
+  /** Keyed by the sequence number of this node's probe. */
   readonly #relays = new Map<number, Relay>();
   #seq = 0;
 
@@ -42,8 +42,8 @@ export class Probes {
   // Probes of this node.
 
   /**
-   * Sends a probe to a linked subject and starts its time-out. Returns the number of the probe. A probe that others ask for leaves the time-out
-   * of the one before: two observers that ask each other every second would never count a miss.
+   * Sends a probe to a linked subject, starts its timeout, and returns its sequence number. A timeout that is already
+   * running is kept. Otherwise two observers that request probes from each other every second would never count a miss.
    */
   send(watch: Watch, now: number): number {
     const { timings, health, emit } = this.#port;
@@ -61,13 +61,13 @@ export class Probes {
     return seq;
   }
 
-  /** Measures the round trip, and tells the node that asked for the probe, if one did. */
+  /** Measures the round trip, and replies to the node that requested the probe, if any. */
   onAck(peer: NodeId, seq: number, now: number): void {
     const probe = this.#sent.get(seq);
     const watch = this.#port.watches.get(peer);
     if (probe?.to === peer) {
       this.#sent.delete(seq);
-      // Bounded: an answer that comes after a stop would otherwise make the next stop harder to notice.
+      // Cap the sample. Otherwise a late ack after one pause would make the next pause harder to detect.
       if (watch !== undefined)
         observeRtt(watch, Math.min(2 * usualTimeoutMs(watch, this.#port.timings), now - probe.at));
     }
@@ -77,7 +77,7 @@ export class Probes {
     this.#reply(relay.asker, relay.seq, true);
   }
 
-  /** Forgets the probes that a peer has missed: after a stop their answers come all together, and say nothing of the link. */
+  /** Discards a peer's unanswered probes. After a pause their acks arrive together and do not reflect the link. */
   forget(peer: NodeId): void {
     for (const [seq, { to }] of this.#sent) if (to === peer) this.#sent.delete(seq);
   }
@@ -90,7 +90,7 @@ export class Probes {
     const { id: target, helpers } = watch.subject;
     const others = [...watches.keys()].filter((id) => id !== target && !helpers.includes(id));
     const linked = [...helpers, ...others].filter((id) => watches.get(id)?.linked === true);
-    // Each round asks others, since a silent helper may share the fault.
+    // Each round uses different helpers, because a silent helper may be affected by the same fault.
     const first = linked.length > helperCount ? watch.rounds % linked.length : 0;
     for (const helper of [...linked.slice(first), ...linked.slice(0, first)].slice(0, helperCount)) {
       const seq = this.#nextSeq();
@@ -101,12 +101,12 @@ export class Probes {
     watch.askedAt = now;
     if (watch.misses < minMisses || watch.helpersDialled) return;
     watch.helpersDialled = true;
-    // Only the observers of a subject are sure to have a link with it. Two more are connected before it is accused.
+    // Only a subject's observers are sure to have a link to it. Connect to two more of them before accusing it.
     const unlinked = helpers.filter((id) => !watches.has(id));
     for (const peer of unlinked.slice(0, 2)) emit({ type: 'dial', peer });
   }
 
-  /** A helper says whether the subject answered its probe. */
+  /** Handles a helper's report of whether the subject answered its probe. */
   onReply(helper: NodeId, seq: number, ok: boolean, now: number): void {
     const asked = this.#asked.get(seq);
     if (asked?.helper !== helper) return;
@@ -123,7 +123,7 @@ export class Probes {
 
   // Probes that others ask for.
 
-  /** Probes `target` at once for a node that misses it. If this node observes it too, that is its own probe as well. */
+  /** Probes `target` on behalf of `asker`. The probe also counts as one of this node's own. */
   onRequest(asker: NodeId, seq: number, target: NodeId | undefined, now: number): void {
     const { watches, timings } = this.#port;
     const watch = target === undefined ? undefined : watches.get(target);
@@ -134,7 +134,7 @@ export class Probes {
     this.#relays.set(this.send(watch, now), { asker, target, seq, until: now + 2 * timings.minTimeoutMs });
   }
 
-  /** Tells the askers of probes that were not answered in time. */
+  /** Reports failure for each requested probe that was not answered in time. */
   expireRelays(now: number): void {
     for (const [seq, relay] of this.#relays) {
       if (relay.until > now) continue;

@@ -8,15 +8,18 @@
  *
  * Invariants, for n members besides the node asked about:
  * - `observersOf(x)` names exactly min(K, n) distinct nodes, never `x`. Where the predecessor on a ring is
- *   taken already, the walk goes on to the next one; otherwise one node could be the only observer of
- *   another in a small mesh, and its word alone would count.
- * - It depends on the set of members and nothing else, not on the order in which they came or went.
+ *   already an observer, the next one is used. Otherwise a node in a small mesh could have a single observer,
+ *   whose accusation alone would count.
+ * - The result depends only on the set of members, not on the order in which they joined or left.
  * - `subjectsOf` is its exact inverse over the members.
  */
 import { createHash } from 'node:crypto';
 import type { NodeId } from '../../node-id.ts';
 
-/** Rings, and so observers of each node. Rapid uses 10; 5 keeps a node at about 10 links and still gives two honest observers with high probability. */
+/**
+ * The number of rings, and so of observers per node. Rapid uses 10.
+ * With 5, a node has about 10 links, and still has two honest observers with high probability.
+ */
 export const ringCount = 5;
 
 interface Place {
@@ -30,7 +33,7 @@ export class Rings {
   #version = 0;
   readonly #rings: readonly Place[][] = Array.from({ length: ringCount }, () => []);
 
-  /** Rises with each change of the members. */
+  /** Increases whenever the set of members changes. */
   get version(): number {
     return this.#version;
   }
@@ -43,7 +46,7 @@ export class Rings {
     return this.#places.has(id);
   }
 
-  /** Returns false when it was a member already. */
+  /** Adds a member. Returns false if it was already a member. */
   add(id: NodeId): boolean {
     if (this.#places.has(id)) return false;
     const place = placeOf(id);
@@ -53,7 +56,7 @@ export class Rings {
     return true;
   }
 
-  /** Returns false when it was not a member. */
+  /** Removes a member. Returns false if it was not a member. */
   remove(id: NodeId): boolean {
     const place = this.#places.get(id);
     if (place === undefined) return false;
@@ -63,7 +66,7 @@ export class Rings {
     return true;
   }
 
-  /** Returns the nodes that watch `id`, over the members and `id` itself, which need not be one. */
+  /** Returns the members that watch `id`. `id` need not be a member. */
   observersOf(id: NodeId): NodeId[] {
     const place = this.#places.get(id) ?? placeOf(id);
     const observers: NodeId[] = [];
@@ -92,7 +95,7 @@ export class Rings {
     return subjects.sort();
   }
 
-  /** The nearest member before `place` on a ring that is neither itself nor taken. */
+  /** Returns the nearest member before `place` on a ring, skipping `place` itself and the members in `taken`. */
   #predecessor(ring: number, place: Place, taken: readonly NodeId[]): NodeId | undefined {
     const order = this.#rings[ring] as Place[];
     const start = indexIn(order, ring, place);
@@ -104,7 +107,7 @@ export class Rings {
   }
 }
 
-/** Hashes of nodes seen before; every ring of every view in the process shares them. */
+/** A cache of node hashes, shared by all rings in the process. */
 const places = new Map<NodeId, Place>();
 const maxPlaces = 65_536;
 
@@ -120,7 +123,7 @@ function placeOf(id: NodeId): Place {
   return place;
 }
 
-/** Where `place` stands, or would stand, in the order of a ring; equal hashes are ordered by id. */
+/** Returns the index that `place` has, or would have, on a ring. Equal hashes are ordered by id. */
 function indexIn(order: readonly Place[], ring: number, place: Place): number {
   const at = place.at[ring] as bigint;
   let low = 0;

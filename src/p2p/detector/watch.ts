@@ -1,4 +1,4 @@
-/** What a detector knows of one node it watches, and the arithmetic of its patience. */
+/** The detector's state for one watched node, and the timeouts computed from it. */
 import type { NodeId } from '../../node-id.ts';
 import {
   type DetectorTimings,
@@ -25,28 +25,28 @@ export type WatchStatus = 'ok' | 'suspect' | 'accused';
 
 export interface Watch {
   subject: Subject;
-  /** The driver named it. Others are watched because there is a connection, or was until it went silent. */
+  /** The driver listed the node as a subject. Other nodes are watched only for their current or failed connection. */
   named: boolean;
   status: WatchStatus;
-  /** An accusation was made and not taken back. The status may have changed since. */
+  /** An accusation was made and not retracted. The status may have changed since. */
   standing: boolean;
   linked: boolean;
-  /** A dial is under way; its outcome will be an input. */
+  /** A dial is in flight. Its outcome will arrive as an input. */
   dialling: boolean;
   dialledAt: number;
   heardAt: number;
-  /** Something was heard on the present connection. */
+  /** Data has arrived on the current connection. */
   proven: boolean;
-  /** What the network last said of bytes that arrive, during this silence. */
+  /** The last value of `Network.progress` during this silence. */
   progress: number | undefined;
-  /** Linked once since it last proved to be another process: only then a refused dial means that it ended. */
+  /** The node was linked, and has not refuted while unlinked since. Only then does a refused dial mean that it ended. */
   everLinked: boolean;
   /** When the next probe or dial is due. While a probe is unanswered that is when it counts as missed. */
   nextAt: number;
   awaiting: boolean;
   /** When the first of the unanswered probes or dials was sent. */
   silentSince: number | undefined;
-  /** The same for the present connection alone, which may be dead although others hear the peer. */
+  /** Like `silentSince`, but for the current connection only, which may be dead although other nodes reach the peer. */
   mutedSince: number | undefined;
   misses: number;
   refusals: number;
@@ -67,7 +67,7 @@ export interface Watch {
   flapAt: number;
 }
 
-/** A peer that is watched for the sake of its connection alone. */
+/** Returns the subject for a peer that is watched only because it is connected. */
 export function linkSubject(id: NodeId): Subject {
   return { id, helpers: [], periodMs: quietMs, phaseMs: 0 };
 }
@@ -104,7 +104,7 @@ export function nextTurn(subject: Subject, now: number): number {
   return from + ((((phaseMs - from) % periodMs) + periodMs) % periodMs);
 }
 
-/** What is known of the silence of a subject while there is none. */
+/** Returns the silence fields of a subject that is not silent. */
 function noSilence() {
   return {
     awaiting: false,
@@ -121,7 +121,7 @@ function noSilence() {
   };
 }
 
-/** Forgets the silence: the subject was heard, or we have no right to count it. */
+/** Resets the silence, because the subject has responded or the measurement is not valid. */
 export function clearSilence(watch: Watch): void {
   Object.assign(watch, noSilence());
 }
@@ -142,7 +142,7 @@ function excusedLagMs(watch: Watch, timings: DetectorTimings, now: number): numb
   return Math.min(maxExcusedLagMs, Math.max(0, watch.lagMs - timings.stallMs));
 }
 
-/** Returns how long an answer may take when all is well, learned from those before (RFC 6298). */
+/** Returns the normal timeout for an ack, estimated from earlier round trips (RFC 6298). */
 export function usualTimeoutMs(watch: Watch, timings: DetectorTimings): number {
   const adaptive = watch.rttMs === undefined ? timings.minTimeoutMs : watch.rttMs + 4 * watch.rttVarMs;
   return Math.max(timings.minTimeoutMs, adaptive);
@@ -154,15 +154,15 @@ export function probeTimeoutMs(watch: Watch, timings: DetectorTimings, health: n
   return Math.min(timings.maxTimeoutMs, patient);
 }
 
-/** Returns when a peer that is not connected is to be dialled again: after a part of the time that it has been lost. */
+/** Returns when to redial a disconnected peer. The interval is a fraction of the time for which it has been lost. */
 export function redialAt(watch: Watch, timings: DetectorTimings, now: number): number {
   const lostMs = now - (watch.silentSince ?? now);
   const wait = Math.min(timings.maxRedialMs, Math.max(timings.retryMs, lostMs / redialsPerLoss));
-  // A dial without an answer took its time already.
+  // Count from the start of the last dial, because an unanswered dial has already used part of the interval.
   return Math.max(now, watch.dialledAt + wait);
 }
 
-/** Returns how long a silence may last that usually may last `usualMs`. */
+/** Returns the timeout `usualMs`, extended for a new connection, poor local health and the peer's reported lag. */
 export function patienceMs(
   usualMs: number,
   watch: Watch,
@@ -170,7 +170,7 @@ export function patienceMs(
   health: number,
   now: number,
 ): number {
-  // A peer that has said nothing yet may still be starting its link, which takes longer than any later answer.
+  // A peer that has sent nothing yet may still be setting up its link, which takes longer than any later reply.
   const unproven = watch.linked && !watch.proven ? 2 : 1;
   return usualMs * unproven * (1 + health) + excusedLagMs(watch, timings, now);
 }
@@ -181,7 +181,7 @@ export function silenceLimitMs(watch: Watch, timings: DetectorTimings, health: n
   return patienceMs(usualMs, watch, timings, health, now);
 }
 
-/** Counts a return from an accusation by reset; old ones are forgotten. */
+/** Counts a recovery from an accusation. The count restarts after `flapMemoryMs` without one. */
 export function countFlap(watch: Watch, now: number): void {
   watch.flaps = now - watch.flapAt > flapMemoryMs ? 1 : watch.flaps + 1;
   watch.flapAt = now;
@@ -194,7 +194,7 @@ export function askAt(watch: Watch): number {
   return watch.askedAt + askIntervalMs;
 }
 
-/** Says what an accusation for silence rests on. */
+/** Describes the evidence behind an accusation for silence. */
 export function describeSilence(watch: Watch, now: number): string {
   const seconds = ((now - (watch.silentSince ?? now)) / 1_000).toFixed(1);
   const attempts = watch.linked ? `${watch.misses} probes unanswered` : `${watch.misses} dials failed, no connection`;
