@@ -2,8 +2,8 @@
  * The certificate of libp2p's TLS handshake (libp2p specs, tls/tls.md): self-signed by a throw-away key,
  * with an extension in which the node's Ed25519 key signs that throw-away key.
  *
- * libp2p's own module makes a new one for every connection, in JavaScript, and checks the peer's likewise;
- * that is most of the cost of a connection. Here it is made once per process, and OpenSSL checks.
+ * libp2p's own module creates a certificate for every connection and verifies the peer's, both in JavaScript.
+ * That is most of the cost of a connection. Here the certificate is created once per network, and OpenSSL verifies.
  */
 import { generateKeyPairSync, type KeyObject, randomBytes, sign, verify, type X509Certificate } from 'node:crypto';
 import type { Identity } from '../../identity.ts';
@@ -16,7 +16,7 @@ const extensionOid = Buffer.from('060a2b0601040183a25a0101', 'hex');
 const signatureAlgorithm = Buffer.from('300a06082a8648ce3d040302', 'hex');
 /** Protobuf of an Ed25519 public key: its type, then 32 bytes. */
 const publicKeyPrefix = Buffer.from('08011220', 'hex');
-/** Wide enough for any clock: what is signed is the key, and it lives as long as the process. */
+/** Wide enough for any plausible clock. Expiry is not needed, because the signed key is discarded with the process. */
 const validity = sequence(der(0x17, Buffer.from('200101000000Z')), der(0x18, Buffer.from('21260101000000Z')));
 
 const tag = { boolean: 0x01, integer: 0x02, bitString: 0x03, octetString: 0x04, sequence: 0x30, extensions: 0xa3 };
@@ -53,7 +53,7 @@ export function createCertificate(identity: Identity): NodeCertificate {
   return { certificate: `-----BEGIN CERTIFICATE-----\n${whole}\n-----END CERTIFICATE-----\n`, privateKey };
 }
 
-/** The node that a certificate belongs to, or undefined when it does not prove any. Never throws. */
+/** Returns the id of the node that the certificate authenticates, or undefined if it is not valid. Never throws. */
 export function nodeOfCertificate(certificate: X509Certificate, now: number): NodeId | undefined {
   try {
     if (Date.parse(certificate.validFrom) > now || Date.parse(certificate.validTo) < now) return undefined;
@@ -65,7 +65,7 @@ export function nodeOfCertificate(certificate: X509Certificate, now: number): No
     if (!verify(null, Buffer.concat([signedPrefix, spki]), key, signedKey.signature)) return undefined;
     return nodeIdFromPublicKey(signedKey.publicKey);
   } catch {
-    return undefined; // OpenSSL could not make sense of what the peer sent.
+    return undefined; // OpenSSL could not parse the peer's certificate.
   }
 }
 
@@ -91,7 +91,7 @@ function readExtension(certificate: Uint8Array): SignedKey | undefined {
   return undefined;
 }
 
-// DER, as much of it as certificates need.
+// The subset of DER that certificates need.
 
 interface Element {
   readonly tag: number;
@@ -108,7 +108,7 @@ function sequence(...parts: readonly Uint8Array[]): Buffer {
   return der(0x30, Buffer.concat(parts));
 }
 
-/** The elements that stand one after the other in `bytes`, up to the first that is cut off or malformed. */
+/** Returns the consecutive elements in `bytes`, stopping at the first truncated or malformed one. */
 function children(bytes: Uint8Array): readonly Element[] {
   const found: Element[] = [];
   let at = 0;

@@ -1,14 +1,14 @@
 /**
- * A channel on one libp2p stream. This is the hot path of every call, so it does little per frame, and everything queued
- * in one tick leaves in one write.
+ * A channel on one libp2p stream. This is the hot path of every call, so it does little work per frame.
+ * All frames queued in one tick are sent in one write.
  *
- * Writing after the microtasks of a tick (`process.nextTick` from a microtask) rather than at once or with
- * `setImmediate`: the replies of all handlers woken by one packet go out together, and none waits for
- * another turn of the event loop.
+ * The write happens after the tick's microtasks (`process.nextTick` from a microtask), not immediately or with
+ * `setImmediate`. So the replies of all handlers woken by one packet are sent together, and none waits for another
+ * turn of the event loop.
  *
- * Invariants. `onClose` is told exactly once, after the frames that came before the end. The queue of a
- * caller that ignores backpressure is bounded by `maxQueuedBytes`. A peer that ends its side gets ours
- * ended too; one that then keeps the stream half open is cut off.
+ * Invariants. `onClose` is called exactly once, after all earlier frames. The queue of a caller that ignores
+ * backpressure is bounded by `maxQueuedBytes`. When the peer closes its side, this side closes too. A stream that
+ * the peer leaves half open is aborted.
  */
 
 import type { StreamCloseEvent } from '@libp2p/interface';
@@ -23,17 +23,17 @@ import { FrameWriter } from './frame-writer.ts';
 import { FrameParser, smallFrameBytes } from './frames.ts';
 import type { MuxedStream } from './muxed-stream.ts';
 
-/** Bytes queued above which `send` answers false: a few round trips' worth on a fast network. Guess. */
+/** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
 const highWaterBytes = 1_048_576;
-/** A caller that ignores `send`'s answer is cut off here. */
+/** The channel is aborted above this many queued bytes, which happens only if the caller ignores `send`'s result. */
 const maxQueuedBytes = 67_108_864;
-/** Frames kept for a receiver that does not listen yet or pauses, before the stream itself is paused. */
+/** Bytes buffered for a receiver that is paused or not listening yet. Above this, the stream itself is paused. */
 const maxInboxBytes = 262_144;
-/** What a kept frame costs besides its bytes, about. */
+/** The approximate memory overhead of one buffered frame. */
 const keptFrameBytes = 128;
-/** A closed channel whose last bytes do not move for so long is cut off. Longer than any pause of a busy process. */
+/** A closing channel is aborted if it sends nothing for this long. Longer than any pause of a busy process. */
 const stuckMs = 30_000;
-/** How long the peer may take to end its side, once all bytes have left. */
+/** How long the peer may take to close its side after all bytes have been sent. */
 const halfOpenMs = 5_000;
 
 export interface ChannelHooks {
@@ -41,7 +41,7 @@ export interface ChannelHooks {
   /** Shared by the channels of a connection. */
   readonly room: FrameRoom;
   reportError(error: unknown, where: string): void;
-  /** The channel is over; told before the receiver is. */
+  /** Called when the channel ends, before the receiver is notified. */
   onEnd(channel: Libp2pChannel): void;
   /** The peer broke the rules of framing. */
   onViolation(reason: string): void;
@@ -65,7 +65,7 @@ export class Libp2pChannel implements Channel {
   #paused = false;
   #streamPaused = false;
   #delivering = false;
-  /** The length of the frame that is being received, as far as it was looked after. */
+  /** The length of the incoming frame for which room was last requested. */
   #expected = 0;
   /** A large frame waits for room. */
   #crowded = false;
@@ -92,7 +92,7 @@ export class Libp2pChannel implements Channel {
     });
     stream.addEventListener('end', () => this.#guard(() => this.#onReadableEnd()));
     stream.addEventListener('close', (event) => this.#guard(() => this.#onStreamClose(event)));
-    // The peer may have said all before there was a channel.
+    // The peer may have closed its side before this channel was created.
     this.#remoteClosedWrite = stream.remoteWriteStatus === 'closed';
     stream.readDirectly((data) => this.#guard(() => this.#onChunk(data)));
     if (stream.status !== 'open') this.#ended(this.#lost());
@@ -149,8 +149,8 @@ export class Libp2pChannel implements Channel {
   }
 
   /**
-   * Resolves when both sides ended the stream, or it was lost: everything sent before `close` has arrived
-   * then. Closing the connection earlier can lose it: TLS throws away what it has not decrypted yet.
+   * Resolves when both sides have closed the stream, or it is lost. After a clean close, all frames have arrived.
+   * Closing the connection earlier can lose frames, because TLS discards data that it has not decrypted yet.
    */
   get gone(): Promise<void> {
     return new Promise((resolve) => {
@@ -169,7 +169,7 @@ export class Libp2pChannel implements Channel {
 
   // Writing.
 
-  /** Sends what is queued; called at the end of the tick, or at once by a caller that cannot wait for that. */
+  /** Sends the queued frames. Runs at the end of the tick, unless a caller needs it sooner. */
   readonly flush = (): void => {
     this.#flushScheduled = false;
     if (this.#end !== undefined || this.#stream.writableNeedsDrain) return; // 'drain' flushes later.
@@ -208,7 +208,7 @@ export class Libp2pChannel implements Channel {
     if (this.#inboxBytes > maxInboxBytes) this.#pauseStream();
   }
 
-  /** Reads on with a large frame only when there is room for it beside those of other channels. */
+  /** Reserves room for a large incoming frame, and pauses the stream until the connection has that room. */
   #makeRoom(): void {
     this.#leaveRoom();
     if (this.#end !== undefined) return;
@@ -240,10 +240,10 @@ export class Libp2pChannel implements Channel {
     if (this.#end !== undefined) return;
     if (this.#receiver !== undefined && !this.#paused && !this.#delivering && this.#inbox.length === 0) {
       this.#hand(this.#receiver, frame);
-      if (this.#end !== undefined) this.#deliver(); // It ended within `onFrame`; now the receiver can be told.
+      if (this.#end !== undefined) this.#deliver(); // The channel ended during `onFrame`. Report that now.
       return;
     }
-    // A small frame must not keep the large buffer alive of which it is a part.
+    // Copy a small frame, so that it does not keep its large underlying buffer alive.
     this.#inbox.push(2 * frame.length < frame.buffer.byteLength ? new Uint8Array(frame) : frame);
     this.#inboxBytes += frame.length + keptFrameBytes;
   }
@@ -260,7 +260,7 @@ export class Libp2pChannel implements Channel {
     }
   }
 
-  /** Hands out what waited, then lets the stream flow again, then tells the end. */
+  /** Delivers the buffered frames. Then resumes the stream, or reports that the channel has ended. */
   #deliver(): void {
     const receiver = this.#receiver;
     if (receiver === undefined || this.#delivering) return;
@@ -294,9 +294,9 @@ export class Libp2pChannel implements Channel {
     if (this.#stream.readStatus === 'paused') this.#stream.resume();
   }
 
-  // The end.
+  // Closing.
 
-  /** Everything was read, and the peer sends no more: it closed gracefully, or the connection is gone. */
+  /** Handles the end of input: all data was read, and the peer closed its side or the connection is gone. */
   #onReadableEnd(): void {
     if (this.#end !== undefined || !this.#remoteClosedWrite) return;
     if (this.#parser.unfinished) {
@@ -315,13 +315,13 @@ export class Libp2pChannel implements Channel {
   }
 
   async #closeGracefully(): Promise<void> {
-    // Also when the stream asks to wait: it keeps what it cannot send yet, and ends after it.
+    // Write even under backpressure: the stream buffers the data and closes after sending it.
     this.#guard(() => this.#handOver());
     await this.#endStream();
     this.#ended(undefined);
   }
 
-  /** Ends our side after what was sent; the stream is gone once both sides ended, or when the peer takes too long to. */
+  /** Closes this side after the pending data. Aborts the stream if the peer takes too long to close its side. */
   async #endStream(): Promise<void> {
     const watch = this.#cutOffWhenStuck();
     try {
@@ -331,7 +331,7 @@ export class Libp2pChannel implements Channel {
     } finally {
       watch.cancel();
     }
-    if (this.#stream.writeStatus !== 'closed') return; // An earlier call still ends it.
+    if (this.#stream.writeStatus !== 'closed') return; // An earlier call is still closing it.
     this.#hooks.clock.after(halfOpenMs, () => {
       if (this.#stream.status === 'open') this.#stream.abort(new Error('The peer left the stream half open.'));
     });
@@ -352,7 +352,7 @@ export class Libp2pChannel implements Channel {
   #ended(error: Error | undefined): void {
     if (this.#end !== undefined) return;
     this.#end = { error };
-    this.#writer.take(); // Nobody sends it any more.
+    this.#writer.take(); // Discard the unsent frames.
     this.#leaveRoom();
     this.#hooks.onEnd(this);
     this.#waiters.rejectAll(() => this.#closedError());
@@ -377,12 +377,12 @@ export class Libp2pChannel implements Channel {
     return this.#end?.error ?? channelEnded(this, 'is closed');
   }
 
-  /** An exception in a libp2p event listener would end the process; here it ends the channel. */
+  /** Runs `act` and aborts the channel if it throws. An exception in a libp2p listener would crash the process. */
   #guard(act: () => void): void {
     try {
       act();
     } catch (error) {
-      if (this.#end !== undefined) return; // The stream was closed under our hands.
+      if (this.#end !== undefined) return; // The channel has already ended.
       this.abort(this.#lost(error));
     }
   }

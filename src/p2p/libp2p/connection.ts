@@ -1,6 +1,6 @@
 /**
  * A connection that can be encrypted in place: libp2p reads and writes the same object before and after.
- * It also remembers what is needed to say why a connection failed: libp2p mostly reports a time-out or "stream closed".
+ * It also records the details that explain a failure, because libp2p mostly reports a timeout or "stream closed".
  */
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -13,7 +13,7 @@ import { MessageSocket } from './message-socket.ts';
 /** Up to this length the pieces of one write are copied together, so that they become one TLS record and one system call. */
 const joinedUpTo = 65_536;
 
-/** What carries the bytes: a TCP socket, or what works alike. */
+/** The underlying byte stream: a TCP socket, or an object that behaves like one. */
 export type ByteSocket = Duplex &
   Pick<Socket, 'bytesRead' | 'bytesWritten' | 'destroySoon'> & {
     readonly remoteAddress?: string | undefined;
@@ -26,24 +26,24 @@ export interface ConnectionSettings {
   readonly log: Logger;
 }
 
-/** An encryption below that of libp2p: all bytes of a connection pass through it. */
+/** A cipher below libp2p's own encryption. All bytes of a connection pass through it. */
 export interface Cipher {
   decrypt(data: Uint8Array): Uint8Array;
   encrypt(data: Uint8Array): Uint8Array;
 }
 
-/** Finds the socket of a connection that libp2p has upgraded: both share their timeline. */
+/** Finds the socket of a connection that libp2p has upgraded. Both share the same `timeline` object. */
 const byTimeline = new WeakMap<object, SocketConnection>();
 
 export class SocketConnection extends AbstractMultiaddrConnection {
   readonly base: ByteSocket;
   /** The first bytes that the peer sent, up to the length of a nonce. */
   first: Uint8Array = new Uint8Array(0);
-  /** The peer sent bytes, plain or decrypted, with which no libp2p connection begins. */
+  /** The peer's first bytes, plain or decrypted, are not the start of a libp2p connection. */
   wrongKey = false;
   /** All bytes pass through a cipher below that of libp2p. */
   hasCipher = false;
-  /** The socket that is read, written and closed: the one below, or TLS on top of it. */
+  /** The socket that is read, written and closed: `base`, or the TLS socket on top of it. */
   #socket: ByteSocket;
   #cipher: Cipher | undefined;
   #isHonest: (data: Uint8Array) => boolean = () => true;
@@ -62,21 +62,21 @@ export class SocketConnection extends AbstractMultiaddrConnection {
     byTimeline.set(this.timeline, this);
   }
 
-  /** Changes while the peer sends bytes, or takes those that wait here. */
+  /** Changes whenever the peer sends bytes or accepts bytes that are buffered here. */
   get progress(): number {
     const { writableLength, bytesWritten } = this.#socket;
-    // The system takes bytes of a dead connection too, but not once its buffer is full.
+    // The kernel accepts writes on a dead connection until its buffer is full, so writes count only under backpressure.
     return this.base.bytesRead + (writableLength > 0 ? bytesWritten - writableLength : 0);
   }
 
-  /** Has all that follows pass through a cipher, with the bytes that were read too early. */
+  /** Passes all further data through `cipher`, including bytes that are already buffered. */
   useCipher(cipher: Cipher): void {
     this.#cipher = cipher;
     this.hasCipher = true;
     this.onData(cipher.decrypt(this.#takeEarly()));
   }
 
-  /** Has TLS read and write the socket from here on, or the cipher on it, with the bytes that were read too early. */
+  /** Switches to TLS on top of the socket and its cipher, if any. Bytes that are already buffered are passed to TLS. */
   useTls(wrap: (below: Duplex) => Socket): void {
     this.base.removeAllListeners('data');
     this.base.pause();
@@ -87,7 +87,7 @@ export class SocketConnection extends AbstractMultiaddrConnection {
     this.#use(wrap(below));
   }
 
-  /** Ends the connection when the peer sends what `isHonest` denies. It sees all that follows, and the bytes that were read too early. */
+  /** Passes all buffered and future input to `isHonest`, and aborts the connection if it returns false. */
   judge(isHonest: (data: Uint8Array) => boolean): void {
     this.#isHonest = isHonest;
     this.#check(this.readBuffer.slice());
@@ -136,8 +136,8 @@ export class SocketConnection extends AbstractMultiaddrConnection {
   }
 
   /**
-   * Ends an encrypted connection through TLS. Resetting the socket below a TLS that still works on it crashes the
-   * process (seen with Node 20 and 24: a segmentation fault).
+   * Aborts the connection, through the TLS socket if there is one. Resetting the TCP socket while TLS still uses it
+   * causes a segmentation fault (seen with Node 20 and 24).
    */
   sendReset(): void {
     if (this.#socket === this.base && !this.base.writableEnded) this.base.resetAndDestroy();
@@ -152,13 +152,13 @@ export class SocketConnection extends AbstractMultiaddrConnection {
     this.#socket.resume();
   }
 
-  /** Ends the connection as the end of the process would. */
+  /** Destroys the socket, as a process exit would. */
   destroy(): void {
     this.#socket.destroy();
   }
 }
 
-/** What passes through `cipher` on its way to the socket, and from there. */
+/** Returns a stream that encrypts what is written to `socket` and decrypts what is read from it. */
 function ciphered(socket: ByteSocket, cipher: Cipher): Duplex {
   const plain = new MessageSocket({
     send: (bytes, sent) => void socket.write(cipher.encrypt(bytes), sent),
@@ -172,12 +172,12 @@ function ciphered(socket: ByteSocket, cipher: Cipher): Duplex {
   return plain;
 }
 
-/** As `Network.progress`, of one connection. */
+/** Returns `Network.progress` for one connection. */
 export function progressOf({ timeline }: Pick<Connection, 'timeline'>): number {
   return byTimeline.get(timeline)?.progress ?? 0;
 }
 
-/** The host at the other end; undefined when there is a relay between. */
+/** Returns the host at the other end, or undefined for a relayed connection. */
 export function remoteHostOf({ timeline }: Pick<Connection, 'timeline'>): string | undefined {
   return byTimeline.get(timeline)?.base.remoteAddress;
 }
@@ -202,7 +202,7 @@ export class ConnectionLedger {
     return total;
   }
 
-  /** Ends every connection, as the end of the process would. */
+  /** Destroys every connection, as a process exit would. */
   destroyAll(): void {
     for (const connection of [...this.#open]) connection.destroy();
   }

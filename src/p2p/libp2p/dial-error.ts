@@ -1,4 +1,4 @@
-/** Turns what was seen of a failed dial into one coded error that says what happened and what to do. */
+/** Turns the details of a failed dial into one coded error that explains what happened and what to do. */
 import { isQuorateError, messageOf, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { ownAddress, refused, unanswered, unreachable } from '../network-errors.ts';
@@ -10,7 +10,7 @@ export interface DialCircumstances {
   readonly address: string;
   readonly keyed: boolean;
   readonly self: NodeId;
-  /** True when our own listener met our own dial at the other end. */
+  /** True if the dial arrived at this node's own listener. */
   readonly reachedOurselves: boolean;
 }
 
@@ -36,7 +36,7 @@ export function dialError(error: unknown, circumstances: DialCircumstances): Quo
   return unreachable(address, `the connection could not be secured (${message})`, cause);
 }
 
-/** Says for the log why an inbound connection failed. */
+/** Describes why an inbound connection failed, for the log. */
 export function inboundFailure(error: unknown, connection: SocketConnection | undefined, keyed: boolean): string {
   if (connection === undefined) return `a connection that was not accepted (${messageOf(error)})`;
   if (keysDiffer(connection, keyed)) return 'WRONG_NETWORK_KEY: a connection with another network key, or without one';
@@ -46,16 +46,16 @@ export function inboundFailure(error: unknown, connection: SocketConnection | un
 
 function keysDiffer({ wrongKey, first, base, hasCipher }: SocketConnection, keyed: boolean): boolean {
   if (wrongKey) return !looksLikeText(first) || keyed;
-  // Nonces were exchanged, and then the peer hung up on our first encrypted bytes.
+  // The nonces were exchanged, and then the peer disconnected after this node's first encrypted bytes.
   return hasCipher && base.bytesRead === nonceBytes;
 }
 
-/** 24 random bytes that are all printable are rarer than any other mistake. */
+/** Returns whether all bytes are printable. A random 24-byte nonce almost never is. */
 function looksLikeText(bytes: Uint8Array): boolean {
   return bytes.length > 0 && bytes.every((byte) => (byte >= 0x20 && byte < 0x7f) || byte === 0x0a || byte === 0x0d);
 }
 
-/** The address was not dialled. */
+/** Returns the error for an address that was not dialled because its host is in backoff. */
 export function resting(address: string): QuorateError {
   return unanswered(address, 'several dials there have found no node of this mesh, so it is not dialled for a while');
 }

@@ -1,4 +1,4 @@
-/** Dials addresses: one dial per address at a time, shared by all callers, ended with one coded error. */
+/** Dials addresses. Concurrent callers share one dial per address, and a failure becomes one coded error. */
 
 import { lookup } from 'node:dns/promises';
 import type { Connection } from '@libp2p/interface';
@@ -35,7 +35,7 @@ export interface DialerPort {
 export class Dialer {
   readonly #port: DialerPort;
   readonly #dials = new Map<string, Promise<NodeId>>();
-  /** The peer that answered at each address before: while it is connected, the address need not be dialled. */
+  /** The peer that last answered at each address. While that peer is connected, the address need not be dialled. */
   readonly #known = new Map<string, NodeId>();
   readonly #futile: FutileDials;
   readonly #selfMeetings: SelfMeetings;
@@ -46,12 +46,12 @@ export class Dialer {
     this.#selfMeetings = new SelfMeetings(port.clock);
   }
 
-  /** Notes that the peer is at that address. Either side may have dialled. */
+  /** Records that the peer was found at `address`. Either side may have dialled. */
   met(address: Multiaddr, peer: NodeId | undefined): void {
     this.#futile.met(networkOf(address), peer);
   }
 
-  /** An inbound connection failed in its handshake. Returns true when the other end has this node's key, as this node itself has. */
+  /** Handles a failed inbound handshake. Returns true if the other end has this node's key, or is this node itself. */
   metOwnKey(error: unknown): boolean {
     const isExplained = this.#selfMeetings.inboundFailed();
     if (!/dial self/i.test(String(error))) return false;
@@ -72,7 +72,7 @@ export class Dialer {
     const named = peerOf(target);
     const peer = named ?? this.#known.get(address);
     if (peer !== undefined && this.#port.sessions.isConnected(peer)) return peer;
-    // The peer that answered at an address before may have gone, so only a peer that the address names is refused here.
+    // Refuse only a peer that the address names. The peer that last answered there may have been replaced.
     const denial = named === undefined ? undefined : this.#port.denial(named);
     if (denial !== undefined) throw refusalError('NOT_ALLOWED', denial, 'us', address);
     let dial = this.#dials.get(address);
@@ -99,7 +99,7 @@ export class Dialer {
     return await this.#admission(await this.#connection(target, address, signal), address, signal);
   }
 
-  /** A peer that is asked for by a relay may connect by itself instead (relays.ts). */
+  /** Resolves when `reached` does, or when the peer connects directly instead of through the relay (relays.ts). */
   async #orMet(peer: NodeId, reached: Promise<NodeId>): Promise<NodeId> {
     const over = new AbortController();
     try {
@@ -184,14 +184,14 @@ function parse(address: string): Multiaddr {
   }
 }
 
-/** Returns the host of an address. A name is looked up, since many names can lead to one host. */
+/** Returns the host of an address. A name is resolved first, because many names can point to one host. */
 async function hostOf(address: Multiaddr): Promise<string> {
   const { type, host } = tryGetNetConfig(address) ?? {};
   if (host === undefined || type === 'ip4' || type === 'ip6') return networkOf(address);
   try {
     return subnetOf((await lookup(host)).address);
   } catch {
-    return host; // The dial will fail as well, and say why.
+    return host; // The dial will fail too, and report the cause.
   }
 }
 

@@ -1,4 +1,4 @@
-/** How many inbound connections may wait to be let in, from where, and how fast they may come (waiting-room.ts). */
+/** Limits the rate and the number of inbound connections that are not admitted yet, per origin (waiting-room.ts). */
 import { tryGetNetConfig } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
 import type { Clock } from '../../clock.ts';
@@ -9,8 +9,8 @@ import { WaitingRoom } from '../waiting-room.ts';
 import type { Session } from './session.ts';
 
 /**
- * Connections from one network address on average, and at once: many nodes may start behind one. Each costs up to 8 ms of
- * processor time before its peer is known.
+ * The rate and burst of connections from one network address, behind which many nodes may start.
+ * Each connection costs up to 8 ms of CPU time before its peer is known.
  */
 const arrivalsPerSecond = 50;
 const arrivalBurst = 250;
@@ -24,7 +24,10 @@ export class Door {
     this.#waitingRoom = new WaitingRoom(clock);
   }
 
-  /** Takes a place for a new inbound connection, and gives the function that frees it. Throws when there is no place. Calls `lose` when it is for others. */
+  /**
+   * Takes a place for a new inbound connection, and returns a function that frees it.
+   * Throws if no place is available. Calls `lose` if the connection is evicted later.
+   */
   enter(remoteAddr: Multiaddr, lose: (reason: Error) => void): () => void {
     const address = originOf(remoteAddr);
     const full = new Error('too many wait to be let in');
@@ -33,7 +36,7 @@ export class Door {
     return leave;
   }
 
-  /** The connection is secured, and its peer may say its hello. */
+  /** Holds a place for a secured connection while it waits for the peer's hello. */
   greet(session: Session): void {
     const lose = (): void => session.abort('others wait to be let in');
     const leave = this.#waitingRoom.enter(originOf(session.connection.remoteAddr), lose);
@@ -42,12 +45,12 @@ export class Door {
   }
 }
 
-/** Who answers for an inbound connection. Behind a relay it is the relay, which could invent any number of nodes. */
+/** Returns the origin that a connection is charged to. That is its relay, if any, since a relay can invent nodes. */
 function originOf(address: Multiaddr): string {
   return relayOf(address.toString()) ?? networkOf(address);
 }
 
-/** The host in an address; of IPv6 its network. Behind a relay it is the node itself. */
+/** Returns the host of an address, or its subnet for IPv6. For a relayed address, returns the target node's id. */
 export function networkOf(address: Multiaddr): string {
   return subnetOf(tryGetNetConfig(address)?.host ?? address.toString().replace(/^.*\//, ''));
 }

@@ -1,7 +1,7 @@
-/** Encryptions of connections, made of others. */
+/** Wrappers around libp2p's connection encrypters. */
 import type { ConnectionEncrypter, MessageStream, SecureConnectionOptions, SecuredConnection } from '@libp2p/interface';
 
-/** Libp2p makes an encryption from its components. */
+/** A factory that libp2p calls with its components. */
 type Encryption<Components> = (components: Components) => ConnectionEncrypter;
 type Way = 'secureInbound' | 'secureOutbound';
 
@@ -17,8 +17,8 @@ export function encrypterOf(
 }
 
 /**
- * Loads an encryption that few connections use, and so few processes, when the first wants it. What the peer sends meanwhile waits in
- * the connection.
+ * Loads a rarely used encrypter when a connection first needs it, so that most processes never load it.
+ * Data that arrives in the meantime is buffered in the connection.
  */
 export function loadedWhenUsed<Components>(
   protocol: string,
@@ -32,8 +32,8 @@ export function loadedWhenUsed<Components>(
 }
 
 /**
- * Accepts only peers that agree on the muxer while the connection is encrypted. Otherwise libp2p would negotiate it afterwards, and
- * read as many names as a stranger sends.
+ * Accepts only peers that negotiate the muxer during the encryption handshake. Otherwise libp2p would negotiate it
+ * afterwards, and read an unlimited number of protocol names from a peer that is not admitted.
  */
 export function withEarlyMuxer<Components>(create: Encryption<Components>): Encryption<Components> {
   return (components) => {

@@ -1,4 +1,4 @@
-/** How connections are encrypted: what a node offers, the best first. */
+/** The encryption protocols that a node offers, in order of preference. */
 import type { Clock } from '../../clock.ts';
 import type { Identity } from '../../identity.ts';
 import { loadedWhenUsed, withEarlyMuxer } from './encrypters.ts';

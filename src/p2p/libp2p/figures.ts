@@ -1,6 +1,6 @@
 /**
- * Hands what libp2p counts to OpenTelemetry. Its own package for that finds the SDK through a global that may be of another version, reads each frame once more, and gives names that
- * Prometheus complains of.
+ * Exports libp2p's metrics to OpenTelemetry. libp2p's own package for this is not used. It finds the SDK through a
+ * global that may have another version, reads every frame a second time, and uses names that Prometheus warns about.
  */
 import type { Metrics } from '@libp2p/interface';
 import type { Meter, ObservableCallback } from '@opentelemetry/api';
@@ -10,7 +10,7 @@ interface Terms {
   readonly help?: string;
   readonly calculate?: () => unknown;
 }
-/** By label. What has none is under ''. */
+/** Values by label. An unlabelled value has the key ''. */
 type Values = Readonly<Record<string, number | true | undefined>>;
 
 const byLabel = (given: number | Values = 1): Values => (typeof given === 'object' ? given : { '': given });
@@ -29,7 +29,7 @@ export class Libp2pFigures {
     for (const remove of this.#stopped.splice(0)) remove();
   }
 
-  /** What libp2p is given as `metrics`. */
+  /** The object to pass to libp2p as `metrics`. */
   get metrics(): Metrics {
     const gauge = (name: string, terms?: Terms) => this.#sampled('createObservableGauge', name, terms);
     const counter = (name: string, terms?: Terms) => this.#sampled('createObservableCounter', name, terms);
@@ -54,7 +54,7 @@ export class Libp2pFigures {
     return all as unknown as Metrics;
   }
 
-  /** A number, or one for each label, as libp2p has set it or calculates it. */
+  /** Creates a gauge or counter, with one value per label, that libp2p either sets or calculates on demand. */
   #sampled(make: 'createObservableGauge' | 'createObservableCounter', name: string, terms: Terms = {}) {
     const { label = 'kind', calculate } = terms;
     const values = new Map<string, number>();
@@ -98,7 +98,7 @@ function timer(tell: (seconds: number) => void): () => void {
   return () => tell((performance.now() - began) / 1_000);
 }
 
-/** Prometheus wants the ending with counters only, and gets it from the exporter. */
+/** Strips `_total`. Prometheus expects that suffix only on counters, and the exporter adds it there. */
 const nameOf = (name: string): string => name.replace(/_total$/, '');
 const descriptionOf = (name: string, { help }: Terms): string =>
   help ??

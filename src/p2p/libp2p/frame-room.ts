@@ -1,11 +1,11 @@
 /**
- * Room for the large frames of one connection that are still arriving. Without a bound, frames begun and never finished would
- * fill the memory. A frame that finds no room waits, with its stream not read, so that its sender waits as well.
+ * A memory budget for the large, partly received frames of one connection. Without it, a peer could exhaust memory
+ * by starting frames and never finishing them. A frame that does not fit pauses its stream, which blocks its sender.
  *
- * Invariant. One frame always fits, however large, and a frame that has room can be finished: so nothing waits for ever.
+ * Invariant. A single frame always fits, however large, and a frame that has room can finish. So there is no deadlock.
  */
 
-/** Bytes of all frames together that are not small, unless it is a single one. */
+/** The total bytes of all large frames. A single frame may exceed this. */
 const roomBytes = 16_777_216;
 
 interface Waiting {
@@ -17,7 +17,7 @@ export class FrameRoom {
   #taken = 0;
   #waiting: Waiting[] = [];
 
-  /** True when there is room now. If not, `granted` is called once there is. */
+  /** Reserves room and returns true if it is available now. Otherwise calls `granted` once it has been reserved. */
   take(bytes: number, granted: () => void): boolean {
     if (this.#fits(bytes) && this.#waiting.length === 0) {
       this.#taken += bytes;
@@ -27,7 +27,7 @@ export class FrameRoom {
     return false;
   }
 
-  /** Gives back what was taken, or the place of a frame that still waits. */
+  /** Releases a reservation, or cancels one that is still pending. */
   leave(bytes: number, granted: () => void): void {
     const waiting = this.#waiting.filter((each) => each.granted !== granted);
     if (waiting.length === this.#waiting.length) this.#taken -= bytes;

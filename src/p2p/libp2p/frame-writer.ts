@@ -1,17 +1,17 @@
 /**
- * Frames that wait to be written, put together so that all of one tick leave in one write: small ones are copied into a slab, one
- * after the other.
+ * Collects outgoing frames, so that all frames of one tick are sent in one write.
+ * Small frames are copied into a shared buffer (a slab).
  */
 import { Uint8ArrayList } from 'uint8arraylist';
 import { maxHeaderBytes, writeHeader } from './frames.ts';
 
-/** Frames up to this length are copied next to each other; longer ones are handed on as they are. */
+/** Frames up to this length are copied into the slab. Longer ones are passed on without a copy. */
 const copiedUpTo = 8_192;
-/** The first slab of a channel, and the largest: each is twice the one before, so that quiet channels cost little. */
+/** The sizes of a channel's slabs. Each is twice as large as the previous one, so quiet channels use little memory. */
 const slabBytes = { first: 1_024, largest: 65_536 };
 
 export class FrameWriter {
-  /** Bytes of the frames that wait. */
+  /** The total bytes of the pending frames. */
   bytes = 0;
   #slab: Uint8Array = new Uint8Array(0);
   /** The part of the slab that is filled and not queued yet. */
@@ -30,7 +30,7 @@ export class FrameWriter {
     this.#queue.push(header.subarray(0, writeHeader(header, 0, frame.length)), frame);
   }
 
-  /** All that waits, which then no longer does; undefined when there is nothing. */
+  /** Removes and returns all pending data. Returns undefined if there is none. */
   take(): Uint8Array | Uint8ArrayList | undefined {
     this.#sealSlab();
     const queue = this.#queue;

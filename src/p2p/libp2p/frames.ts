@@ -1,15 +1,15 @@
 /**
  * Frames on a byte stream: an unsigned varint length, then that many bytes.
  *
- * The parser takes chunks as they come from the socket. A frame that lies whole in one chunk is handed out
- * as a view of it, without a copy; only frames cut by a chunk's end are copied together, into one buffer.
+ * The parser takes chunks as they arrive from the socket. A frame that lies within one chunk is delivered as a view of
+ * that chunk. Only a frame that spans several chunks is copied into a buffer.
  *
- * Invariants. Memory held is at most 128 KiB, or twice the bytes received of one unfinished frame, whatever length its
- * header claims and in however many pieces it comes. A claimed length above the cap is a violation before its
- * first byte is kept. After a violation the parser takes nothing more.
+ * Invariants. The parser holds at most 128 KiB, or twice the received bytes of one unfinished frame. This is true
+ * whatever length the header claims, and however many chunks the frame arrives in. A length above the limit is a
+ * violation before any of the frame is stored. After a violation the parser ignores all input.
  */
 export const maxHeaderBytes = 4;
-/** What four varint bytes can say: 2^28 - 1. */
+/** The largest length that four varint bytes can encode: 2^28 - 1. */
 export const maxFrameLength = 0x0fff_ffff;
 
 /** Writes the varint of `length` into `target` and returns the position after it. */
@@ -26,7 +26,7 @@ export function writeHeader(target: Uint8Array, at: number, length: number): num
 }
 
 const none = new Uint8Array(0);
-/** Frames up to this length have their whole buffer from the first piece on: each stream may be in the midst of one. Bytes. */
+/** Frames up to this many bytes get their full buffer immediately. Every stream may hold one such partial frame. */
 export const smallFrameBytes = 131_072;
 
 export type FrameViolation = 'too long' | 'malformed length';
@@ -59,7 +59,7 @@ export class FrameParser {
     return this.#missing === -1 ? 0 : this.#kept + this.#missing;
   }
 
-  /** Takes the next bytes of the stream; returns what is wrong with them, if anything is. */
+  /** Parses the next bytes of the stream. Returns the violation, if there has been one. */
   push(bytes: Uint8Array): FrameViolation | undefined {
     const chunk = plainBytes(bytes);
     let at = 0;
@@ -116,7 +116,7 @@ export class FrameParser {
     const needed = this.#kept + bytes.length;
     if (needed > this.#buffer.length) {
       const roomy = Math.max(needed, 2 * this.#buffer.length, smallFrameBytes);
-      // Not filled with zeros: it is handed on only when it is full.
+      // The buffer need not be zeroed, because it is only delivered once it is full.
       const grown = new Uint8Array(Buffer.allocUnsafeSlow(Math.min(this.expected, roomy)).buffer);
       grown.set(this.#buffer.subarray(0, this.#kept));
       this.#buffer = grown;
@@ -131,7 +131,7 @@ export class FrameParser {
   }
 }
 
-/** The same bytes as a plain Uint8Array: on a Buffer, as sockets give them, `slice` does not copy. */
+/** Returns a plain Uint8Array view of the bytes. Sockets deliver Buffers, whose `slice` does not copy. */
 export function plainBytes(bytes: Uint8Array): Uint8Array {
   if (bytes.constructor === Uint8Array) return bytes;
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -1,4 +1,4 @@
-/** How gossipsub is set up for a mesh of many small nodes, and why. */
+/** The gossipsub settings for a mesh of many small nodes, with the reason for each. */
 import { hash } from 'node:crypto';
 import { type GossipsubOpts, StrictNoSign } from '@libp2p/gossipsub';
 import { createTopicScoreParams } from '@libp2p/gossipsub/score';
@@ -17,41 +17,41 @@ function messageKey(id: Uint8Array): string {
 
 export function gossipOptions(topics: readonly string[]): Partial<GossipsubOpts> {
   return {
-    // What is published carries its author's signature already; gossipsub's own doubled the cost of a delivery.
+    // Messages already carry their author's signature. Gossipsub's own signature doubled the cost of a delivery.
     globalSignaturePolicy: StrictNoSign,
-    // Equal bytes are the same message, from any sender, and a hash is found without parsing them.
+    // Identical bytes are the same message, whoever sends them, and hashing needs no parsing.
     msgIdFn: (message) => messageId(message.data),
     msgIdToStrFn: messageKey,
     fallbackToFloodsub: false,
-    // One's own messages go to all neighbours at once: 8 to 12 links, and the first hop is the slow one.
+    // A node sends its own messages to all neighbours: it has only 8 to 12, and the first hop is the slowest.
     floodPublish: true,
     // The first node of a mesh has no other to publish to, which is not an error.
     allowPublishToZeroTopicPeers: true,
     ignoreDuplicatePublishError: true,
     emitSelf: false,
     doPX: false,
-    // Tags write to the peer store at every graft; connections are chosen above, not by libp2p's pruner.
+    // Tagging writes to the peer store on every graft. Quorate chooses connections itself, without libp2p's pruner.
     tagMeshPeers: false,
-    // Nodes have about 10 links; half of them carry each message. Every further one brings one more copy to every node, and
-    // copies are most of what a delivery costs; what five neighbours lose, anti-entropy repairs.
+    // A node has about 10 links, and half of them carry each message. Each further link adds a duplicate for every
+    // node, and duplicates are most of the cost of a delivery. Anti-entropy repairs what all five neighbours lose.
     D: 5,
     Dlo: 4,
     Dhi: 7,
     Dout: 2,
     Dscore: 2,
-    // No lists of what there was, three times over for each message: the digests in the detector's probes tell sooner that something is missing.
+    // No IHAVE gossip, which lists each message three times. The digests in the detector's probes reveal gaps sooner.
     Dlazy: 0,
     gossipFactor: 0,
     allowedTopics: [...topics],
-    // A slow peer costs at most this; then its stream is reset and the sweep makes a new one.
+    // The most that is buffered for a slow peer. Above this its stream is reset, and the sweep opens a new one.
     maxOutboundBufferSize: 8_388_608,
     maxInboundDataLength: maxPacketBytes,
     maxInboundStreams: 2,
     maxOutboundStreams: 2,
     scoreParams: {
-      // Many nodes behind one address are the normal case here: by default 16 of them silence each other.
+      // Many nodes behind one address are normal here. With the default weight, 16 of them would graylist each other.
       IPColocationFactorWeight: 0,
-      // Penalties for grafting too early and for promises broken; small, because a busy machine breaks some.
+      // Penalties for early grafts and broken promises. They are small because a busy machine breaks some promises.
       behaviourPenaltyWeight: -1,
       behaviourPenaltyThreshold: 6,
       behaviourPenaltyDecay: 0.5,
@@ -62,14 +62,14 @@ export function gossipOptions(topics: readonly string[]): Partial<GossipsubOpts>
   };
 }
 
-/** Only invalid messages count. The others reward or demand traffic, and a mesh at rest has none. */
+/** Only invalid messages affect the score. The other terms reward or require traffic, and an idle mesh has none. */
 const topicScore = createTopicScoreParams({
   topicWeight: 1,
   timeInMeshWeight: 0,
   firstMessageDeliveriesWeight: 0,
   meshMessageDeliveriesWeight: 0,
   meshFailurePenaltyWeight: 0,
-  // The square of the count times this stays above gossipsub's graylist (-80) until the reputation bans.
+  // This weight times the squared count stays above gossipsub's graylist threshold (-80) until `Reputation` bans.
   invalidMessageDeliveriesWeight: -70 / (rejectionsTolerated + 1) ** 2,
   invalidMessageDeliveriesDecay: 0.9,
 });

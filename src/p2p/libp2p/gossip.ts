@@ -1,15 +1,14 @@
 /**
- * Broadcasts over gossipsub, with the settings that a mesh of many small nodes needs and the repairs that its
- * implementation lacks.
+ * Broadcasts over gossipsub, with settings for a mesh of many small nodes and these workarounds:
  *
- * - Gossipsub learns of a peer when the peer is admitted, not when libp2p's identify has run. So nothing is exchanged
- *   with a stranger, and no connection needs a signed peer record.
- * - Gossipsub queues all that a peer sends, in pieces of any size. Here it is given whole packets, no faster than
- *   a peer may send them. The rest waits on the peer's side.
- * - When the gossip streams of a peer break (a message over the limit, a full buffer, a closed second connection),
- *   gossipsub forgets the peer for good, although its connection is up. A sweep attaches it again. When
- *   that does not help, the sweep closes the connection, so that a new one is made.
- * - `publish` resolves without recipients when a message is too big: the cap of the topic is checked here.
+ * - Gossipsub is notified of a peer when the peer is admitted, not when libp2p's identify has run. So nothing is
+ *   exchanged with a peer that is not admitted, and no connection needs a signed peer record.
+ * - Gossipsub queues everything that a peer sends, in chunks of any size. This module passes it only whole packets,
+ *   at a limited rate. Backpressure holds the rest at the peer.
+ * - A peer's gossip streams can break: through an oversized message, a full buffer, or a second connection closing.
+ *   Gossipsub then drops the peer permanently, although it is still connected. A periodic sweep attaches it again.
+ *   If that does not help, the sweep closes the connection so that a new one is made.
+ * - Gossipsub's `publish` resolves with no recipients if a message is too large, so the topic's limit is checked here.
  */
 import { type GossipSub, gossipsub, TopicValidatorResult } from '@libp2p/gossipsub';
 import {
@@ -35,15 +34,15 @@ import type { Sessions } from './sessions.ts';
 /** No topic may allow longer messages: larger state travels on channels. */
 const maxMessageBytes = 262_144;
 /**
- * Packets per second that one peer may send on average, and at once; one of more than `usualPacketBytes` counts for each so many. A few times what a neighbour
- * has to pass on in a busy mesh: what it costs to read them all is a fifth of a core.
+ * The rate and burst of packets that one peer may send. A large packet counts once per `usualPacketBytes`.
+ * This is a few times what a neighbour forwards in a busy mesh. Reading at this rate costs a fifth of a core.
  */
 const packetsPerSecond = 4_000;
 const packetBurst = 8_000;
 const usualPacketBytes = 1_024;
-/** How often peers without working gossip streams are looked for. */
+/** The interval between checks for peers without working gossip streams. */
 const sweepMs = 5_000;
-/** Sweeps that find a peer missing before its connection is closed; the first one only attaches it again. */
+/** The connection is closed when this many sweeps in a row find a peer missing. The second sweep reattaches it. */
 const sweepsTolerated = 3;
 
 export interface GossipTopic {
@@ -55,13 +54,13 @@ export interface GossipPort {
   readonly clock: Clock;
   reportError(error: unknown, where: string): void;
   readonly sessions: Sessions;
-  /** The peer sent what no honest one does. */
+  /** Reports input that no honest peer would send. */
   violated(peer: NodeId, reason: string): void;
   ban(peer: NodeId, forMs: number, reason: string): void;
   disconnect(peer: NodeId, reason: string): void;
 }
 
-/** What libp2p gives the service. */
+/** The components that libp2p passes to the service. */
 export type GossipComponents = Parameters<ReturnType<typeof gossipsub>>[0];
 type Registrar = GossipComponents['registrar'];
 type Topology = Parameters<Registrar['register']>[1];
@@ -72,7 +71,7 @@ export class Gossip {
   readonly #reputation: Reputation;
   readonly #packets: Allowances;
   readonly #missing = new Map<NodeId, number>();
-  /** Tells gossipsub which peers come and go. */
+  /** Gossipsub's callbacks for peers that connect and disconnect. */
   #topology: Topology | undefined;
   #service: GossipSub | undefined;
   #sweep: Timer | undefined;
@@ -90,12 +89,12 @@ export class Gossip {
     this.#topics.set(topic, settings);
   }
 
-  /** Gossip flows with the admitted peer of this connection from now on. */
+  /** Starts gossiping with the admitted peer of this connection. */
   attach(connection: Connection): void {
     void this.#topology?.onConnect?.(connection.remotePeer, connection);
   }
 
-  /** A peer is no longer connected. */
+  /** Stops gossiping with a peer that has disconnected. */
   forget(peer: NodeId): void {
     void this.#topology?.onDisconnect?.(peerIdFromString(peer));
   }
@@ -107,11 +106,11 @@ export class Gossip {
       ...shared,
       registrar: this.#registrar(registrar),
     });
-    // It would require libp2p's identify, which tells it of peers. Here `attach` does.
+    // Gossipsub requires libp2p's identify service to discover peers. Here `attach` does that instead.
     return Object.assign(service, { [serviceDependencies]: [] });
   }
 
-  /** Returns the registrar that gossipsub gets. Libp2p's own would tell it of strangers. */
+  /** Returns a registrar for gossipsub. Libp2p's own would also report peers that are not admitted. */
   #registrar(registrar: Registrar): Registrar {
     const own: Partial<Registrar> = {
       handle: (protocol, handler, settings) =>
@@ -155,7 +154,7 @@ export class Gossip {
     });
   }
 
-  /** Reads on when a tenth of a second's allowance is there. */
+  /** Pauses the stream until the allowance has refilled enough for a tenth of a second of packets. */
   #rest(stream: Stream, allowance: Allowance): void {
     stream.pause();
     this.#port.clock.after(allowance.waitFor(packetsPerSecond / 10), () => {
@@ -219,7 +218,7 @@ export class Gossip {
     if (service === undefined) return;
     const isGossip = ({ direction, protocol }: Stream): boolean =>
       direction === 'outbound' && service.protocols.includes(protocol);
-    // Not the subscribers of a topic: some nodes have none.
+    // Check all peers, not a topic's subscribers, because some nodes subscribe to no topic.
     const known = new Set(service.getPeers().map((peer) => peer.toString()));
     const missing = new Map<NodeId, number>();
     const { sessions } = this.#port;

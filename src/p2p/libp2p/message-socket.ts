@@ -1,4 +1,4 @@
-/** A stream of bytes over something that carries messages, such as a WebSocket. A connection uses it as it uses a TCP socket. */
+/** A byte stream over a message transport, such as a WebSocket. A connection uses it like a TCP socket. */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 
@@ -10,9 +10,9 @@ export interface MessageCarrier {
   send(message: Uint8Array, sent: (error?: Error | null) => void): void;
   pause(): void;
   resume(): void;
-  /** Ends after all that was sent, and calls `ended` then. */
+  /** Closes after sending the pending messages, and then calls `ended`. */
   end(ended: () => void): void;
-  /** Ends at once. */
+  /** Closes immediately. */
   cut(): void;
 }
 
@@ -20,21 +20,21 @@ export class MessageSocket extends Duplex {
   readonly #carrier: MessageCarrier;
   #received = 0;
   bytesWritten = 0;
-  /** The TCP socket that carries it, when there is one. */
+  /** The underlying TCP socket, if any. */
   below: Pick<Socket, 'bytesRead' | 'remoteAddress'> | undefined;
 
   constructor(carrier: MessageCarrier) {
     super({ allowHalfOpen: false });
     this.#carrier = carrier;
-    this.on('error', () => undefined); // The connection on it listens, too, but there may be none yet.
+    this.on('error', () => undefined); // Errors can occur before a connection adds its own listener.
   }
 
-  /** With the part of a message that is not whole yet, as far as that is known. */
+  /** Includes the bytes of a partly received message if the underlying socket is known. */
   get bytesRead(): number {
     return this.below?.bytesRead ?? this.#received;
   }
 
-  /** The host that it leads to, when that is known. */
+  /** The remote host, if known. */
   get remoteAddress(): string | undefined {
     return this.below?.remoteAddress;
   }
@@ -44,7 +44,7 @@ export class MessageSocket extends Duplex {
     if (!this.push(message)) this.#carrier.pause();
   }
 
-  /** No more messages come. */
+  /** Signals that no more messages will arrive. */
   receiveEnd(): void {
     if (!this.destroyed) this.push(null);
   }
@@ -72,7 +72,7 @@ export class MessageSocket extends Duplex {
     done(error);
   }
 
-  // As a TCP socket has them.
+  // Methods that mirror those of a TCP socket.
 
   destroySoon(): void {
     this.end();

@@ -1,8 +1,8 @@
 /**
- * One stream of a Yamux connection (muxer.ts): its two windows, and what has arrived and waits to be read.
+ * One stream of a Yamux connection (muxer.ts): its send and receive windows, and its buffer of unread data.
  *
- * Invariant. What the peer may still send and what waits here are together never more than the window, and what waits
- * takes about as much memory as it has bytes: small pieces are put together.
+ * Invariant. The buffered bytes plus the bytes that the peer may still send never exceed the window.
+ * Small chunks are merged, so the buffer uses about as much memory as it holds data.
  */
 import type { Logger, MessageStreamDirection } from '@libp2p/interface';
 import { AbstractStream, type SendResult } from '@libp2p/utils';
@@ -12,27 +12,26 @@ import type { Allowance } from '../allowance.ts';
 export const frameTypes = { data: 0, window: 1, ping: 2, goAway: 3 } as const;
 export const frameFlags = { open: 1, accept: 2, end: 4, reset: 8 } as const;
 
-/** What a stream starts with, by the specification. */
+/** The initial window of a stream, as the specification defines it. */
 const initialWindowBytes = 262_144;
-/** What a stream gets that has used its first window, as long as the connection has some left. */
+/** The window that a stream grows to under load, if the connection still has a large window available. */
 const largeWindowBytes = 1_048_576;
-/** More pieces than this are put together once they are smaller than … */
+/** Buffered chunks are merged when there are more than this many and their average is below `smallPieceBytes`. */
 const manyPieces = 64;
-/** … this on average. Bytes. */
 const smallPieceBytes = 512;
 
-/** A smaller part of what waits is not sent: a peer that opens its window byte by byte would have each sent for itself. */
+/** The smallest partial write. Otherwise a peer that opens its window byte by byte would cause one frame per byte. */
 const leastPartBytes = 16_384;
 
 /** The muxer, as its streams see it. */
 export interface StreamPort {
   /** When the peer last sent something on any stream; on the muxer's clock. */
   readonly heardAt: number;
-  /** The peer is let in: it may open other streams, as fast as `openings` allows. */
+  /** Marks the peer as admitted. It may now open other streams, at the rate that `openings` allows. */
   letIn(openings: Allowance): void;
-  /** Sends one frame; false when the connection asks to wait. `data` has `length` bytes; a window has none. */
+  /** Sends one frame, and returns false under backpressure. `data` has `length` bytes. A window update has no data. */
   write(type: number, flags: number, stream: number, length: number, data?: Uint8ArrayList): boolean;
-  /** Whether one more stream of the connection may have a large window. */
+  /** Returns whether one more stream of the connection may have a large window. */
   allowsLargeWindow(): boolean;
 }
 
@@ -42,9 +41,9 @@ export class MuxedStream extends AbstractStream {
   /** The flag that the first frame of this side carries. */
   #greeting: number;
   #sendWindow = initialWindowBytes;
-  /** What is to be sent waits for a wider window. */
+  /** Pending data is waiting for a window update. */
   #blocked = false;
-  /** What the peer may still send. */
+  /** The bytes that the peer may still send. */
   #receiveWindow = initialWindowBytes;
   #windowBytes = initialWindowBytes;
   #pieces = 0;
@@ -61,15 +60,15 @@ export class MuxedStream extends AbstractStream {
     return this.#windowBytes > initialWindowBytes;
   }
 
-  /** Has `read` called with what arrives and with what waits, instead of message events. */
+  /** Passes buffered and future data to `read`, instead of dispatching message events. */
   readDirectly(read: (bytes: Uint8Array) => void): void {
     this.#read = read;
     this.dispatchReadBuffer();
   }
 
-  // What the peer sends.
+  // Receiving.
 
-  /** Whether the peer may send a data frame of this length. */
+  /** Returns whether the peer may send a data frame of this length. */
   expects(length: number): boolean {
     return length <= this.#receiveWindow;
   }
@@ -84,7 +83,7 @@ export class MuxedStream extends AbstractStream {
     }
     this.#pieces += 1;
     const isRead = this.readStatus === 'readable' && (this.#read !== undefined || this.listenerCount('message') > 0);
-    // What waits must not keep the buffer alive of which it is a part.
+    // Copy data that will be buffered, so that it does not keep its larger underlying buffer alive.
     this.onData(isRead ? bytes : new Uint8Array(bytes));
     if (this.#pieces > manyPieces && this.#pieces * smallPieceBytes > this.readBuffer.byteLength) this.#joinPieces();
   }
@@ -106,7 +105,7 @@ export class MuxedStream extends AbstractStream {
     this.#reopenWindow();
   }
 
-  /** Once half of the window is used up: an update for each frame would cost as much as the frame. */
+  /** Sends a window update once half the window is used. An update per frame would cost as much as the frame. */
   #reopenWindow(): void {
     let used = this.#windowBytes - this.#receiveWindow - this.readBuffer.byteLength;
     if (used < this.#windowBytes / 2 || this.remoteWriteStatus === 'closed') return;
@@ -118,7 +117,7 @@ export class MuxedStream extends AbstractStream {
     this.#write(frameTypes.window, 0, used);
   }
 
-  /** The peer takes so much more. */
+  /** Handles a window update: the peer accepts `bytes` more. */
   widen(bytes: number): void {
     this.#sendWindow += bytes;
     if (!this.#blocked || this.#sendWindow < Math.min(leastPartBytes, this.writeBuffer.byteLength)) return;
@@ -126,7 +125,7 @@ export class MuxedStream extends AbstractStream {
     this.safeDispatchEvent('drain');
   }
 
-  // What this side sends.
+  // Sending.
 
   sendData(data: Uint8ArrayList): SendResult {
     this.#blocked = this.#sendWindow < Math.min(leastPartBytes, data.byteLength);
@@ -145,7 +144,7 @@ export class MuxedStream extends AbstractStream {
     this.#write(frameTypes.window, frameFlags.reset, 0);
   }
 
-  // Yamux has no frames for these: the peer notices by its window that a stream is not read.
+  // Yamux has no frames for these. The peer's send window runs out when a stream is not read.
   async sendCloseRead(): Promise<void> {}
   sendPause(): void {}
   sendResume(): void {}

@@ -1,12 +1,13 @@
 /**
  * Yamux (github.com/hashicorp/yamux, spec.md) on libp2p's base classes, for peers that may be hostile.
  *
- * Intuition. A frame is a header of 12 bytes and, when it carries data, what follows. No frame is collected: the part that
- * has arrived goes to its stream at once, and only the start of a header is kept.
+ * Intuition. A frame is a 12-byte header, followed by data if it has any. Frames are not reassembled: data is passed
+ * to its stream as it arrives, and only a partial header is buffered.
  *
- * Invariants. Before it is let in a peer has a few streams, of which only its hello is heard, and says little. After that a connection
- * holds `maxStreams` windows each way at most, also when their bytes came in small pieces. A peer that opens streams faster
- * than `streamsPerSecond` waits for them. One that breaks the rules, or sends a flood of frames that change nothing, loses the connection.
+ * Invariants. A peer that is not admitted (a stranger) may open only a few streams, use only the hello protocol, and
+ * send only a little data. After admission, a connection buffers at most `maxStreams` windows in each direction, even
+ * if the data arrives in small chunks. Streams opened faster than `streamsPerSecond` (sessions.ts) are delayed.
+ * A peer that violates the protocol, or floods it with frames that have no effect, is disconnected.
  */
 import type { MessageStream, Stream, StreamMuxerFactory } from '@libp2p/interface';
 import { AbstractStreamMuxer } from '@libp2p/utils';
@@ -23,23 +24,23 @@ const headerBytes = 12;
 const maxStreams = 128;
 /** Streams with a large window: 8 MiB together. */
 const maxLargeWindows = 8;
-/** Streams of a peer that is not let in: one is for its hello, and libp2p's own services may have opened others before. */
+/** Streams that a stranger may open. One is for its hello, and libp2p's own services may have opened others first. */
 const maxStrangerStreams = 4;
-/** All that a peer may send before it is let in. Bytes; a hello has about 200. */
+/** The total bytes that a stranger may send. A hello has about 200. */
 const maxStrangerBytes = 16_384;
-/** In how many pieces they may arrive. Each costs time to decrypt; a hello comes in about ten. */
+/** The most chunks that those bytes may arrive in. Each takes time to decrypt. A hello arrives in about ten. */
 const maxStrangerPieces = 256;
-/** Frames that change nothing: pings, empty ones, resets, those for streams that are over. */
+/** The rate limit for frames that have no effect: pings, empty frames, resets, and frames for closed streams. */
 const idleFramesPerSecond = 1_000;
-/** As many may be under way when a stream is reset: a large window full of small ones. */
+/** This many may be in flight when a stream is reset: a large window full of small frames. */
 const idleFrameBurst = 20_000;
 
-/** The peer sent what no honest one does. Ends the connection. */
+/** The peer sent input that no honest peer would send. Throwing this ends the connection. */
 export class MuxerViolation extends Error {}
 
 export interface MuxerSettings {
   readonly clock: Clock;
-  /** The protocols that a peer may open streams of: those for a stranger, or all. */
+  /** Returns the protocols that a peer may open streams for. A stranger gets a restricted list. */
   protocols(isStranger: boolean): readonly string[];
 }
 
@@ -47,7 +48,7 @@ export function hardenedYamux(settings: MuxerSettings): () => StreamMuxerFactory
   return () => ({ protocol, createStreamMuxer: (connection) => new Muxer(connection, settings) });
 }
 
-/** Returns the stream as the kind that it is: this network has no other. */
+/** Narrows a stream to `MuxedStream`, the only kind that this network creates. */
 export function asMuxed(stream: Stream): MuxedStream {
   if (stream instanceof MuxedStream) return stream;
   throw new Error('unreachable: connections have no other muxer');
@@ -58,18 +59,18 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   readonly #clock: Clock;
   readonly #isDialler: boolean;
   readonly #byNumber = new Map<number, MuxedStream>();
-  /** Streams of the peer whose protocol it has not said yet. */
+  /** Inbound streams whose protocol has not been negotiated yet. */
   readonly #choices = new Map<MuxedStream, ProtocolChoice>();
   readonly #idle: Allowance;
   heardAt: number;
   #next: number;
-  /** Undefined until the peer is let in. */
+  /** Undefined until the peer is admitted. */
   #openings: Allowance | undefined;
   #strangerBytes = 0;
   #strangerPieces = 0;
   /** The start of a header whose rest has not arrived. */
   #head = new Uint8Array(0);
-  /** The data frame being received: whose it is, what it lacks, and what it says of the stream when it is whole. */
+  /** The data frame being received: its stream, its missing bytes, and the flags to apply when it is complete. */
   #target: MuxedStream | undefined;
   #missing = 0;
   #flags = 0;
@@ -200,7 +201,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     this.#choices.set(this.#add(number, 'inbound'), new ProtocolChoice());
   }
 
-  /** Tells libp2p of a stream that the peer opened, once it is its turn; what it says meanwhile waits in its window. */
+  /** Passes an inbound stream to libp2p once the rate limit allows. Until then its data is buffered in its window. */
   #announce(stream: MuxedStream): void {
     if (this.status !== 'open' || stream.status !== 'open') return;
     const openings = this.#openings;

@@ -1,16 +1,17 @@
 /**
- * The optional pre-shared key of a mesh (libp2p specs, pnet/Private-Networks-PSK-V1-Spec.md), and the recognition of a wrong key.
+ * The optional pre-shared key of a mesh (libp2p specs, pnet/Private-Networks-PSK-V1-Spec.md), and the detection of
+ * a wrong key.
  *
- * `@libp2p/pnet` is not used: the memory of its cipher grows with each message once one was larger than 640 KB, or once there
- * were 5,000 connections, until the process ends.
+ * `@libp2p/pnet` is not used because its cipher leaks memory with every message, after one message above 640 KB
+ * or after 5,000 connections.
  *
- * Pnet only exchanges two nonces and then encrypts; with another key the other side reads garbage, and
- * nothing says so before a time-out. But the first bytes of every libp2p connection are known: the header
- * of multistream-select, in both directions. So a node that reads anything else first knows at once:
- * - it has a key, and the decrypted start is not a header: the peer has another key;
- * - it has a key, and the plain start is a header: the peer has none;
- * - it has none, and the start is not a header but 24 other bytes: that is a nonce, the peer has a key.
- * What travels is plain libp2p; only the diagnosis is added.
+ * Pnet only exchanges two nonces and then encrypts. With a different key the other side reads garbage, and fails only
+ * with a timeout. But every libp2p connection starts with the multistream-select header, in both directions.
+ * So a node that reads anything else can diagnose the mismatch immediately:
+ * - It has a key, and the decrypted start is not the header: the peer has a different key.
+ * - It has a key, and the raw start is the header: the peer has no key.
+ * - It has no key, and the start is 24 bytes other than the header: that is a nonce, so the peer has a key.
+ * The wire format is standard libp2p. Only the diagnosis is added.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import type { ConnectionProtector } from '@libp2p/interface';
@@ -30,7 +31,7 @@ const blockBytes = 64;
 const maxCipherBytes = blockBytes * (2 ** 32 - 2);
 const nothing: Uint8Array = new Uint8Array(0);
 
-/** True when `bytes` start as the header does, as far as they go; undefined when there are none. */
+/** Returns whether `bytes` match the start of the header, as far as they go. Returns undefined if they are empty. */
 export function startsLikeHeader(bytes: Uint8Array): boolean | undefined {
   if (bytes.length === 0) return undefined;
   const length = Math.min(bytes.length, multistreamHeader.length);
@@ -48,13 +49,13 @@ export function checkNetworkKey(networkKey: string): void {
   );
 }
 
-/** Returns what the hello of a node with the key says to one other node. That one can do nothing with it: the connection shows who says it. */
+/** Returns the key proof for the hello from one node to another. It is bound to both ids, so it cannot be reused. */
 export function keyProof(networkKey: string, from: NodeId, to: NodeId): Uint8Array {
   const hmac = createHmac('sha256', Buffer.from(networkKey, 'hex'));
   return new Uint8Array(hmac.update(`quorate hello\0${from}\0${to}`).digest());
 }
 
-/** Returns libp2p's protector of connections. It ends a connection, and notes why, when the peer has another key. */
+/** Returns a libp2p connection protector. If the peer has a different key, it sets `wrongKey` and aborts. */
 export function protectorOf(networkKey: string): () => ConnectionProtector {
   const key = Buffer.from(networkKey, 'hex');
   return () => ({
@@ -78,7 +79,7 @@ export function protectorOf(networkKey: string): () => ConnectionProtector {
 
 type Transform = (data: Uint8Array) => Uint8Array;
 
-/** Encrypts or decrypts a stream of bytes: each call goes on where the one before ended. */
+/** Returns a function that encrypts or decrypts a byte stream. Each call continues where the previous one ended. */
 function xSalsa20(connection: SocketConnection, key: Uint8Array, nonce: Uint8Array): Transform {
   let position = 0;
   return (data) => {
@@ -95,7 +96,7 @@ function xSalsa20(connection: SocketConnection, key: Uint8Array, nonce: Uint8Arr
   };
 }
 
-/** Decrypts, and ends the connection when its first bytes are not those of a peer with the same key. */
+/** Wraps `decrypt` so that it aborts the connection if the first bytes do not come from a peer with the same key. */
 function checkingStart(connection: SocketConnection, decrypt: Transform): Transform {
   const judge = connection.direction === 'inbound' ? judgeEncryption() : () => true;
   let start = nothing;

@@ -36,29 +36,29 @@ import { knock } from './transport.ts';
 
 export interface Libp2pNetworkOptions {
   readonly identity: Identity;
-  /** Nodes of different meshes never talk. 1 to 128 characters. */
+  /** Nodes of different meshes refuse each other. 1 to 128 characters. */
   readonly meshName: string;
-  /** Version of the quorate package, told to peers for their error messages. */
+  /** The version of the quorate package, sent to peers for their error messages. */
   readonly version: string;
-  /** The node's start counter: strictly rising over its restarts (`nextEpoch`). */
+  /** The node's start counter, which strictly increases across restarts (`nextEpoch`). */
   readonly epoch: number;
   /** Pre-shared key of the mesh, 64 hexadecimal digits. Default: none. */
   readonly networkKey?: string;
-  /** The only peers let in. Default: all. */
+  /** The only peers to admit. Default: all. */
   readonly allow?: readonly NodeId[];
   readonly wireVersions?: { readonly min: number; readonly max: number };
-  /** Peers connected at a time. Default 1,024: about 0.3 MB each. */
+  /** The most peers connected at a time. Default 1,024. Each uses about 0.3 MB. */
   readonly maxConnections?: number;
   readonly clock?: Clock;
   /** Multiaddrs to listen on, `/ip4/127.0.0.1/tcp/0` for any free port. Empty: dials only. */
   readonly listen: readonly string[];
-  /** Multiaddrs told to others instead of the ones listened on, for nodes behind NAT. Default: those. */
+  /** Multiaddrs to announce to other nodes, for a node behind NAT. Default: the listen addresses. */
   readonly announce?: readonly string[];
   /** Whether members can reach others through this node. Default: when it listens. */
   readonly relay?: boolean;
-  /** Gets what libp2p counts. */
+  /** Receives libp2p's metrics. */
   readonly meter?: Meter | undefined;
-  /** Exceptions of listeners, handlers and validators, which are caught here. */
+  /** Receives the exceptions that listeners, handlers and validators throw. */
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -136,7 +136,7 @@ export class Libp2pNetwork implements Network {
     });
   }
 
-  /** Bytes on the sockets: with everything that encryption, framing and libp2p itself add. */
+  /** Bytes on the sockets, including the overhead of encryption, framing and libp2p itself. */
   get counters(): Readonly<NetworkCounters> {
     return { bytesSent: this.#ledger.total('bytesWritten'), bytesReceived: this.#ledger.total('bytesRead') };
   }
@@ -149,7 +149,7 @@ export class Libp2pNetwork implements Network {
     return this.#events.on(type, listener);
   }
 
-  // Life.
+  // Lifecycle.
 
   async start(): Promise<void> {
     if (this.#state !== 'new') throw startedBefore();
@@ -196,7 +196,7 @@ export class Libp2pNetwork implements Network {
     await this.#node?.libp2p.stop();
   }
 
-  /** Ends at once, as the death of the process would: every connection ends, and no goodbye is said. */
+  /** Stops immediately, as if the process had died. Every connection ends without a `bye`. */
   async abort(): Promise<void> {
     this.#state = 'stopped';
     this.#gossip.stop();
@@ -255,7 +255,7 @@ export class Libp2pNetwork implements Network {
   ban(peer: NodeId, forMs: number, reason: string): void {
     this.#bans.add(peer, forMs);
     this.#events.emit('refused', { peer, reason: `banned: ${reason}` });
-    // No goodbye: until it is said, the peer could go on with what it is banned for.
+    // Abort without `bye`. During a graceful close, the peer could continue what it was banned for.
     for (const session of this.#sessions.ofPeer(peer)) session.abort(`banned: ${reason}`);
   }
 
@@ -298,14 +298,17 @@ export class Libp2pNetwork implements Network {
         try {
           return await this.#streams.open(session, protocol, signal);
         } catch (error) {
-          // That a connection was ending says nothing of another one.
+          // If this connection was closing, try another one.
           if (session.isUsable || signal?.aborted === true) throw error;
         }
       }
     }
   }
 
-  /** Waits for the end of a connection: until then the peer counts as connected, and would not be dialled. Throws when there is none. */
+  /**
+   * Waits for a closing connection to end. Until then the peer counts as connected and would not be redialled.
+   * Throws if there is no such connection.
+   */
   async #untilGone(peer: NodeId, signal: AbortSignal | undefined): Promise<void> {
     const ending = this.#sessions.ofPeer(peer).find(({ admission }) => admission.admitted);
     if (ending === undefined) throw notConnected(peer);
@@ -333,7 +336,7 @@ export class Libp2pNetwork implements Network {
   #onInboundFailure(error: unknown, connection: SocketConnection | undefined): void {
     if (this.#state !== 'started') return;
     if (this.#dialer.metOwnKey(error)) return;
-    // Somebody has looked whether a process listens here.
+    // A connection that sent nothing only checked whether a process listens here.
     if (connection?.base.bytesRead === 0) return;
     this.#events.emit('refused', {
       reason: inboundFailure(error, connection, this.#options.networkKey !== undefined),
@@ -341,7 +344,7 @@ export class Libp2pNetwork implements Network {
     });
   }
 
-  /** The connection is secured. */
+  /** Starts admission on a connection that has been secured. */
   #onOpen(connection: Connection): void {
     const session = this.#sessions.add(connection);
     if (session.outbound) void this.#openHello(session);
@@ -352,7 +355,7 @@ export class Libp2pNetwork implements Network {
     this.#sessions.remove(connection);
     const { remotePeer } = connection;
     if (this.#sessions.ofPeer(remotePeer.toString() as NodeId).length > 0) return;
-    // Libp2p keeps which protocols each peer spoke. Nothing reads that here, and new identities would fill the memory.
+    // Libp2p stores each peer's protocols. Nothing here reads them, and new identities would exhaust memory.
     const forgotten = this.#node?.libp2p.peerStore.delete(remotePeer);
     forgotten?.catch((error: unknown) => this.#reportError(error, 'forgetting a peer'));
   }
@@ -401,7 +404,7 @@ export class Libp2pNetwork implements Network {
           this.#gossip.forget(peer);
           events.emit('peer:disconnected', { peer, graceful });
         }
-        // Gossip may have flowed over the lost connection; it goes on over another one.
+        // Gossip may have used the lost connection, so move it to another one.
         const other = this.#sessions.live(peer);
         if (other !== undefined) this.#gossip.attach(other.connection);
         this.#relays.update(session);
@@ -447,7 +450,7 @@ export class Libp2pNetwork implements Network {
     try {
       this.#options.onError(error, where);
     } catch {
-      // The reporter itself broke; an exception here would end the process from inside libp2p.
+      // The error handler itself threw. An exception here would crash the process from inside libp2p.
     }
   }
 }

@@ -1,4 +1,4 @@
-/** The libp2p node under a network: which modules, with which settings, and why. */
+/** Creates the libp2p node of a network: its modules and settings, with the reason for each. */
 import { privateKeyFromRaw } from '@libp2p/crypto/keys';
 import type { GossipSub } from '@libp2p/gossipsub';
 import type { Connection, ConnectionProtector, Libp2p, Logger, PeerId } from '@libp2p/interface';
@@ -32,11 +32,11 @@ export interface NodeSettings {
 export interface Node {
   readonly libp2p: Libp2p;
   readonly gossipsub: GossipSub;
-  /** Where others can dial this node itself: what is to be announced, or where it listens now. */
+  /** Returns the addresses for dialling this node directly: the announced ones, or else its current listen addresses. */
   addresses(): string[];
-  /** Listens. Throws `PORT_IN_USE`, and `INVALID_OPTIONS` for an address that is not of this machine. */
+  /** Starts listening. Throws `PORT_IN_USE`, or `INVALID_OPTIONS` for an address that this machine does not have. */
   start(): Promise<void>;
-  /** Dials past libp2p's queue, which would answer with a connection that there is. */
+  /** Dials directly, bypassing libp2p's dial queue, which would return an existing connection. */
   dial(address: Multiaddr, signal: AbortSignal): Promise<Connection>;
   /** Takes a connection that came through a relay. */
   accept(socket: ByteSocket, remoteAddr: Multiaddr): void;
@@ -44,7 +44,7 @@ export interface Node {
 
 /** How long securing an inbound connection may take. Generous: a hundred nodes may be starting on this machine. */
 const upgradeTimeoutMs = 10_000;
-/** How long a stalled opener of a stream may take to say which protocol it wants. */
+/** How long the opener of a stream may take to name its protocol. */
 const negotiationTimeoutMs = 10_000;
 
 export async function createNode(settings: NodeSettings): Promise<Node> {
@@ -67,7 +67,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
     connectionEncrypters: encryptions(identity, clock),
     streamMuxers: [hardenedYamux({ clock, protocols })],
     connectionGater: { denyInboundEncryptedConnection: (peer) => settings.isBanned(peer) },
-    // A ping per connection and 10 s, on a stream of its own each time: our detector probes anyway.
+    // The monitor would ping each connection every 10 s on a new stream. The failure detector already probes.
     connectionMonitor: { enabled: false },
     connectionManager: {
       // All of these are decided by the network (network.ts), which knows the admitted peers.
@@ -86,7 +86,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
   return {
     libp2p,
     gossipsub: libp2p.services.gossipsub,
-    // `libp2p.getMultiaddrs` leaves out public addresses until a service that is not used here has had them dialled from outside.
+    // `libp2p.getMultiaddrs` omits public addresses until they are verified from outside, by a service not used here.
     addresses: () => {
       const addresses = announced.length > 0 ? announced : transport.listeningOn;
       return [...new Set(addresses.map((address) => `${withoutPeer(address)}/p2p/${identity.id}`))];
@@ -108,7 +108,7 @@ function listenError(listen: readonly string[], cause: unknown): QuorateError {
   const addresses = listen.join(', ');
   if (/EADDRINUSE/.test(message)) {
     const text = `Cannot listen on ${addresses}: the port is in use by another process. Stop that process, or choose another port; /tcp/0 takes any free one.`;
-    return new QuorateError('PORT_IN_USE', text, { listen }); // Libp2p's own error speaks of its settings.
+    return new QuorateError('PORT_IN_USE', text, { listen }); // No cause: it refers to libp2p's settings.
   }
   const text = `Cannot listen on ${addresses}. The addresses must be multiaddrs of this machine, such as /ip4/0.0.0.0/tcp/4001.`;
   return new QuorateError('INVALID_OPTIONS', text, { listen }, { cause });

@@ -1,12 +1,15 @@
-/** The frames of Noise, as they arrive: two bytes of length, then so many encrypted ones. */
+/** Checks incoming Noise frames. Each has a two-byte length, followed by that many encrypted bytes. */
 import type { ConnectionEncrypter } from '@libp2p/interface';
 import { SocketConnection } from './connection.ts';
 import { encrypterOf } from './encrypters.ts';
 
-/** What the encryption adds to each frame. A frame of this length has nothing inside. */
+/** The overhead that encryption adds to each frame. A frame of this length is empty. */
 const tagBytes = 16;
 
-/** Returns what tells, of all bytes in order, whether an honest peer may have sent them. Empty frames cost time to read, and only an attacker sends them. */
+/**
+ * Returns a function that takes the incoming bytes in order, and returns false when it finds an empty frame.
+ * Empty frames cost time to read, and only an attacker sends them.
+ */
 export function judgeNoiseFrames(): (bytes: Uint8Array) => boolean {
   let missing = 0;
   let high: number | undefined;

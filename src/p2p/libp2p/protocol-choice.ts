@@ -1,17 +1,17 @@
 /**
- * The listener's side of multistream-select: the opener names protocols, one after the other, until one is known here. Pure.
+ * The listener's side of multistream-select, without I/O. The opener proposes protocols until it names a supported one.
  *
- * libp2p's own reads as many names as it is sent, each with a dozen promises, in one turn of the event loop: 60 kB of empty
- * ones hold a node up for three seconds. An honest opener names one, or the few versions of one.
+ * libp2p's implementation reads any number of names in one turn of the event loop, with a dozen promises each. So 60 kB
+ * of empty names block a node for three seconds. An honest opener proposes one protocol, or a few versions of it.
  */
 const header = lineOf('/multistream/1.0.0');
 const unknown = lineOf('na');
 const encryptions = ['/tls/1.0.0', '/noise'];
 const maxNames = 4;
-/** Of one line, with its length and end. */
+/** The longest line, including its length prefix and newline. */
 const maxLineBytes = 127;
 
-/** Its length, the text, and the end of the line. */
+/** Encodes a line: its length, the text, and a newline. */
 function lineOf(text: string): Buffer {
   return Buffer.concat([Buffer.of(text.length + 1), Buffer.from(`${text}\n`)]);
 }
@@ -19,9 +19,9 @@ function lineOf(text: string): Buffer {
 export interface Heard {
   /** To be sent to the opener. */
   readonly answer: Uint8Array;
-  /** What was chosen; undefined while nothing is. */
+  /** The chosen protocol, or undefined if none has been chosen yet. */
   readonly protocol: string | undefined;
-  /** What came after the choice. */
+  /** The bytes that followed the chosen protocol. */
   readonly rest: Uint8Array;
 }
 
@@ -30,7 +30,7 @@ export class ProtocolChoice {
   #names = 0;
   #greeted = false;
 
-  /** Undefined when the opener says what none would. */
+  /** Consumes the opener's next bytes. Returns undefined if no honest opener would send them. */
   hear(bytes: Uint8Array, known: readonly string[]): Heard | undefined {
     const answers: Uint8Array[] = [];
     this.#bytes = Buffer.concat([this.#bytes, bytes]);
@@ -53,7 +53,7 @@ export class ProtocolChoice {
     return { answer: Buffer.concat(answers), protocol: undefined, rest: new Uint8Array(0) };
   }
 
-  /** The next whole line. */
+  /** Removes and returns the next complete line. */
   #take(): Buffer | undefined {
     const length = 1 + (this.#bytes[0] ?? 0);
     if (length === 1 || length > maxLineBytes || this.#bytes.length < length) return undefined;
@@ -64,8 +64,8 @@ export class ProtocolChoice {
 }
 
 /**
- * Judges what libp2p itself is to read: how a peer asks for the encryption of its connection. True once it has named one, false
- * when it says what no honest peer does, undefined before either.
+ * Returns a function that checks a peer's encryption negotiation, which libp2p itself reads. That function returns true
+ * once the peer names a supported encryption, false for input that no honest peer sends, and undefined until then.
  */
 export function judgeEncryption(): (bytes: Uint8Array) => boolean | undefined {
   const choice = new ProtocolChoice();

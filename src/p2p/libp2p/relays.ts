@@ -1,12 +1,15 @@
 /**
- * Connections to nodes that cannot be dialled: behind a NAT, on a laptop, in a browser. A member that both ends are connected with passes
- * the bytes on. They are a connection of their own, encrypted from end to end, so the member learns nothing, and all above works as ever.
+ * Connections to nodes that cannot be dialled: behind a NAT, on a laptop, or in a browser. A member that is connected
+ * to both ends forwards the bytes. They form a separate connection with end-to-end encryption, so the relay cannot
+ * read them and the layers above need no changes.
  *
- * Intuition. Every node that listens is a relay for the members that dialled it, unless its owner says no. Nothing is reserved: the connection with the
- * relay is all that it takes. A node that has dialled into a wider network than the one where it can be dialled itself chooses two relays there, and
- * announces them among its addresses. When one is lost, it chooses another.
+ * Intuition. Every listening node is a relay for the members that dialled it, unless its operator disables that.
+ * There are no reservations: a connection to the relay is enough. A node may dial into a wider network than the one in
+ * which it can be dialled. It then chooses two relays there and announces them among its addresses. If it loses one,
+ * it chooses another.
  *
- * A node that can be dialled says where, when it asks for a connection. Then the other end dials it, and the relay is not needed.
+ * A node that can be dialled includes its addresses when it requests a connection. The target then dials it directly,
+ * and the relay is not needed.
  */
 import { tryGetNetConfig } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
@@ -26,58 +29,64 @@ import { MessageSocket } from './message-socket.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
-/** From a node to the relay, and from the relay to the other node. */
+/** `relayProtocol` runs from the requesting node to the relay, and `visitProtocol` from the relay to the target. */
 const relayProtocol = '/quorate/relay/1';
 const visitProtocol = '/quorate/visit/1';
-/** Connections through one relay, each way. All of them are streams of the connection with it. */
+/** The most connections through one relay in each direction. Each is a stream of the connection to the relay. */
 const maxRelayed = 32;
 const limits = { maxFrameBytes: 65_536, maxInboundPerPeer: maxRelayed };
-/** How many a node has, so that it can be reached while it replaces one. */
+/** A node keeps two relays, so that it stays reachable while it replaces one. */
 const wantedRelays = 2;
-/** Addresses that the other end may dial instead. */
+/** The most addresses in a request that the target may dial directly. */
 const maxAddresses = 2;
-/** How long the other end tries, while this one waits. Several round trips around the world. */
+/** The timeout for dialling an address from a request, while the requester waits. Several global round trips. */
 const returnMs = 1_500;
 const passMs = 5_000;
-/** Dials that one member may have this node do for others, on average and at once. It chooses where they go. */
+/** The rate and burst of dials that one member can trigger here. They are limited because it chooses the targets. */
 const dialsPerSecond = 1;
 const dialBurst = 64;
-/** A name costs as many dials as this: few look-ups without an answer occupy those of the whole process. */
+/** A DNS name costs this many dials, because a few unanswered lookups block all lookups of the process. */
 const nameCost = 8;
-/** Visits that one member may send that is no relay of this node: it may dial this node for a page in a browser, but has few of them. */
+/** The rate limit for visits from a member that is not this node's relay. It may forward a few for browser pages. */
 const visitsPerSecond = 5;
 const visitBurst = 64;
 
 const addresses = v.pipe(v.array(v.pipe(v.string(), v.maxLength(256))), v.maxLength(maxAddresses));
 const headShape = v.tuple([v.custom<NodeId>(isNodeId), addresses, v.optional(addresses, [])]);
-/** The first frame: who is to be reached, or who comes; where the one who asks can be dialled; and where the relay can dial the one to be reached. */
+/**
+ * The first frame. It has the id of the target (for the relay) or of the visitor (for the target), the requester's
+ * addresses, and addresses at which the relay can dial the target.
+ */
 type Head = v.InferOutput<typeof headShape>;
 
 export interface RelaysPort extends Pick<Network, 'self' | 'open' | 'handle'> {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly sessions: Sessions;
-  /** Whether this node passes on what others send. */
+  /** Whether this node forwards connections for other nodes. */
   readonly isRelay: boolean;
-  /** Where this node itself can be dialled. */
+  /** Returns the addresses at which this node can be dialled directly. */
   ownAddresses(): readonly string[];
-  /** Connects to the node itself. */
+  /** Connects to a node directly. */
   dial(address: string, timeoutMs: number): Promise<NodeId>;
-  /** Somebody comes through a relay. */
+  /** Accepts a connection that arrives through a relay. */
   accept(socket: MessageSocket, remoteAddr: Multiaddr): void;
-  /** This node has other relays now. */
+  /** Called when this node's relays have changed. */
   onChange(): void;
 }
 
 export class Relays {
   readonly #port: RelaysPort;
   #chosen: readonly NodeId[] = [];
-  /** What this node passes on, by who asked and who is reached. One each: who asks anew has lost the first, and nobody takes the places of others. */
+  /**
+   * The channels that this node relays, keyed by requester and target. Each pair has at most one: a new request means
+   * that the old channel is lost, and one requester must not use up the target's limit.
+   */
   readonly #passed = new Map<string, Channel>();
   readonly #dials: Allowances;
   readonly #visits: Allowances;
 
-  /** To be made before the network starts. */
+  /** Must be called before the network starts. */
   constructor(port: RelaysPort) {
     this.#port = port;
     this.#dials = new Allowances(port.clock, dialsPerSecond, dialBurst);
@@ -87,12 +96,12 @@ export class Relays {
       port.handle(relayProtocol, limits, (channel) => begin(channel, (head) => this.#pass(channel, head)));
   }
 
-  /** Where others reach this node through its relays. */
+  /** The addresses at which other nodes reach this node through its relays. */
   get addresses(): readonly string[] {
     return this.#chosen.map((relay) => relayedAddress(relay, this.#port.self));
   }
 
-  /** A connection has come or gone: keeps the relays that are left, and chooses others for those that are not. */
+  /** Updates the chosen relays after a connection has opened or closed. Keeps usable relays, and replaces lost ones. */
   update(changed: Session): void {
     const isMissing = this.#chosen.length < wantedRelays && mayRelay(changed);
     if (!isMissing && !this.#chosen.includes(changed.peer)) return;
@@ -110,7 +119,7 @@ export class Relays {
     this.#port.onChange();
   }
 
-  /** Reaches a node through a relay. Never resolves when that node connects by itself. */
+  /** Connects to a node through a relay. Never resolves if that node dials back directly instead. */
   async connect(address: string, signal: AbortSignal): Promise<MessageSocket> {
     const [relay, node] = [relayOf(address), address.slice(address.lastIndexOf('/') + 1)];
     if (relay === undefined || !isNodeId(node)) throw new Error('it does not name a relay and a node');
@@ -140,7 +149,7 @@ export class Relays {
     }
   }
 
-  /** Those that lead farthest. A node that has relays itself is better reached through one. */
+  /** Returns this node's addresses of the widest scope, or none if it needs relays itself. */
   #addressesToDial(): string[] {
     if (this.#chosen.length > 0) return [];
     const own = this.#port.ownAddresses();
@@ -148,17 +157,17 @@ export class Relays {
     return own.filter((address) => reachOfAddress(address) === farthest).slice(0, maxAddresses);
   }
 
-  /** Whether others reach that node through this one now. */
+  /** Returns whether this node is currently relaying a connection to `node`. */
   isPassing(node: NodeId): boolean {
     return this.#passed.keys().some((pair) => pair.endsWith(` ${node}`));
   }
 
-  /** This node is the relay. */
+  /** Handles a request as the relay. */
   async #pass(channel: Channel, [node, addresses, places]: Head): Promise<ChannelReceiver> {
     const { sessions, clock, open } = this.#port;
     if (!sessions.isConnected(node)) await this.#dial(places, node, channel.peer);
     const session = sessions.live(node);
-    // One relay is enough: the way could go in circles.
+    // Never chain relays, because the route could form a loop.
     if (session === undefined || session.isRelayed) throw notConnected(node);
     const pair = `${channel.peer} ${node}`;
     this.#passed.get(pair)?.abort(new Error('The same node asked anew.'));
@@ -178,24 +187,24 @@ export class Relays {
     }
   }
 
-  /** This node is the one to be reached. */
+  /** Handles a request as the target. */
   async #onVisit(channel: Channel, [visitor, addresses]: Head): Promise<ChannelReceiver> {
     const { peer } = channel;
     if (!this.#chosen.includes(peer) && !this.#visits.of(peer).allows()) throw new Error('too many visits');
     const hosts = addresses.filter((address) => /^\/ip[46]\//.test(address));
-    // The visitor does not know of a connection that there may still be here.
+    // Dial back only if there is no connection. One that still exists here may be unknown to the visitor.
     if (!this.#port.sessions.isConnected(visitor) && (await this.#dial(hosts, visitor, peer))) {
       void channel.close();
       return { onFrame: () => undefined, onClose: () => undefined };
     }
     channel.send(new Uint8Array(0));
     const socket = socketOn(channel);
-    // It reads no sooner than in the next turn, when the receiver is in place.
+    // The connection does not read before the next turn of the event loop, when the receiver is in place.
     this.#port.accept(socket, multiaddr(relayedAddress(peer, visitor)));
     return { onFrame: (frame) => socket.receive(frame), onClose: (error) => end(socket, error) };
   }
 
-  /** Dials a node because `asker` says where it is. True when there is a direct connection now. */
+  /** Dials a node at addresses that `asker` supplied. Returns true if a connection was made. */
   async #dial(addresses: readonly string[], node: NodeId, asker: NodeId): Promise<boolean> {
     const dials = this.#dials.of(asker);
     const own = addresses.filter(
@@ -212,7 +221,7 @@ export function reachOfAddress(address: string): Reach {
   return reachOf(tryGetNetConfig(multiaddr(address))?.host ?? '');
 }
 
-/** Others can dial a relay, since this node did. */
+/** Returns whether the peer can be a relay. This node must have dialled it, which shows that other nodes can too. */
 function mayRelay(session: Session): boolean {
   return session.relays && session.outbound && session.isUsable && !session.isRelayed;
 }
@@ -225,7 +234,7 @@ function encodeHead(head: Head): Uint8Array {
   return encodeValue(head);
 }
 
-/** Reads the first frame of a channel. The others go to what `onHead` makes of it; a failure ends the channel. */
+/** Reads a channel's first frame, and passes the rest to the receiver that `onHead` returns. Aborts on failure. */
 function begin(channel: Channel, onHead: (head: Head) => Promise<ChannelReceiver>): void {
   let receiver: ChannelReceiver | undefined;
   channel.listen({
@@ -253,7 +262,7 @@ function begin(channel: Channel, onHead: (head: Head) => Promise<ChannelReceiver
   });
 }
 
-/** Sends on what comes, no faster than it is taken. */
+/** Returns a receiver that forwards frames from one channel to another, with backpressure. */
 function passing(from: Channel, to: Channel, ended = (): void => undefined): ChannelReceiver {
   return {
     onFrame(frame) {

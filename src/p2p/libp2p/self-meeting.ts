@@ -1,15 +1,15 @@
 /**
- * Whether a dial that was answered with our own identity reached ourselves or another process with our key.
+ * Determines whether a dial answered with this node's own identity reached this node, or another process with its key.
  *
- * libp2p fails both alike. But when it was ourselves, our own listener lost a connection in the handshake too,
- * at the same moment. An address alone would not tell: names and address translation give a node addresses it
- * does not know. A coincidence makes us believe in a self-dial for once; the next dial tells.
+ * libp2p fails both cases with the same error. But in a self-dial, this node's listener also loses a connection during
+ * the handshake, at the same moment. The address is not enough to decide, because DNS and NAT give a node addresses
+ * that it does not know. A coincidence can make one dial look like a self-dial, but the next dial corrects that.
  */
 
 import type { Clock } from '../../clock.ts';
 import { within } from '../../waiting.ts';
 
-/** How long the listener's side may trail the dialler's. Guess: both end with the same handshake. */
+/** How much later than the dialler the listener may fail. An estimate: both fail in the same handshake. */
 const waitMs = 300;
 
 export class SelfMeetings {
@@ -21,7 +21,7 @@ export class SelfMeetings {
     this.#clock = clock;
   }
 
-  /** Resolves true when our listener lost a connection since then, or does so soon. */
+  /** Resolves to true if the listener has lost a connection since `since`, or loses one shortly. */
   async explain(since: number): Promise<boolean> {
     if (this.#lastFailureAt >= since) return true;
     const met = Promise.withResolvers<true>();
@@ -32,7 +32,7 @@ export class SelfMeetings {
     return isMet === true;
   }
 
-  /** Our listener lost a connection within its handshake; true when a dial of ours waits for this explanation. */
+  /** Records that the listener lost a connection in its handshake. Returns true if a dial was waiting for that. */
   inboundFailed(): boolean {
     this.#lastFailureAt = this.#clock.now();
     const waiting = [...this.#waiting];

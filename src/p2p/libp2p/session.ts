@@ -1,5 +1,5 @@
 /**
- * What Quorate knows of one libp2p connection: its conversation on the hello stream, and whether it is
+ * Quorate's state for one libp2p connection: the exchange on its hello stream, and whether it is
  * admitted. Several connections with one peer can exist for a while; `sessions.ts` decides between them.
  */
 
@@ -27,9 +27,9 @@ import { asMuxed, MuxerViolation } from './muxer.ts';
 
 /** How long both hellos and decisions may take. Generous: a hundred nodes may be starting on this machine. */
 const helloTimeoutMs = 10_000;
-/** How long the last words of a connection may take to leave. */
+/** How long a graceful close may take to send its last frames. */
 const farewellMs = 1_000;
-/** An honest peer sends two or three at the start, and later a ping when it sees another connection of this node. Guess. */
+/** An estimate. An honest peer sends two or three frames at the start, and one ping for each rival connection. */
 const framesPerMinute = 60;
 /** How long a rival has to answer a ping. */
 const pingTimeoutMs = 1_000;
@@ -42,11 +42,11 @@ export type SessionOutcome =
 export interface SessionPort {
   readonly clock: Clock;
   readonly mine: Hello;
-  /** Proves the network key of this node, if it has one, from one node to another. */
+  /** Returns the network key proof from one node to another, or undefined if this node has no key. */
   proof(from: NodeId, to: NodeId): Uint8Array | undefined;
   denial(peer: NodeId): string | undefined;
   readonly self: NodeId;
-  /** The streams that the peer may open. */
+  /** Returns the rate limit for streams that the peer opens. */
   openings(peer: NodeId): Allowance;
   rival(session: Session): { readonly rival: Rival; readonly session: Session } | undefined;
   reportError(error: unknown, where: string): void;
@@ -67,7 +67,7 @@ export class Session {
   readonly gone: Promise<void>;
   /** Channels open on it, in both directions. */
   readonly channels = new Set<Libp2pChannel>();
-  /** For the large frames of all of them. */
+  /** The memory budget for the large frames of all those channels. */
   readonly room = new FrameRoom();
   readonly #port: SessionPort;
   readonly #gone = Promise.withResolvers<void>();
@@ -102,7 +102,7 @@ export class Session {
     });
   }
 
-  /** The peer passes on connections of others. */
+  /** The peer relays connections for other nodes. */
   get relays(): boolean {
     return this.admission.theirs?.relays === true;
   }
@@ -125,17 +125,17 @@ export class Session {
     return this.#stream?.muxer.heardAt ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Live, with the peer's hello known, whether decided or not. */
+  /** The connection is open, the peer's hello has arrived, and it has not been refused. */
   get greeted(): boolean {
     return !this.#over && !this.#closing && this.admission.theirs !== undefined && !this.admission.refused;
   }
 
-  /** The connection ended on purpose of one of the two sides. */
+  /** One of the two sides closed the connection intentionally. */
   get graceful(): boolean {
     return this.#byeReceived || this.#closing;
   }
 
-  /** Takes the hello stream: the first one is it, another is a violation. */
+  /** Starts the handshake on the hello stream. A second hello stream is a violation. */
   greetOn(stream: Stream): void {
     if (this.#channel !== undefined || this.#over) {
       stream.abort(new Error('One hello stream is enough.'));
@@ -163,7 +163,7 @@ export class Session {
     this.admission.start();
   }
 
-  /** True when the other end answers within a second, or sends anything else: on a busy connection the answer waits behind all that. */
+  /** Returns true if the peer sends anything within a second. On a busy connection the pong queues behind other data. */
   async ping(): Promise<boolean> {
     if (!this.admitted) return false;
     const askedAt = this.#port.clock.now();
@@ -171,12 +171,12 @@ export class Session {
     this.#pongWaiters.push(pong.resolve);
     this.#send({ type: 'ping' });
     if ((await within(this.#port.clock, pingTimeoutMs, pong.promise)) === true) return true;
-    // Where this process stood still, the timer fires before what has arrived is read.
+    // After a stall of this process, the timer fires before pending input is read.
     await pause(this.#port.clock, 1);
     return this.admitted && this.heardAt > askedAt;
   }
 
-  /** Says goodbye, lets everything queued leave, and closes the connection. */
+  /** Sends `bye`, flushes the queued frames, and closes the connection. */
   async close(): Promise<void> {
     if (!this.#closing && !this.#over) {
       this.#closing = true;
@@ -187,14 +187,14 @@ export class Session {
   }
 
   abort(why: string): void {
-    // Ending the connection ends the hello stream, whose end comes back here: libp2p throws when it is aborted twice.
+    // Aborting the connection closes the hello stream, which calls this method again. libp2p throws on a second abort.
     if (this.#over || this.#aborted) return;
     this.#aborted = true;
     this.#resolveOutcome({ type: 'lost', why });
     this.#cut(new Error(why));
   }
 
-  /** The connection is gone. */
+  /** Records that the connection has closed. */
   onClosed(): void {
     this.#over = true;
     this.#gone.resolve();
@@ -253,9 +253,9 @@ export class Session {
   #send(frame: HelloFrame): void {
     const channel = this.#channel;
     if (channel === undefined || channel.closed) return;
-    // A peer that asks without reading the answers: an honest one never gets near the mark.
+    // The peer sends pings without reading the pongs. An honest peer never gets near the high-water mark.
     if (!channel.send(encodeHelloFrame(frame))) this.abort('it does not read its hello stream');
-    // The peer takes no other stream before it has our word.
+    // Flush now, because the peer accepts no other stream until it has this node's decision.
     channel.flush();
   }
 
@@ -280,7 +280,7 @@ export class Session {
     try {
       this.connection.abort(reason);
     } catch (error) {
-      this.#port.reportError(error, 'ending a connection'); // From a timer it would end the process.
+      this.#port.reportError(error, 'ending a connection'); // Thrown from a timer, it would crash the process.
     }
   }
 }

@@ -1,9 +1,9 @@
 /**
  * All connections of a node, by peer: which are admitted, which of two is kept, and which peers are connected.
  *
- * Two nodes that dial each other at once get two connections. Both ends keep the one that the node with
- * the lower id dialled, so they never drop one each. Where both were admitted already, the lower id closes
- * the other one as soon as no channel lives on it. A connection through a relay gives way to any other.
+ * Two nodes that dial each other at once get two connections. Both ends keep the one that the node with the lower id
+ * dialled, so they never drop different ones. If both are already admitted, the node with the lower id closes the
+ * other as soon as it has no channels. A direct connection is always preferred to a relayed one.
  */
 import type { Connection } from '@libp2p/interface';
 import { sameBytes } from '../../byte-fields.ts';
@@ -12,17 +12,17 @@ import { Allowances } from '../allowance.ts';
 import { duplicate, type Rival } from '../handshake.ts';
 import { Session, type SessionPort } from './session.ts';
 
-/** Streams that one peer may open on average, and at once. Each costs about as much as ten small calls. */
+/** The rate and burst of streams that one peer may open. Each costs about as much as ten small calls. */
 const streamsPerSecond = 500;
 const streamBurst = 1_000;
 /**
- * A peer that has been silent for so long makes room for another when there are too many. Milliseconds. A watched peer is
- * asked every two seconds.
+ * When there are too many peers, one that has been silent for this many milliseconds is evicted for a new one.
+ * A watched peer is probed every two seconds.
  */
 const silentMs = 30_000;
 
 export interface SessionsPort extends Omit<SessionPort, 'rival' | 'openings' | 'onAdmitted'> {
-  /** Peers connected at a time. */
+  /** The most peers connected at a time. */
   readonly maxPeers: number;
   /** `first` when the peer was not connected before. */
   onAdmitted(session: Session, first: boolean): void;
@@ -63,7 +63,7 @@ export class Sessions {
     return [...(this.#byPeer.get(peer) ?? [])];
   }
 
-  /** The connection to use with a peer. */
+  /** Returns the best usable connection to a peer. */
   live(peer: NodeId): Session | undefined {
     let found: Session | undefined;
     for (const session of this.#byPeer.get(peer) ?? []) {
@@ -116,14 +116,14 @@ export class Sessions {
     for (const other of this.ofPeer(session.peer)) if (other !== session) void this.#dropSilent(other);
   }
 
-  /** A peer that connects a second time may have lost the first connection without this side noticing, and channels may still use it. */
+  /** Aborts an older connection if it is dead. A peer that reconnects may have lost it without this side noticing. */
   async #dropSilent(session: Session): Promise<void> {
-    // One of the two may have been busy; but not three times.
+    // Ping three times, because either side may be busy for a moment.
     for (let pings = 0; pings < 3; pings++) if (!session.admitted || (await session.ping())) return;
     session.abort('it does not answer, and its peer connected anew');
   }
 
-  /** The one whose peer has been silent for longest; if none is silent, the newcomer. */
+  /** Returns the session to evict: the one that has been silent for longest, or `newcomer` if none is silent. */
   #leastWanted(newcomer: Session): Session {
     let found = newcomer;
     for (const session of this.#byConnection.values()) {
@@ -132,7 +132,7 @@ export class Sessions {
     return this.#port.clock.now() - found.heardAt >= silentMs ? found : newcomer;
   }
 
-  /** Closes the connections with a peer that a better one has made needless. One of the two nodes does it. */
+  /** Closes unused connections to a peer if there is a better one. Only the node with the lower id does this. */
   closeSpare(peer: NodeId): void {
     const best = this.live(peer);
     if (best === undefined || this.#port.self > peer) return;
@@ -148,7 +148,7 @@ export class Sessions {
       if (other === session || !other.greeted || theirs === undefined || mine === undefined) continue;
       const difference = this.#rank(session) - this.#rank(other);
       const preferred = difference === 0 ? 'neither' : difference > 0 ? 'this' : 'rival';
-      // The other end decides alike, because it sees the same two connections.
+      // The other end makes the same decision, because it sees the same two connections.
       const twin = sameBytes(theirs.instance, mine.instance);
       if (twin && preferred === 'this' && !other.admission.settled) other.admission.refuse(duplicate);
       return { session: other, rival: { instance: theirs.instance, admitted: other.admitted, preferred } };
@@ -156,7 +156,7 @@ export class Sessions {
     return undefined;
   }
 
-  /** Which connections are kept: first those without a relay, then those that the node with the lower id dialled. The same at both ends. */
+  /** Ranks a connection, identically at both ends: direct before relayed, then dialled by the lower id first. */
   #rank(session: Session): number {
     return (session.isRelayed ? 0 : 2) + (session.outbound === this.#port.self < session.peer ? 1 : 0);
   }

@@ -1,4 +1,4 @@
-/** The channels of a node: which protocols it takes, from whom, and how many at a time. */
+/** A node's channels: which protocols it accepts, from which peers, and how many channels at a time. */
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
 import type { Clock } from '../../clock.ts';
 import { asError } from '../../errors.ts';
@@ -24,7 +24,7 @@ interface Handler {
   readonly open: Map<NodeId, number>;
 }
 
-/** A channel whose protocol this node does not handle itself takes frames up to this length. */
+/** The frame limit for a channel whose protocol has no local handler. */
 const defaultMaxFrameBytes = 4_194_304;
 
 export class Streams {
@@ -42,7 +42,7 @@ export class Streams {
   async start(libp2p: Libp2p): Promise<void> {
     for (const [protocol, handler] of this.#handlers) {
       await libp2p.handle(protocol, (stream, connection) => this.#onStream(protocol, handler, stream, connection), {
-        // The limit per peer is ours; this one per connection only bounds what is counted.
+        // `#accept` enforces the limit per peer. This looser limit per connection is only a backstop.
         maxInboundStreams: handler.limits.maxInboundPerPeer * 2 + 8,
         maxOutboundStreams: 1_024,
       });
@@ -64,7 +64,7 @@ export class Streams {
 
   #onStream(protocol: string, handler: Handler, stream: Stream, connection: Connection): void {
     const session = this.#port.sessions.of(connection);
-    // Only an admitted peer can open a stream, but it may have been cut off since.
+    // Only an admitted peer can open a stream, but its connection may have started closing since.
     if (session?.admitted === true) this.#accept(protocol, handler, stream, session);
     else stream.abort(new Error('The connection is ending.'));
   }

@@ -1,10 +1,10 @@
 /**
  * libp2p's TLS (/tls/1.0.0) directly on the socket.
  *
- * libp2p's module puts a stream written in JavaScript between OpenSSL and the socket. Every record crosses
- * it twice, and the bytes it holds are lost when the connection closes. Its certificates begin an hour before
- * they are made, so that a node whose clock is ahead by more could not connect. Here Node's TLS reads and writes
- * the socket itself, or what encrypts with the network key. On the wire both are the same.
+ * libp2p's module puts a JavaScript stream between OpenSSL and the socket. Every record crosses it twice, and the bytes
+ * it holds are lost when the connection closes. Its certificates are valid from one hour before their creation, so a
+ * node whose clock is further ahead cannot connect. Here Node's TLS uses the socket directly, or the network key's
+ * cipher on top of it. The wire format is the same.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { Duplex } from 'node:stream';
@@ -92,7 +92,7 @@ function agreed({ connection, isServer, secureContext, muxers, options: { signal
   });
 }
 
-/** Agrees on a muxer as well, which costs no round trips of its own here. */
+/** Creates the TLS socket. It negotiates the muxer through ALPN, which needs no extra round trip. */
 function wrap(socket: Duplex, isServer: boolean, secureContext: SecureContext, muxers: string[]): TLSSocket {
   if (!isServer) return connect({ socket, secureContext, rejectUnauthorized: false, ALPNProtocols: muxers });
   return new TLSSocket(socket, {
@@ -104,7 +104,7 @@ function wrap(socket: Duplex, isServer: boolean, secureContext: SecureContext, m
   });
 }
 
-/** Certificates are made for all times that a clock may rightly show (`certificate.ts`). */
+/** Explains a rejected certificate. Certificates cover all plausible times, so a date failure means a wrong clock. */
 function whyRefused(certificate: X509Certificate | undefined, now: number): string {
   if (certificate === undefined || nodeOfCertificate(certificate, Date.parse(certificate.validFrom)) === undefined)
     return 'The certificate of the peer does not prove its identity.';

@@ -1,4 +1,4 @@
-/** Quorate's transport for libp2p: dials and listens by TCP, also for WebSockets, and looks at the first bytes of each connection. */
+/** Quorate's libp2p transport. It dials and listens on TCP and WebSockets, and checks each connection's first bytes. */
 import { once } from 'node:events';
 import { connect, createServer, type Server, Socket } from 'node:net';
 import {
@@ -26,15 +26,18 @@ import { multistreamHeader, nonceBytes, startsLikeHeader } from './network-key.t
 import { judgeEncryption } from './protocol-choice.ts';
 import type { WebSocketDoor } from './web-socket.ts';
 
-/** How long a connection that opened in a wrong way may take to end. */
+/** How long a connection may take to close after a network key mismatch. */
 const farewellMs = 1_000;
-/** Connections that wait to be accepted: a burst of nodes that start together must not find the queue full. */
+/** The size of the accept queue. It must hold a burst of nodes that start together. */
 const backlog = 1_024;
 
 export interface TransportHooks {
   readonly ledger: ConnectionLedger;
   readonly keyed: boolean;
-  /** A peer connects. Returns the function to call when the connection is secured or over; throws to refuse it, and calls `lose` to refuse it later. */
+  /**
+   * Called for each inbound connection. Returns a function to call when the connection is secured or has failed.
+   * Throws to refuse the connection now, or calls `lose` to refuse it later.
+   */
   onInbound(remoteAddr: Multiaddr, lose: (reason: Error) => void): () => void;
   /** Reaches a node through a relay. */
   relay(address: Multiaddr, signal: AbortSignal): Promise<ByteSocket>;
@@ -69,12 +72,12 @@ export class SocketTransport implements Transport {
     this.#hooks = hooks;
   }
 
-  /** The addresses it listens on now. On all interfaces they change with the addresses of the host. */
+  /** The current listen addresses. For a wildcard address, they follow the addresses of the host. */
   get listeningOn(): Multiaddr[] {
     return this.#listeners.flatMap((listener) => listener.getAddrs());
   }
 
-  /** TLS for WebSockets is for a proxy to add. */
+  /** Does not accept `/wss`: a proxy must provide TLS for WebSockets. */
   listenFilter = (addresses: Multiaddr[]): Multiaddr[] =>
     addresses.filter((address) => TCP.exactMatch(address) || WebSockets.exactMatch(address));
   dialFilter = (addresses: Multiaddr[]): Multiaddr[] =>
@@ -110,14 +113,14 @@ export class SocketTransport implements Transport {
     const listener = new TcpListener((tcp, door, signal) => {
       const remoteAddr = remoteAddressOf(tcp);
       if (remoteAddr === undefined)
-        tcp.destroy(); // It is over already.
+        tcp.destroy(); // The socket has already closed.
       else void this.accept(tcp, remoteAddr, signal, door && (() => door.enter(tcp)));
     });
     this.#listeners.push(listener);
     return listener;
   }
 
-  /** Takes a connection that a peer has made. `prepare` makes something else of its socket first. */
+  /** Accepts an inbound connection. `prepare` first converts its socket, for example to a WebSocket. */
   async accept(
     base: ByteSocket,
     remoteAddr: Multiaddr,
@@ -146,7 +149,7 @@ export class SocketTransport implements Transport {
   #connection(socket: ByteSocket, direction: 'inbound' | 'outbound', remoteAddr: Multiaddr): SocketConnection {
     const log = this.#components.logger.forComponent('quorate:transport');
     const connection = new SocketConnection(socket, { direction, remoteAddr, log });
-    // The bytes of the others are counted on the connection with the relay.
+    // The bytes of a relayed connection are already counted on the connection to the relay.
     if (!isRelayed(remoteAddr)) this.#hooks.ledger.add(connection);
     const hasKey = this.#hooks.keyed && isTcp(socket);
     if (isTcp(socket)) this.#watchKey(connection, socket);
@@ -162,7 +165,7 @@ export class SocketTransport implements Transport {
       if (!this.#isWrong(connection.first)) return;
       connection.wrongKey = true;
       tcp.off('data', look);
-      // The peer may be waiting for our first bytes; with the header it can tell that we have no key.
+      // The peer may be waiting for this node's first bytes. The header shows it that this node has no key.
       if (!this.#hooks.keyed && connection.direction === 'inbound') tcp.write(multistreamHeader);
       tcp.setTimeout(farewellMs, () => tcp.destroy());
       tcp.end();
@@ -170,14 +173,17 @@ export class SocketTransport implements Transport {
     tcp.on('data', look);
   }
 
-  /** A peer with a key starts with a nonce, which is not a header. A peer without one starts with the header. */
+  /** Returns whether the first bytes show a mismatch. A peer with a key starts with a nonce, any other with the header. */
   #isWrong(first: Uint8Array): boolean {
     const header = startsLikeHeader(first);
     return this.#hooks.keyed ? header === true && first.length >= multistreamHeader.length : header === false;
   }
 }
 
-/** Over TCP a network key encrypts all bytes. Elsewhere only the hello proves it (handshake.ts), since a page in a browser has no such cipher. */
+/**
+ * Returns whether the socket is plain TCP, where a network key encrypts all bytes. On other transports only the hello
+ * proves the key (handshake.ts), because a browser page has no such cipher.
+ */
 function isTcp(socket: ByteSocket): socket is Socket {
   return socket instanceof Socket;
 }
@@ -194,23 +200,23 @@ function isRelayed(address: Multiaddr): boolean {
 export function remoteAddressOf(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): Multiaddr | undefined {
   const { remoteAddress, remotePort } = socket;
   if (remoteAddress === undefined || remotePort === undefined) return undefined;
-  // Node.js adds the interface to an address of the local link (fe80::1%eth0). A multiaddr cannot hold it there.
+  // Node.js appends the interface to a link-local address (fe80::1%eth0). A multiaddr does not allow that suffix.
   return ipPortToMultiaddr(remoteAddress.replace(/%.*/, ''), remotePort);
 }
 
-/** Ends a connection whose peer does not ask for encryption as an honest one does. */
+/** Aborts the connection if the peer's encryption negotiation is not valid. */
 function watchEncryption(connection: SocketConnection): void {
   const judge = judgeEncryption();
   const onData = (chunk: Uint8Array): void => {
     const verdict = judge(chunk);
     if (verdict !== undefined) connection.base.off('data', onData);
-    // A peer that turns out to have a network key is told so instead.
+    // After a network key mismatch, `#watchKey` closes the connection in a way that the peer can diagnose.
     if (verdict === false && !connection.wrongKey) connection.abort(new Error('no encryption asked for'));
   };
   connection.base.on('data', onData);
 }
 
-/** Connects, and hangs up. */
+/** Checks that the address accepts TCP connections, and disconnects immediately. */
 export async function knock(address: Multiaddr, timeoutMs: number): Promise<void> {
   const signal = AbortSignal.timeout(timeoutMs);
   try {
@@ -261,7 +267,7 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
     const { type, host, port } = getNetConfig(address);
     if (isWebSocket(address)) this.#door = new (await import('./web-socket.ts')).WebSocketDoor();
     this.#stopped.signal.throwIfAborted();
-    // Workers of `node:cluster` share a port unless told otherwise, and peers would reach one of them at random.
+    // Workers of `node:cluster` share a port by default, so peers would reach one of them at random.
     this.#server.listen({ host, port: port as number, ipv6Only: type === 'ip6', backlog, exclusive: true });
     await once(this.#server, 'listening');
     this.#server.on('error', (detail) => this.safeDispatchEvent('error', { detail }));
@@ -284,8 +290,8 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
   updateAnnounceAddrs(): void {}
 
   /**
-   * Dispatches no close event: libp2p would note the lost address a second later, by a timer that keeps a stopped
-   * process alive.
+   * Stops listening without dispatching a close event. libp2p would handle that event a second later, with a timer that
+   * keeps a stopped process alive.
    */
   async close(): Promise<void> {
     this.#stopped.abort();

@@ -1,9 +1,9 @@
 /**
- * WebSockets (RFC 6455) as streams of bytes, for pages in a browser and for networks that let nothing else through. Loaded when an address
- * asks for it.
+ * WebSockets (RFC 6455) as byte streams, for browser pages and for networks that block other traffic.
+ * This module is loaded only when an address needs it.
  *
- * `@libp2p/websockets` is not used: its listener takes messages of 100 MiB from strangers, keeps silent connections for ever, and reads
- * faster than its node can work.
+ * `@libp2p/websockets` is not used. Its listener accepts 100 MiB messages from unauthenticated peers, never closes
+ * idle connections, and reads without backpressure.
  */
 import { once } from 'node:events';
 import { createServer, IncomingMessage } from 'node:http';
@@ -16,16 +16,16 @@ import { WebSocket, WebSocketServer } from 'ws';
 import { connectTimeoutMs } from '../network.ts';
 import { MessageSocket } from './message-socket.ts';
 
-/** Of one message. Noise adds a few bytes to each part, and libp2p in a browser may join some. */
+/** The largest message. Noise adds a few bytes to each part, and libp2p in a browser may join several parts. */
 const maxReceivedBytes = 262_144;
-/** In how many fragments a message may come. Nodes send one; a browser or a proxy may split a long message. */
+/** The most fragments per message. Nodes send one, but a browser or a proxy may split a long message. */
 const maxFragments = 64;
-/** In how many pieces a fragment may arrive: as many packets as the longest has on a bad link. */
+/** The most chunks per fragment: the number of packets that the longest fragment needs on a bad link. */
 const maxBufferedChunks = 1_024;
 const settings = { maxPayload: maxReceivedBytes, maxFragments, maxBufferedChunks, perMessageDeflate: false };
-/** What it costs to read a message or a ping, as if it had so many bytes. What an honest peer sends is longer, but for the pings of a proxy. */
+/** The fixed cost of reading a message or a ping, in bytes. Honest messages are longer, except a proxy's pings. */
 const messageCostBytes = 16;
-/** What a peer may cost more than it sends: 64 empty messages. */
+/** How far a peer's cost may exceed the bytes it has sent. This allows 64 empty messages. */
 const maxDebtBytes = 1_024;
 
 /** Connects to `/ws`, or to `/wss` where a proxy speaks TLS. */
@@ -47,7 +47,7 @@ export async function connectWebSocket(address: Multiaddr, signal: AbortSignal):
   }
 }
 
-/** Node.js reads no more HTTP after an upgrade. Otherwise it would parse the thousands of requests that fit in one packet. */
+/** Treats every request as an upgrade, so Node.js stops parsing HTTP. One packet can hold thousands of requests. */
 class LastRequest extends IncomingMessage {
   get upgrade(): boolean {
     return true;
@@ -59,7 +59,7 @@ class LastRequest extends IncomingMessage {
 const noPage =
   'HTTP/1.1 426 Upgrade Required\r\nConnection: close\r\n\r\nA node of Quorate listens here for WebSockets.\n';
 
-/** The server's side of the first exchange, which is HTTP. The TCP sockets come from elsewhere. */
+/** The server side of the WebSocket handshake, on TCP sockets that the transport has accepted. */
 export class WebSocketDoor {
   readonly #webSockets = new WebSocketServer({ ...settings, noServer: true });
   readonly #http = createServer({ IncomingMessage: LastRequest });
@@ -72,7 +72,7 @@ export class WebSocketDoor {
     });
   }
 
-  /** Rejects when the socket closes before it is a WebSocket. */
+  /** Upgrades a TCP socket to a WebSocket. Rejects if the socket closes first. */
   enter(tcp: Socket): Promise<MessageSocket> {
     return new Promise((resolve, reject) => {
       const late = setTimeout(() => tcp.destroy(), connectTimeoutMs);
@@ -108,7 +108,7 @@ function streamOf(webSocket: WebSocket): MessageSocket {
     if (debtBytes > maxDebtBytes) socket.destroy(new Error('The peer sent a flood of empty messages.'));
   };
   webSocket.on('message', (message: Buffer) => {
-    if (socket.destroyed) return; // More may have come with those that ended it.
+    if (socket.destroyed) return; // The same packet may contain further messages.
     charge(message.length);
     socket.receive(message);
   });

@@ -1,4 +1,4 @@
-/** One end of a simulated channel. Frames cost one event each; credit comes back now and then, as the receiver takes them. */
+/** One end of a simulated channel. Each frame is one event. The receiver returns credit in batches as it reads. */
 
 import { asError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -7,15 +7,15 @@ import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import type { Endpoint } from './connection.ts';
 
-/** Bytes under way above which `send` answers false; like the real channel's. */
+/** `send` returns false above this many bytes in flight, as on the real channel. */
 const highWaterBytes = 1_048_576;
-/** Credit comes back in parts of so much, as a stream multiplexer gives it. */
+/** Credit is returned in batches of this size, as a stream multiplexer does. */
 const creditBytes = highWaterBytes / 4;
 
 export class SimulatedChannel implements Channel {
   readonly protocol: string;
   readonly inbound: boolean;
-  /** Told instead of the receiver while there is none: the opening is still under way. */
+  /** Called if the channel ends while it is still opening and has no receiver. */
   onEndBeforeListen: (() => void) | undefined;
   /** Undefined until the other node has accepted the channel. */
   other: SimulatedChannel | undefined;
@@ -27,9 +27,9 @@ export class SimulatedChannel implements Channel {
   #paused = false;
   #delivering = false;
   #bytesUnderWay = 0;
-  /** Of the other end: taken here, and not credited yet. */
+  /** Bytes that were read here and not yet credited to the other end. */
   #taken = 0;
-  /** What `onClose` is to be told, once the frames before it were taken. */
+  /** The result to pass to `onClose` after all earlier frames have been delivered. */
   #end: { readonly error: Error | undefined } | undefined;
   #endTold = false;
 
@@ -152,7 +152,7 @@ export class SimulatedChannel implements Channel {
     this.#endpoint.transmit(() => this.other?.credit(taken));
   }
 
-  /** The other end took that many bytes. */
+  /** Records that the other end has read this many bytes. */
   credit(bytes: number): void {
     this.#bytesUnderWay -= bytes;
     if (this.#bytesUnderWay >= highWaterBytes) return;

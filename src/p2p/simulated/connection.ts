@@ -1,15 +1,15 @@
 /**
- * A simulated connection: two endpoints, and a pipe each way that is reliable and ordered while the
- * connection lives, as TCP is. A partition stalls the pipes, and they flow again with TCP's next attempt, which comes
- * later the longer it lasted. Broadcasts travel beside the ordered frames
- * and may overtake each other, because gossip goes over several hops and streams.
+ * A simulated connection: two endpoints and a pipe in each direction. Like TCP, a pipe is reliable and ordered while
+ * the connection lasts. A partition stalls the pipes until TCP's next retransmission, which backs off as the partition
+ * continues. Broadcasts travel separately from the ordered frames and may be reordered, because gossip uses several
+ * hops and streams.
  */
 import type { NodeId } from '../../node-id.ts';
 import { Admission, type AdmissionPort } from '../admission.ts';
 import type { Hello } from '../handshake.ts';
 import type { ConnectedNode, Medium } from './medium.ts';
 
-/** What a connection knows of the channels on it. */
+/** The part of a channel that its connection uses. */
 interface ConnectionChannel {
   readonly protocol: string;
   readonly inbound: boolean;
@@ -27,9 +27,9 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
   alive = true;
   /** True when the peer announced the close. */
   byeReceived = false;
-  /** True when a firewall between the two has forgotten the connection: nothing passes on it any more, and nobody is told. */
+  /** True if a firewall has lost the connection's state. All traffic is dropped, and neither side is notified. */
   forgotten = false;
-  /** What arrived here; see `Network.progress`. */
+  /** The number of deliveries that have arrived here. See `Network.progress`. */
   arrived = 0;
   pongWaiters: (() => void)[] = [];
   readonly #world: Medium<Node>;
@@ -63,7 +63,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
     const arrival = Math.max(this.#lastArrival, this.#world.now + this.#delay());
     this.#lastArrival = arrival;
     this.#world.schedule(arrival - this.#world.now, undefined, () => {
-      // Nothing overtakes what waits for the next attempt.
+      // Nothing may overtake frames that are waiting for retransmission.
       if (this.#isStalled || this.#world.blocked(this.network, this.other.network)) {
         this.#stall();
         this.#stalledOrdered += 1;
@@ -97,7 +97,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
     if (!this.#isStalled) this.#stalledSince = this.#world.now;
   }
 
-  /** After a partition: what stalled is sent on, with the next attempt. */
+  /** Schedules the retransmission of stalled frames after a partition has ended. */
   release(): void {
     if (!this.#isStalled || this.#world.blocked(this.network, this.other.network)) return;
     const waitMs = nextAttemptAt(this.#stalledSince, this.#world.now) - this.#world.now;
@@ -117,7 +117,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
   }
 }
 
-/** When TCP sends again what it first sent then: after 0.2 s, then twice as long each time, up to two minutes (Linux). */
+/** Returns TCP's next retransmission time. As on Linux, the interval starts at 0.2 s and doubles up to two minutes. */
 function nextAttemptAt(firstAt: number, now: number): number {
   let at = firstAt;
   for (let waitMs = 200; at < now; waitMs = Math.min(120_000, 2 * waitMs)) at += waitMs;

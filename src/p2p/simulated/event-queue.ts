@@ -31,7 +31,7 @@ export class EventQueue {
     return entry;
   }
 
-  /** The next event that was not cancelled. */
+  /** Returns the next event that was not cancelled. */
   peek(): ScheduledEvent | undefined {
     while (this.#heap[0]?.cancelled === true) this.#removeFirst();
     return this.#heap[0];

@@ -1,4 +1,4 @@
-/** Broadcast of one simulated node: flooding over its connections, as gossipsub looks from outside. */
+/** The broadcast of one simulated node. It floods its connections, which approximates gossipsub's visible behaviour. */
 import { hash } from 'node:crypto';
 import type { Clock, Rng } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -17,7 +17,7 @@ interface Topic {
 }
 
 interface Message {
-  /** Of its content. */
+  /** The hash of the content. */
   readonly id: string;
   readonly data: Uint8Array;
 }
@@ -25,7 +25,7 @@ interface Message {
 /** A connected neighbour, and how a message gets to it. */
 export interface Neighbour {
   readonly peer: NodeId;
-  /** Runs `deliver` at the neighbour with its own flood, after so many one-way delays, in no order. */
+  /** Runs `deliver` with the neighbour's `Flood` after `delays` one-way delays, in no particular order. */
   transmit(deliver: (flood: Flood) => void, delays: number): void;
 }
 
@@ -103,7 +103,7 @@ export class Flood {
     }
   }
 
-  /** False when the message was seen before. */
+  /** Marks a message as seen. Returns false if it was seen before. */
   #markSeen(topic: Topic, { id }: Message): boolean {
     const now = this.#port.clock.now();
     for (const [old, at] of topic.seen) {

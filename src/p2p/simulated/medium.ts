@@ -1,22 +1,22 @@
-/** What a connection and a node see of the world they are in; `SimulatedWorld` is the one implementation. */
+/** The interfaces through which connections and nodes use the world. `SimulatedWorld` implements them. */
 import type { Clock, Rng } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { NetworkCounters } from '../network.ts';
 import type { ScheduledEvent } from './event-queue.ts';
 
-/** What an event loop does to its events: run, hold, or drop them. */
+/** The state of a node's event loop, which runs, holds or drops the node's events. */
 export interface SimulatedProcess {
   state: 'running' | 'paused' | 'crashed';
   /** Events that came while it was paused or busy. */
   readonly backlog: (() => void)[];
-  /** True while an event that works off the backlog is scheduled. */
+  /** True while an event is scheduled to process the backlog. */
   workingOff: boolean;
-  /** Virtual milliseconds each event keeps it busy; 0 for a node as fast as it likes. */
+  /** The virtual milliseconds that each event takes. 0 means that events take no time. */
   busyMsPerEvent: number;
   busyUntil: number;
 }
 
-/** What a connection knows of the node at either end. */
+/** The part of a node that a connection uses. */
 export interface ConnectedNode {
   readonly self: NodeId;
   readonly process: SimulatedProcess;
@@ -28,17 +28,17 @@ export interface ConnectedNode {
 export interface Medium<Node> {
   /** Virtual milliseconds since the world began. */
   readonly now: number;
-  /** An event in `delayMs`; with a process given, at that process: held while it is paused, dropped once it crashed. */
+  /** Schedules an event. With `process`, it is held while that process is paused, and dropped if it has crashed. */
   schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): ScheduledEvent;
   /** Runs `fire` at a process now, or when it is awake and free again. */
   runAt(process: SimulatedProcess, fire: () => void): void;
-  /** How long the next frame takes. */
+  /** Returns the delay of the next frame. */
   delay(from: Node, to: Node): number;
   /** True while a partition keeps frames from passing. */
   blocked(from: Node, to: Node): boolean;
 }
 
-/** What a node asks of the world besides. */
+/** The further parts of the world that a node uses. */
 export interface Surroundings<Node> extends Medium<Node> {
   readonly seed: number;
   readonly rng: Rng;
@@ -48,9 +48,9 @@ export interface Surroundings<Node> extends Medium<Node> {
     readonly broadcastReordering: number;
     readonly wallStart: number;
   };
-  /** The network that listens at a host now. */
+  /** Returns the network that is listening at a host now. */
   listenerAt(host: string): Node | undefined;
-  /** The node at a host, running or not; undefined where there is no machine that could answer. */
+  /** Returns the node at a host, running or not. Returns undefined if there is no machine that could answer. */
   machineAt(host: string): Node | undefined;
 }
 
@@ -61,7 +61,7 @@ export interface ClockFaults {
   readonly clockDrift?: number;
 }
 
-/** Returns the clock of a node: the world's time, faster or slower, and a wall clock that is off. */
+/** Returns a node's clock: the world's time with the node's drift and wall clock skew applied. */
 export function nodeClock(world: Surroundings<unknown>, process: SimulatedProcess, options: ClockFaults): Clock {
   const rate = 1 + (options.clockDrift ?? 0);
   const skew = options.wallSkewMs ?? 0;

@@ -196,7 +196,7 @@ export class SimulatedNetwork implements Network {
     });
   }
 
-  /** What fails before a hello can be said. */
+  /** Returns the error of a connection that fails before the hello, if it does. */
   #encryptionProblem(
     target: SimulatedNetwork,
     expected: NodeId | undefined,
@@ -248,7 +248,7 @@ export class SimulatedNetwork implements Network {
     endpoint.admission.start();
   }
 
-  /** A peer that connects a second time may have lost the first connection without this side noticing. */
+  /** Drops an older connection if it is dead. A peer that reconnects may have lost it without this side noticing. */
   async #dropSilent(endpoint: Endpoint): Promise<void> {
     if (!(await this.#probe(endpoint))) this.#lost(endpoint, false);
   }
@@ -319,7 +319,7 @@ export class SimulatedNetwork implements Network {
     this.#lost(endpoint, true);
   }
 
-  /** This side learns that the connection is over. */
+  /** Ends the connection on this side. */
   #lost(endpoint: Endpoint, graceful: boolean): void {
     if (!endpoint.alive) return;
     endpoint.alive = false;
@@ -334,7 +334,7 @@ export class SimulatedNetwork implements Network {
     }
   }
 
-  /** For the world: breaks the connections to the peers that `crosses` names, on this side. */
+  /** Breaks this side of the connections to the peers that `crosses` selects. Called by the world. */
   breakConnections(crosses: (peer: SimulatedNetwork) => boolean): void {
     for (const endpoint of [...this.#endpoints]) {
       if (!crosses(endpoint.other.network)) continue;
@@ -342,7 +342,7 @@ export class SimulatedNetwork implements Network {
     }
   }
 
-  /** For the world: nothing passes any more on the connections there are to the peers that `between` names. */
+  /** Silently drops all further traffic on existing connections to the selected peers. Called by the world. */
   forgetConnections(between: (peer: SimulatedNetwork) => boolean): void {
     for (const endpoint of this.#endpoints) {
       if (!between(endpoint.other.network)) continue;

@@ -11,7 +11,7 @@ interface Handler {
   readonly onChannel: (channel: Channel) => void;
 }
 
-/** A channel whose protocol this node does not handle itself takes frames up to this length. Like the real one. */
+/** The frame limit for a channel whose protocol has no local handler. The same as in the real network. */
 const defaultMaxFrameBytes = 4_194_304;
 
 export class Protocols {
@@ -56,7 +56,7 @@ export class Protocols {
     });
   }
 
-  /** Joins a channel that the peer opens, or says why not. */
+  /** Accepts a channel that the peer opens. Returns the reason if it is refused. */
   #accept(endpoint: Endpoint, theirs: SimulatedChannel, protocol: string): string | undefined {
     const handler = this.#handlers.get(protocol);
     if (handler === undefined) return `it does not speak ${protocol}`;

@@ -4,10 +4,10 @@ import type { NodeId } from '../../node-id.ts';
 import { connectTimeoutMs } from '../network.ts';
 import type { SimulatedProcess, Surroundings } from './medium.ts';
 
-/** When TCP sends its first packet again. */
+/** The delay before TCP retransmits its first packet. */
 const secondAttemptMs = 1_000;
 
-/** Addresses of the simulated network are `/memory/<host>/p2p/<id>`; the id may be left out. */
+/** Parses a simulated address, `/memory/<host>/p2p/<id>`. The id is optional. */
 export function parseAddress(address: string): { host: string; id: NodeId | undefined } {
   const match = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address);
   if (match?.[1] === undefined) {
@@ -21,7 +21,7 @@ export interface Reached<Node> {
   found(target: Node): void;
   /** The machine is there, and nothing listens on it. */
   refused(): void;
-  /** Nothing came back, twice. */
+  /** Neither of the two attempts got a response. */
   silent(): void;
 }
 

@@ -1,13 +1,12 @@
 /**
  * A world of simulated nodes on one virtual clock: the same seed gives the same run, to the last event.
  *
- * Intuition: everything that happens at a node – a frame arriving, a timer firing – is an event in one
- * queue ordered by virtual time. `run` takes the events one by one, and after each lets all promises
- * settle, so asynchronous code under test runs deterministically, and a minute costs
- * milliseconds. Faults are switched by the test while the world stands still.
+ * Intuition: everything that happens at a node, such as a frame arriving or a timer firing, is an event in one queue
+ * ordered by virtual time. `run` takes the events one by one, and lets all promises settle after each. So asynchronous
+ * code runs deterministically, and a virtual minute takes milliseconds. Tests inject faults between events.
  *
  * Invariants. Time never goes back. Events of equal time run in the order they were scheduled. A paused
- * node (SIGSTOP) runs nothing; what reaches it waits, in order. A crashed node (kill -9) never runs again.
+ * node (SIGSTOP) runs nothing, and its events are queued in order. A crashed node (kill -9) never runs again.
  */
 import type { Clock, Rng } from '../../clock.ts';
 import { seededRng } from '../../clock.ts';
@@ -17,7 +16,7 @@ import { EventQueue, type ScheduledEvent } from './event-queue.ts';
 import type { SimulatedProcess, Surroundings } from './medium.ts';
 import { SimulatedNetwork, type SimulatedNetworkOptions } from './network.ts';
 
-/** Uniform between the two, in virtual milliseconds. */
+/** A uniform distribution of delays, in virtual milliseconds. */
 export interface DelayRange {
   readonly minMs: number;
   readonly maxMs: number;
@@ -33,33 +32,33 @@ export interface SimulatedWorldOptions {
   readonly broadcastDuplication?: number;
   /** Chance that a broadcast message is held back by up to 20 delays, so that later ones overtake it. Default 0. */
   readonly broadcastReordering?: number;
-  /** A connection that crosses a partition breaks after this long. Default 15 minutes, as Linux has it. */
+  /** A connection that crosses a partition breaks after this long. Default 15 minutes, as on Linux. */
   readonly partitionBreaksMs?: number;
   /** Wall clock at virtual time 0. Default 2026-01-01. */
   readonly wallStart?: number;
 }
 
 export interface PartitionOptions {
-  /** Which way nothing gets through. Default 'both'. */
+  /** The direction in which traffic is blocked. Default 'both'. */
   readonly direction?: 'both' | 'leftToRight' | 'rightToLeft';
 }
 
 interface PartitionRule {
-  /** By id: a node that starts again is where it was. */
+  /** Nodes are identified by id, so a restarted node stays on its side. */
   readonly left: ReadonlySet<NodeId>;
-  /** Undefined: all nodes that are not on the left, also those made later. */
+  /** Undefined means all nodes that are not on the left, including nodes created later. */
   readonly right: ReadonlySet<NodeId> | undefined;
   readonly direction: 'both' | 'leftToRight' | 'rightToLeft';
 }
 
 const defaultDelay: DelayRange = { minMs: 0.2, maxMs: 2 };
 /**
- * Events after which the real event loop gets a turn, so that a test's own deadline can fire. Between them
- * only promises and ticks settle, which costs a tenth; code that waits for real immediates, timers or
- * threads has no place in a simulation, because it would not run in the same order twice.
+ * The real event loop gets a turn after this many events, so that a test's own deadline can fire. In between, only
+ * promises and ticks run, at a tenth of the cost. Simulated code must not wait for real immediates, timers or threads,
+ * because their order is not repeatable.
  */
 const eventsPerTurn = 256;
-/** The real one, also where a test runner has replaced it by a fake. */
+/** The real `setImmediate`, saved in case a test runner replaces it with a fake. */
 const { setImmediate } = globalThis;
 
 export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
@@ -107,7 +106,7 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
     return this.#networks;
   }
 
-  /** A node in this world. Call it again with the same identity after a crash or stop to restart that node: it keeps its address. */
+  /** Adds a node. To restart a crashed or stopped node at its old address, call this again with the same identity. */
   network(identity: Identity, options: SimulatedNetworkOptions = {}): SimulatedNetwork {
     const before = this.#networks.filter((network) => network.self === identity.id && !network.listening);
     const host = options.host ?? before.at(-1)?.host ?? `node${this.#networks.length + 1}`;
@@ -140,7 +139,7 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
     throw new Error(`Seed ${this.seed}: not reached within ${maxMs} ms of virtual time (now ${this.#now}).`);
   }
 
-  /** Runs until `promise` settles and gives its result; throws with the seed when that takes more than `maxMs`. */
+  /** Runs until `promise` settles, and returns its result. Throws with the seed if that takes more than `maxMs`. */
   async settled<T>(promise: Promise<T>, maxMs = 60_000): Promise<T> {
     let done = false;
     const mark = (): void => {
@@ -165,7 +164,7 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
     return predicate();
   }
 
-  /** An event in `delayMs`; with a process given, at that process: held while it is paused, dropped once it crashed. */
+  /** Schedules an event. With `process`, it is held while that process is paused, and dropped if it has crashed. */
   schedule(delayMs: number, process: SimulatedProcess | undefined, fire: () => void): ScheduledEvent {
     const run = process === undefined ? fire : () => this.runAt(process, fire);
     return this.#events.push(this.#now + Math.max(0, delayMs), run);
@@ -206,8 +205,8 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
   // Faults.
 
   /**
-   * Nothing passes between the two groups, or out of the first when no second is given, until the returned
-   * function or `heal` is called. Connections across stall, and break after `partitionBreaksMs`.
+   * Blocks traffic between the two groups, or between `left` and all other nodes, until the returned function or
+   * `heal` is called. Connections across the partition stall, and break after `partitionBreaksMs`.
    */
   partition(
     left: readonly SimulatedNetwork[],
@@ -247,20 +246,20 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
   }
 
   /**
-   * The connections that there are between the two groups go silent, and no node is told; new ones work. It is what a firewall
-   * or a NAT does that lost its state.
+   * Silently drops all traffic on the existing connections between the two groups. New connections work.
+   * This simulates a firewall or a NAT that has lost its state.
    */
   forgetConnections(left: readonly SimulatedNetwork[], right: readonly SimulatedNetwork[]): void {
     for (const network of left) network.forgetConnections((peer) => right.includes(peer));
   }
 
-  /** The node has another address from now on. Nothing comes back from the old one, and its connections go silent. */
+  /** Gives the node a new address. The old address stops responding, and the node's connections go silent. */
   move(network: SimulatedNetwork, host: string): void {
     network.host = host;
     network.forgetConnections(() => true);
   }
 
-  /** kill -9: its timers and inputs end, its connections are reset. */
+  /** Simulates kill -9. The node's timers and inputs stop, and its connections are reset. */
   crash(network: SimulatedNetwork): void {
     if (network.process.state === 'crashed') return;
     network.process.state = 'crashed';
@@ -268,19 +267,19 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
     network.resetByCrash();
   }
 
-  /** SIGSTOP: its inputs and timers wait, its connections stay. */
+  /** Simulates SIGSTOP. The node's inputs and timers are held, and its connections stay open. */
   pause(network: SimulatedNetwork): void {
     if (network.process.state === 'running') network.process.state = 'paused';
   }
 
-  /** SIGCONT: what waited happens now, in the order it came. */
+  /** Simulates SIGCONT. The held events run now, in their original order. */
   resume(network: SimulatedNetwork): void {
     if (network.process.state !== 'paused') return;
     network.process.state = 'running';
     if (network.process.backlog.length > 0) this.#workOff(network.process);
   }
 
-  /** Each event at the node takes `busyMsPerEvent` from now on; the next one waits for it. 0 ends that. */
+  /** Makes each event at the node take `busyMsPerEvent`, which delays the next one. 0 restores full speed. */
   slow(network: SimulatedNetwork, busyMsPerEvent: number): void {
     network.process.busyMsPerEvent = busyMsPerEvent;
   }
@@ -295,7 +294,7 @@ function blocks(rule: PartitionRule, from: SimulatedNetwork, to: SimulatedNetwor
   return rule.direction !== 'leftToRight' && fromRight && toLeft;
 }
 
-/** Resolves when no promise job and no tick is left: a tick runs only after all of them, twice for what they leave. */
+/** Resolves when no promise job or tick is pending. A tick runs after all of them, and a second covers follow-ups. */
 async function settle(): Promise<void> {
   for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => process.nextTick(resolve));
 }
