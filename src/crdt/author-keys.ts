@@ -1,4 +1,4 @@
-/** Imported public keys by their raw bytes, least recently used out first: importing one costs about 25 µs. */
+/** An LRU cache of imported public keys, keyed by their raw bytes. Importing a key costs about 25 µs. */
 import type { KeyObject } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import { type NodeId, nodeIdFromPublicKey, verifyKeyFromPublicKey } from '../node-id.ts';
@@ -13,7 +13,7 @@ export class AuthorKey {
     this.id = nodeIdFromPublicKey(this.raw);
   }
 
-  /** Imports the key at its first use: an envelope that is refused earlier does not need it. */
+  /** Imported on first use, because an envelope that is refused before its signature check does not need it. */
   get key(): KeyObject {
     this.#key ??= verifyKeyFromPublicKey(this.raw);
     return this.#key;

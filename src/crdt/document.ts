@@ -1,18 +1,17 @@
 /**
- * The state of one feed. Its author writes it into a Yjs document with one root map, whose values are CBOR bytes;
- * everybody else follows the updates of that document.
+ * The state of one feed. Its author writes it into a Yjs document with one root map, whose values are CBOR bytes.
+ * All other nodes (followers) apply the updates of that document.
  *
- * Intuition: a feed has one writer, so nothing in it is ever concurrent, and everything that only concurrent writers
- * need is refused. To tell what the author may write next, a follower needs the clock and the newest item of each key.
- * With them it needs no Y.Doc, which would hold each entry a second time, and whatever was overwritten besides (a
- * property test compares the two).
+ * Intuition: a feed has one writer, so it has no concurrent changes, and any Yjs feature for concurrent writers is
+ * refused. To validate the next update, a follower needs only the clock and the newest item of each key. So it needs no
+ * Y.Doc, which would hold a second copy of each entry plus the overwritten items. A property test compares the two.
  *
  * An update is accepted only when it is what an honest author's document would have produced next:
  * - V1 encoding, one client (id 1), no gap: the first clock is the document's clock;
  * - items are entries of the root map `e` with binary content, each key at most once per update; the item
  *   of a new key has no origin, that of a known key has exactly its newest item as origin, so that Yjs
  *   never has a conflict to resolve (its cost per conflict grows with the number of items);
- * - deletions name live items only: an item is deleted once, so each deletion is paid for by what was written before;
+ * - deletions name live items only, so the work for deletions is bounded by what was written before;
  * - a snapshot starts at clock 0 and deletes nothing.
  *
  * Invariants: `values` mirrors the live entries. A refused update has changed nothing.
@@ -25,7 +24,7 @@ import type { Value } from '../value.ts';
 import { type FeedLimits, keyMemoryBytes } from './limits.ts';
 import { type CheckedUpdate, checkUpdate, checkUpdateInSlices, itemsPerSlice, rootName } from './update-check.ts';
 
-/** One entry became `value` (undefined with `deleted`). */
+/** A change of one entry. `value` is undefined if the entry was deleted. */
 export interface EntryChange {
   readonly key: string;
   readonly value: Value;
@@ -33,15 +32,15 @@ export interface EntryChange {
 }
 
 /**
- * Why an update was refused. `malformed`: no honest author writes it, whatever its settings are. `limit`:
- * it asks for more than this node gives, which the author may not know.
+ * Why an update was refused. `malformed`: no honest author writes it, whatever its settings are.
+ * `limit`: it exceeds a limit of this node, which the author may not know.
  */
 export interface Fault {
   readonly fault: 'malformed' | 'limit';
   readonly reason: string;
 }
 
-/** A document for one feed. Its guid and client id are fixed, so that nothing random is inside. */
+/** Creates the document for one feed. Its guid and client id are fixed, so that it contains nothing random. */
 export function createFeedDoc(client: number): Y.Doc {
   const doc = new Y.Doc({ guid: 'feed' });
   doc.clientID = client;
@@ -50,7 +49,7 @@ export function createFeedDoc(client: number): Y.Doc {
 
 export const rootOf = (doc: Y.Doc): Y.Map<Uint8Array> => doc.getMap<Uint8Array>(rootName);
 
-/** Writes entries into a document in one transaction; the update that carries them. `undefined` deletes. */
+/** Writes entries in one transaction, and returns the resulting update. An `undefined` value deletes its key. */
 export function writeEntries(doc: Y.Doc, entries: Iterable<readonly [string, Uint8Array | undefined]>): Uint8Array {
   let update = new Uint8Array([0, 0]);
   const capture = (bytes: Uint8Array): void => {
@@ -74,9 +73,9 @@ export function writeEntries(doc: Y.Doc, entries: Iterable<readonly [string, Uin
 /** The newest item of one key. A key once written stays known until the next snapshot, as in Yjs. */
 interface Newest {
   readonly clock: number;
-  /** Its value, as a view of the update that brought it; undefined once deleted. */
+  /** The value, as a view of the update that contained it. Undefined once deleted. */
   readonly bytes: Uint8Array | undefined;
-  /** Of its value; 0 once deleted. */
+  /** The estimated memory of the decoded value. 0 once deleted. */
   readonly memoryBytes: number;
 }
 
@@ -95,7 +94,7 @@ export class FeedDocument {
 
   private constructor() {}
 
-  /** About what the document takes. */
+  /** The estimated memory that the document uses. */
   get memoryBytes(): number {
     return this.#valuesBytes + this.#newest.size * keyMemoryBytes;
   }
@@ -122,8 +121,8 @@ export class FeedDocument {
   }
 
   /**
-   * Returns what changes for a reader when `next` replaces `former`. Unchanged entries keep their value objects.
-   * Compares bytes: to compare Maps whose keys are objects takes time that grows with the square of their size.
+   * Returns the changes from `former` to `next`. Unchanged entries keep their value objects.
+   * It compares encoded bytes, because comparing Maps with object keys takes quadratic time.
    */
   static difference(former: FeedDocument | undefined, next: FeedDocument): EntryChange[] {
     const changes: EntryChange[] = [];
@@ -144,7 +143,7 @@ export class FeedDocument {
     const planned = yield* this.#planned(checked, limits);
     if ('fault' in planned) return planned;
     const { changes, sizes } = planned;
-    // The first changes are the items, in their order; what is deleted follows.
+    // `changes` starts with the written items in order, followed by the deletions.
     for (const [index, { valueBytes: bytes }] of checked.items.entries()) {
       const { key, value } = changes[index] as EntryChange;
       this.#move(key, { clock: this.#clock, bytes, memoryBytes: sizes[index] as number });
@@ -169,7 +168,7 @@ export class FeedDocument {
     this.#keyAt.set(newest.clock, key);
   }
 
-  /** The changes that the update will make, and the memory that each value takes; or why it may not make them. */
+  /** Validates an update without applying it. Returns its changes and the memory of each value, or a fault. */
   *#planned(checked: CheckedUpdate, limits: FeedLimits): Sliced<Plan | Fault> {
     if (checked.items.length > 0 && checked.clock !== this.#clock) return malformed('clock');
     const changes: EntryChange[] = [];
@@ -204,13 +203,13 @@ export class FeedDocument {
     return this.#newest.has(key) ? undefined : key;
   }
 
-  /** The keys whose live items the ranges cover and that are not written anew; undefined when any other clock is covered. */
+  /** Returns the keys that the ranges delete and the update does not rewrite. Undefined if they cover a dead clock. */
   #deleted(ranges: CheckedUpdate['deletions'], written: ReadonlySet<string>): readonly string[] | undefined {
     const keys: string[] = [];
     for (const [from, to] of ranges) {
       for (let clock = from; clock < to; clock++) {
         const key = this.#keyAt.get(clock);
-        // Ends at the first such clock: a range may cover billions of them.
+        // Stop at the first clock without a live item, because a range may cover billions of clocks.
         if (key === undefined || !this.values.has(key)) return undefined;
         if (!written.has(key)) keys.push(key);
       }

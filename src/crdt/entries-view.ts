@@ -1,13 +1,13 @@
 /**
- * The merged view of a store in which every node writes an entry of its own under the same key: contributions to a
- * variable, counts of a breaker, demands on a limit. Key → author → value, authors that are not visible left out.
+ * The merged view of a store in which every node writes its own entry under the same key, such as contributions to
+ * a variable, counts of a breaker, or demands on a limit. It maps key → author → value, and omits hidden authors.
  *
- * Intuition: an author's entry is its own, so nothing is ever in conflict; what the entries of one key mean together is a
- * pure function of them, which the owner of the store supplies. The order in which entries arrive cannot matter.
+ * Intuition: each author writes only its own entry, so there are no conflicts. The owner of the store combines the
+ * entries of a key with a pure function, so their order of arrival does not matter.
  *
  * Invariants:
- * - `of(key)` holds exactly the entries of visible authors, and none that is undefined;
- * - a listener hears of a key after each call that changed what `of(key)` or `hiddenOf(key)` answers, once for each call, after all of it is done.
+ * - `of(key)` holds exactly the entries of visible authors, and no undefined value;
+ * - each call that changes `of(key)` or `hiddenOf(key)` notifies the listener once, after all its changes are applied.
  */
 import type { NodeId } from '../node-id.ts';
 import type { Value } from '../value.ts';
@@ -26,26 +26,26 @@ export class EntriesView {
   readonly #visible = new Map<string, Map<NodeId, Value>>();
   /** Author → its keys in `#visible`. */
   readonly #keysOf = new Map<NodeId, Set<string>>();
-  /** Author → key → value, of the others. */
+  /** Author → key → value, of hidden authors. */
   readonly #hidden = new Map<NodeId, Map<string, Value>>();
   readonly #onKeys: (keys: ReadonlySet<string>) => void;
 
-  /** `onKeys` is told which keys changed. */
+  /** `onKeys` is called with the keys that changed. */
   constructor(onKeys: (keys: ReadonlySet<string>) => void) {
     this.#onKeys = onKeys;
   }
 
-  /** The entries under a key by author; not to be written to, and to be read at once. */
+  /** Returns the entries under a key, by author. The map is live: read it immediately, and do not modify it. */
   of(key: string): ReadonlyMap<NodeId, Value> {
     return this.#visible.get(key) ?? none;
   }
 
-  /** Keys with at least one visible entry. */
+  /** Returns the keys that have at least one visible entry. */
   keys(): Iterable<string> {
     return this.#visible.keys();
   }
 
-  /** Whether the author has an entry under the key, visible or not. */
+  /** Returns whether the author has an entry under the key, visible or not. */
   has(author: NodeId, key: string): boolean {
     return (this.#hidden.get(author) ?? this.#keysOf.get(author))?.has(key) === true;
   }
@@ -65,7 +65,7 @@ export class EntriesView {
     if (changed.size > 0) this.#onKeys(changed);
   }
 
-  /** Leaves out all the author's entries, and those it writes until it is shown. */
+  /** Hides all the author's entries, including future ones, until `show` is called. */
   hide(author: NodeId): void {
     if (this.#hidden.has(author)) return;
     const kept = new Map<string, Value>();
@@ -83,7 +83,7 @@ export class EntriesView {
     if (kept.size > 0) this.#onKeys(new Set(kept.keys()));
   }
 
-  /** The entries under a key of authors that are hidden. */
+  /** Yields the entries of hidden authors under a key. */
   *hiddenOf(key: string): Iterable<readonly [author: NodeId, value: Value]> {
     for (const [author, entries] of this.#hidden) {
       const value = entries.get(key);
@@ -91,7 +91,7 @@ export class EntriesView {
     }
   }
 
-  /** Keys with an entry of a hidden author; one for each such entry. */
+  /** Yields the key of each entry of a hidden author. A key may be repeated. */
   *hiddenKeys(): Iterable<string> {
     for (const entries of this.#hidden.values()) yield* entries.keys();
   }
@@ -100,7 +100,7 @@ export class EntriesView {
     return this.#hidden.has(author);
   }
 
-  /** Drops everything that was said of an author, its being hidden too. */
+  /** Removes all of an author's entries, and its hidden status. */
   forget(author: NodeId): void {
     this.hide(author);
     this.#hidden.delete(author);

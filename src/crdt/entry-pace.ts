@@ -1,12 +1,15 @@
 /**
- * How much of what one author writes is looked at, and when.
+ * Limits the rate at which each author's changes are processed.
  *
- * Intuition: replication bounds envelopes and bytes, but one envelope may change hundreds of entries, and each change makes a node work out a value, judge an alert,
- * divide a limit. So each author has an allowance of changes. What is beyond it is not lost: the keys are noted, and looked at later as they are then. An honest node, which coalesces what
- * it says, never meets the bound. What it may say at once is looked at in slices, one author's in each turn of the event loop, so that the node does other things in between.
+ * Intuition: replication limits envelopes and bytes, but one envelope may change hundreds of entries. Each change makes
+ * a node recompute a value, evaluate an alert or divide a limit. So each author has an allowance of changes. Excess
+ * changes are not lost: their keys stay pending, and are processed later with their latest values. An honest node
+ * coalesces its writes and never reaches the limit. A burst is processed in slices, one author per turn of the event
+ * loop, so that the node can do other work in between.
  *
- * Invariants: what is written last is looked at in the end, once; within any time `t` (seconds) at most `burst + t * perSecond` changes of an author are looked at, but for its coming
- * back as a whole, which is paid for afterwards.
+ * Invariants: the last write to a key is eventually processed, once. In any `t` seconds, at most
+ * `burst + t * perSecond` changes of an author are processed. The exception is an author whose entries all reappear
+ * at once (`afford`), which is charged afterwards.
  */
 import { Alarm } from '../alarm.ts';
 import type { Clock } from '../clock.ts';
@@ -15,30 +18,30 @@ import { TokenBucket } from '../token-bucket.ts';
 
 /** For variables, breakers, limits and monitors. */
 const defaultRates: PaceRates = {
-  // A fleet's node with a hundred of everything says less in a second. Guess.
+  // An estimate: a node with a hundred variables, breakers, limits and monitors writes less than this per second.
   perSecond: 2_000,
-  // All that a node with a thousand variables and some hundreds of breakers, limits and monitors has to say.
+  // The full state of a node with a thousand variables and a few hundred breakers, limits and monitors.
   burst: 10_000,
 };
-/** Changes looked at in one turn of the event loop: some milliseconds. */
+/** The changes processed in one turn of the event loop. They take a few milliseconds. */
 const slice = 1_000;
-/** What waits for its author's allowance is looked at so often. */
+/** How often to check whether an author with pending keys has allowance again. */
 const turnMs = 50;
-/** Authors remembered whose allowance may be whole. */
+/** When this many authors are tracked, those with a full allowance are dropped. */
 const maxIdle = 1_024;
 
 export interface PaceRates {
   readonly perSecond: number;
-  /** At once after a pause. */
+  /** The most changes at once after a pause. */
   readonly burst: number;
 }
 
 interface Author {
   readonly allowance: TokenBucket;
   readonly waiting: Set<string>;
-  /** Asks to be looked at when its debts are paid, though no key waits. */
+  /** `afford` refused this author. Call `look` once its allowance is no longer negative, even without pending keys. */
   isOwing: boolean;
-  /** Resolves when no key waits any more; made for those who ask. */
+  /** Resolves when no key is pending. Created on demand. */
   caughtUp: PromiseWithResolvers<void> | undefined;
 }
 
@@ -47,12 +50,12 @@ export class EntryPace {
   readonly #look: (author: NodeId, keys: readonly string[]) => void;
   readonly #rates: PaceRates;
   readonly #authors = new Map<NodeId, Author>();
-  /** Rings when something that waits may be looked at. */
+  /** Fires when pending keys may be processed. */
   readonly #alarm: Alarm;
-  /** Changes that were put off because their author made too many, since the start. */
+  /** The total number of changes that were deferred because their author exceeded its allowance. */
   deferred = 0;
 
-  /** `look`: the time has come for these keys of that author. */
+  /** `look` is called when pending keys of an author may be processed. */
   constructor(clock: Clock, look: (author: NodeId, keys: readonly string[]) => void, rates: PaceRates = defaultRates) {
     this.#rates = rates;
     this.#clock = clock;
@@ -60,7 +63,10 @@ export class EntryPace {
     this.#alarm = new Alarm(clock, () => this.#turn());
   }
 
-  /** Returns those of the changed keys that may be looked at now. The others wait, unless `isMoot` says that nothing is left to see: who sets and deletes keys must not fill the memory. */
+  /**
+   * Returns the changed keys that may be processed now. The others become pending, unless `isMoot` reports that there is
+   * nothing left to process. That keeps an author from exhausting memory by setting and deleting keys.
+   */
   admit(id: NodeId, keys: readonly string[], isMoot: (key: string) => boolean = () => false): readonly string[] {
     const now = this.#clock.now();
     const author = this.#author(id, now);
@@ -76,7 +82,7 @@ export class EntryPace {
     return admitted;
   }
 
-  /** Takes back keys that there was no time to look at after all. `fine`: what their author pays for that, in changes. */
+  /** Makes admitted keys pending again, because there was no time for them. Charges their author `fine` changes. */
   putBack(id: NodeId, keys: readonly string[], fine: number): void {
     const now = this.#clock.now();
     const author = this.#author(id, now);
@@ -85,7 +91,7 @@ export class EntryPace {
     this.#plan(author, now);
   }
 
-  /** Resolves when no key of the author waits any more; undefined when none does. */
+  /** Returns a promise that resolves when the author has no pending keys, or undefined if it has none now. */
   caughtUp(id: NodeId): Promise<void> | undefined {
     const author = this.#authors.get(id);
     if (author === undefined || author.waiting.size === 0) return undefined;
@@ -93,7 +99,10 @@ export class EntryPace {
     return author.caughtUp.promise;
   }
 
-  /** Whether so much of an author may be looked at in one go; charged then, beyond what it has too. If not, `look` is called, perhaps without keys, when it may. */
+  /**
+   * Returns whether `changes` changes may be processed at once, and if so charges them, even beyond the allowance.
+   * Otherwise `look` is called later when they may be, possibly without keys.
+   */
   afford(id: NodeId, changes: number): boolean {
     const now = this.#clock.now();
     const author = this.#author(id, now);
@@ -103,7 +112,7 @@ export class EntryPace {
     return !author.isOwing;
   }
 
-  /** Nothing of the author is there any more. Its debt stays, or it would be rid of it by going. */
+  /** Drops the author's pending keys. Its debt is kept, so that it cannot clear the debt by leaving. */
   forget(id: NodeId): void {
     const author = this.#authors.get(id);
     if (author === undefined) return;
@@ -129,14 +138,14 @@ export class EntryPace {
     return author;
   }
 
-  /** Whose allowance is whole again need not be remembered. */
+  /** Drops idle authors whose allowance is full again. */
   #dropIdle(now: number): void {
     for (const [id, author] of this.#authors) {
       if (author.waiting.size === 0 && !author.isOwing && author.allowance.isFull(now)) this.#authors.delete(id);
     }
   }
 
-  /** To be called whenever something of the author waits, or waits no more. */
+  /** Resolves `caughtUp` or sets the alarm. Call it whenever the author's pending state changes. */
   #plan(author: Author, now: number): void {
     if (author.waiting.size === 0) {
       author.caughtUp?.resolve();
@@ -149,7 +158,7 @@ export class EntryPace {
     const now = this.#clock.now();
     for (const [id, author] of this.#authors) {
       if (!isDue(author, now)) continue;
-      // It goes behind the others, who need not wait until all of it was looked at.
+      // Move the author to the end, so that other authors do not wait for its whole backlog.
       this.#authors.delete(id);
       this.#authors.set(id, author);
       this.#lookAt(id, author, now);
@@ -168,7 +177,7 @@ export class EntryPace {
   }
 }
 
-/** Whether something of the author waits that it can pay for. */
+/** Returns whether the author has pending work and the allowance for it. */
 function isDue({ allowance, waiting, isOwing }: Author, now: number): boolean {
   const level = allowance.level(now);
   return (waiting.size > 0 && level > 0) || (isOwing && level >= 0);

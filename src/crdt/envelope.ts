@@ -1,5 +1,5 @@
 /**
- * The envelope: what one author says of one of its feeds, signed once and passed on as received.
+ * The envelope: one update of one of an author's feeds. It is signed once, and forwarded unchanged.
  *
  * Layout, version 1. Numbers are big-endian. 163 bytes precede the payload:
  *
@@ -13,7 +13,7 @@
  *     59      8  seq, 1 to 2^53-1: counts the envelopes of this author, store and epoch
  *     67     32  previous: content hash of seq - 1 of the same epoch; zeros at seq 1
  *     99     64  signature
- *    163      -  payload: one Yjs update in V1 encoding (document.ts says which updates are accepted)
+ *    163      -  payload: one Yjs update in V1 encoding (document.ts defines which updates are accepted)
  *
  * The *header* is bytes 0 to 99. The *content hash* is SHA-256(header + SHA-256(payload)). The signature
  * is the author's Ed25519 signature over "quorate/feed/1\0" + header + SHA-256(payload). Signing the
@@ -23,9 +23,9 @@
  *
  * A `delta` continues seq - 1; a `snapshot` holds the whole state and replaces all that came before it in
  * its feed. The envelope with seq 1 is always a snapshot. An envelope of a higher epoch, in any store,
- * makes all feeds of that author with lower epochs void.
+ * invalidates all feeds of that author with lower epochs.
  *
- * Receivers check in this order, and decode nothing deeper before the signature holds: size, shape, mesh,
+ * Receivers check in this order, and do not decode the payload until the signature is verified: size, shape, mesh,
  * author allowed, duplicate or stale by header and hash, signature, payload.
  */
 
@@ -60,7 +60,7 @@ export interface Header {
   readonly previous: Uint8Array;
 }
 
-/** What was signed, without the payload. Its signature has not been checked by having this type. */
+/** The signed data without the payload. Having this type does not mean that the signature was verified. */
 export interface SignedHeader extends Header {
   readonly hash: Uint8Array;
   readonly payloadHash: Uint8Array;
@@ -69,7 +69,7 @@ export interface SignedHeader extends Header {
   readonly bytes: Uint8Array;
 }
 
-/** A well-shaped envelope of this mesh. */
+/** A well-formed envelope of this mesh. */
 export interface Envelope extends SignedHeader {
   readonly payload: Uint8Array;
 }
@@ -83,7 +83,7 @@ function sha256(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(digest.buffer, digest.byteOffset, digest.length);
 }
 
-/** The envelope in `bytes`, or the reason why it is none. Keeps views of `bytes`; the caller owns a copy. */
+/** Parses an envelope, or returns why it is not valid. The result holds views of `bytes`. */
 export function readEnvelope(bytes: Uint8Array, mesh: Uint8Array): Envelope | string {
   if (bytes.length < envelopeOverheadBytes) return 'short';
   const header = readHeader(bytes, mesh);
@@ -107,7 +107,7 @@ function envelopeOf(
   };
 }
 
-/** The same envelope on a copy of its bytes, for a caller that keeps it: what arrives is mostly a view into a larger buffer. */
+/** Returns the envelope on a copy of its bytes. Received bytes are usually a view into a larger buffer. */
 export function copyEnvelope(envelope: Envelope): Envelope {
   return envelopeOf(envelope, new Uint8Array(envelope.bytes), envelope.payloadHash);
 }
@@ -128,7 +128,7 @@ function readHeader(bytes: Uint8Array, mesh: Uint8Array): Header | string {
   return { kind: kind === 0 ? 'delta' : 'snapshot', store, authorKey: bytes.subarray(19, 51), epoch, seq, previous };
 }
 
-/** A positive safe integer from 8 bytes. */
+/** Reads 8 bytes as a positive safe integer. Returns undefined for any other number. */
 function readSafe(view: DataView, at: number): number | undefined {
   const number = view.getUint32(at) * 0x1_0000_0000 + view.getUint32(at + 4);
   return number >= 1 && Number.isSafeInteger(number) ? number : undefined;
@@ -139,12 +139,12 @@ function writeSafe(view: DataView, at: number, number: number): void {
   view.setUint32(at + 4, number % 0x1_0000_0000);
 }
 
-/** What is signed, and, without the domain, hashed: written here anew for each envelope, and read at once. */
+/** A shared scratch buffer for the signed bytes. The content hash covers the same bytes without the domain. */
 const signed = new Uint8Array(domain.length + headerBytes + hashBytes);
 signed.set(domain);
 const content = signed.subarray(domain.length);
 
-/** What the signature is of; good until the next envelope is looked at. `bytes` start with the header. */
+/** Returns the signed bytes, valid only until the next envelope is processed. `bytes` must start with the header. */
 export function signedContent(bytes: Uint8Array, payloadHash: Uint8Array): Uint8Array {
   content.set(bytes.subarray(0, headerBytes));
   content.set(payloadHash, headerBytes);
@@ -188,7 +188,7 @@ export function verifySigned(signed: SignedHeader, key: Parameters<typeof verify
   return verify(null, signedContent(signed.bytes, signed.payloadHash), key, signed.signature);
 }
 
-/** Header, payload hash, signature. 195 bytes. */
+/** Returns the signed header: header, payload hash and signature, 195 bytes in total. */
 export function toSignedHeader({ bytes, payloadHash, signature }: Envelope): Uint8Array {
   return Buffer.concat([bytes.subarray(0, headerBytes), payloadHash, signature]);
 }

@@ -1,12 +1,15 @@
 /**
- * The file in which a node keeps what all nodes said, and what of it counts after a crash. Pure.
+ * The format of the file in which a node persists all feeds, and its recovery after a crash. This module is pure.
  *
- * Intuition: a record is an envelope as its author signed it. So each feed proves itself when it is read, and a part of the file is as good as the whole for the feeds in it.
+ * Intuition: a record is an envelope as its author signed it. So each feed is verified on its own when it is read,
+ * and damage to one part of the file does not affect the feeds in the rest.
  *
- * A file has a head of 16 bytes and then records: a mark of 4 bytes, the length and the CRC-32 of the envelope, and the envelope. Records are only appended, so a crash can do no more than
- * to cut the last ones. A record that is wrong in another way was damaged later. Then reading goes on at the next sound record.
+ * A file has a 16-byte header, followed by records. A record has a 4-byte mark, the envelope's length and CRC-32, and
+ * the envelope. Records are only appended, so a crash can only truncate the last ones. Any other invalid record was
+ * damaged later, and reading resumes at the next valid record.
  *
- * An empty record ends the first part of a file: feeds that were read at the start, and that others may still need. What follows are feeds as they are now.
+ * An empty record ends the first part of the file: the feeds that were loaded at start, which may still be needed.
+ * The current feeds follow it.
  */
 import { crc32 } from 'node:zlib';
 import { sameBytes } from '../byte-fields.ts';
@@ -43,11 +46,11 @@ export interface FormerFeed {
 
 export interface FeedFile {
   readonly feeds: readonly FormerFeed[];
-  /** The first byte that was changed after it was written; undefined when there is none. */
+  /** The offset of the first damaged record, or undefined if there is none. */
   readonly damagedAt: number | undefined;
 }
 
-/** Never throws, whatever the bytes are. Keeps no view of them. */
+/** Parses the file. Never throws, whatever the bytes are, and keeps no view of them. */
 export function readFeedFile(content: Uint8Array, mesh: string): FeedFile {
   const file = Buffer.from(content.buffer, content.byteOffset, content.length);
   const former = new FeedChains(mesh);
@@ -89,7 +92,7 @@ function nextRecord(file: Buffer, from: number): number | undefined {
   return undefined;
 }
 
-/** Whether the file ends within the record, or some of it never reached the disk: then there are zeros. */
+/** Returns whether a crash truncated the record: the file ends within it, or ends in zeros from a lost write. */
 function isCut(file: Buffer, at: number): boolean {
   const rest = file.subarray(at);
   if (rest.length < recordHeadBytes) return true;
@@ -99,7 +102,7 @@ function isCut(file: Buffer, at: number): boolean {
   );
 }
 
-/** Disks write at least so much at once. */
+/** The smallest unit that a disk writes. */
 const sectorBytes = 512;
 
 interface Chain {
@@ -117,7 +120,7 @@ class FeedChains {
     this.#mesh = meshTag(mesh);
   }
 
-  /** An envelope that continues nothing here is left out: the one before it was damaged. */
+  /** Adds an envelope. A delta that does not continue its feed is skipped, because its predecessor was damaged. */
   add(bytes: Uint8Array): void {
     const envelope = readEnvelope(bytes, this.#mesh);
     if (typeof envelope === 'string') return;
@@ -140,13 +143,13 @@ class FeedChains {
       const envelopes = log.from(0);
       const head = readEnvelope(envelopes.at(-1) as Uint8Array, this.#mesh) as Envelope;
       const author = this.#keys.get(head.authorKey);
-      // It names the hash of the one before it, and so on: the last signature is for all of them.
+      // Each envelope contains the hash of its predecessor, so the last signature covers the whole chain.
       if (!verifySigned(head, author.key)) continue;
       yield { author: author.id, store: head.store, epoch: head.epoch, entries: document.values, envelopes };
     }
   }
 
-  /** A newer epoch of an author makes all its older feeds void. */
+  /** Returns the feeds of each author's newest epoch, which invalidates all its older feeds. */
   newest(): readonly FormerFeed[] {
     const feeds = [...this.feeds()];
     const epochs = new Map<NodeId, number>();

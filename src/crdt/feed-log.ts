@@ -1,5 +1,5 @@
 /**
- * The received bytes of one feed that are worth passing on: its newest snapshot and the deltas after it.
+ * The envelopes of one feed that are kept for forwarding: its newest snapshot and the deltas after it.
  * Invariants: the first envelope is a snapshot; each next one is a delta with the next seq, whose
  * `previous` is the hash of the one before.
  */
@@ -61,7 +61,7 @@ export class FeedLog {
     return this.#kept[seq - this.#firstSeq];
   }
 
-  /** The envelopes from `seq` on; all of them for a seq before the snapshot. */
+  /** Returns the envelopes from `seq` on, or all of them if `seq` is before the snapshot. */
   from(seq: number): Uint8Array[] {
     return this.#kept.slice(Math.max(0, seq - this.#firstSeq)).map((envelope) => envelope.bytes);
   }

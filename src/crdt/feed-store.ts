@@ -1,9 +1,9 @@
 /**
- * All feeds as one node holds them: its own, which it writes, and copies of everybody else's.
+ * All feeds that one node holds: its own, which it writes, and replicas of all other nodes' feeds.
  *
- * `receive` is the boundary: bytes from anybody become a verdict, never an exception. The order of checks
- * is that of envelope.ts. Nothing here knows how bytes travel, what time it is, or who should be forgotten:
- * time is passed in, and membership says who may speak (`allowed`) and who has left (`forget`).
+ * `receive` is the trust boundary: untrusted bytes produce a verdict, never an exception. envelope.ts defines the
+ * order of the checks. This module has no transport and no clock. Callers pass in the time, and membership decides
+ * which authors may write (`allowed`) and which have left (`forget`).
  */
 import { sameBytes } from '../byte-fields.ts';
 import { Emitter, type Listener } from '../emitter.ts';
@@ -31,14 +31,14 @@ import { OwnFeed } from './own-feed.ts';
 import { accusedKey, equivocationProof, isProof, type Misbehaviour, verifyProof } from './proof.ts';
 import { type Acceptance, isBefore, type Position, Replicas } from './replicas.ts';
 
-/** What became of received bytes. */
+/** The result of processing received bytes. */
 export type Outcome =
   | 'applied'
   | 'duplicate'
   | 'stale'
-  /** Signed and newer than what would fit: something before it is missing. */
+  /** The envelope has a valid signature, but an earlier envelope is missing. */
   | 'gap'
-  /** Its author is quarantined, perhaps by these very bytes. */
+  /** The author is quarantined, possibly because of this envelope. */
   | 'quarantined'
   /** A valid proof of misbehaviour, new here. */
   | 'proof'
@@ -46,12 +46,12 @@ export type Outcome =
   | 'ownFeedConflict'
   /** Over a limit, too fast, of another version, or its author is not allowed. */
   | 'refused'
-  /** Of a feed that this node does not hold. */
+  /** The envelope belongs to a feed that this node does not hold. */
   | 'not held'
   | 'invalid';
 
 export interface Received {
-  /** Whether to pass it on: pass on, drop quietly, or drop and blame the sender. */
+  /** What the network should do: forward the bytes, drop them silently, or drop them and penalise the sender. */
   readonly verdict: 'accept' | 'ignore' | 'reject';
   readonly outcome: Outcome;
   readonly author?: NodeId;
@@ -71,7 +71,7 @@ export interface FeedStoreEvents {
   change: readonly FeedChange[];
   /** The first write after a flush. */
   dirty: { readonly store: StoreName };
-  /** A feed has a newer head, this node's own too. */
+  /** A feed has a newer head. This includes the node's own feeds. */
   head: { readonly author: NodeId; readonly store: StoreName; readonly epoch: number; readonly seq: number };
   /** `proof` is absent when the evidence is too long to pass on. */
   quarantined: {
@@ -80,7 +80,7 @@ export interface FeedStoreEvents {
     readonly proof: Uint8Array | undefined;
     readonly reason: string;
   };
-  /** A newcomer was refused: as many authors are known as the limits allow, and `makeRoom` could forget none. */
+  /** A new author was refused, because the limit of authors is reached and `makeRoom` could not evict one. */
   full: { readonly author: NodeId };
   /** Another process uses this node's identity. */
   ownFeedConflict: { readonly store: StoreName | undefined; readonly epoch: number; readonly seq: number };
@@ -91,14 +91,14 @@ export interface FeedStoreOptions {
   readonly identity: Identity;
   /** Higher than that of every earlier start of this identity: 1 to 2^53-1. */
   readonly epoch: number;
-  /** Whether an author may be heard at all. Everybody, unless given. */
+  /** Returns whether an author's envelopes are accepted. Default: all authors are allowed. */
   readonly allowed?: (author: NodeId) => boolean;
-  /** Which feeds of others this node holds. All, unless given. */
+  /** Returns whether this node holds a feed of another author. Default: it holds all. */
   readonly holds?: ((author: NodeId, store: StoreName) => boolean) | undefined;
   readonly limits?: Partial<FeedLimits>;
-  /** Forgets an author that is gone, so that a newcomer has its place. False when there is none. Default: there is none. */
+  /** Evicts a departed author to make room for a new one, and returns whether it did. Default: evicts none. */
   readonly makeRoom?: () => boolean;
-  /** Checks a signature. Default: Node.js does, each time; a simulation's nodes share what one of them has checked. */
+  /** Verifies a signature. Default: Node.js verifies each one. Simulated nodes use this to share their results. */
   readonly verify?: ((claim: SignedBytes) => boolean) | undefined;
   readonly onListenerError: (error: unknown, type: string) => void;
 }
@@ -113,7 +113,7 @@ export class FeedStore implements Feeds {
   readonly self: NodeId;
   readonly epoch: number;
   readonly limits: FeedLimits;
-  /** How often each outcome was, and each reason of `refused` as `refused: reason`. */
+  /** Counts by outcome. Refusals are counted by reason, as `refused: reason`. */
   readonly counters: ReadonlyMap<string, number>;
   readonly #counters = new Map<string, number>();
   readonly #mesh: Uint8Array;
@@ -128,7 +128,7 @@ export class FeedStore implements Feeds {
   readonly #own: ReadonlyMap<StoreName, OwnFeed>;
   readonly #ownKey: AuthorKey;
   readonly #syncSource: SyncSource;
-  /** Feeds of which a large snapshot is being read. */
+  /** The feeds for which a large snapshot is being parsed. */
   readonly #reading = new Set<string>();
 
   constructor(options: FeedStoreOptions) {
@@ -203,7 +203,7 @@ export class FeedStore implements Feeds {
     return false;
   }
 
-  /** Signs what changed since the last flush, in one store or in all; the envelopes to send, in order. */
+  /** Signs the changes since the last flush, in one store or in all. Returns the envelopes to send, in order. */
   flush(only?: StoreName): Uint8Array[] {
     const all: Uint8Array[] = [];
     for (const [store, feed] of this.#own) {
@@ -221,9 +221,9 @@ export class FeedStore implements Feeds {
   }
 
   /**
-   * Takes bytes from anybody. `now` is in milliseconds on a clock that never goes back. Broadcast bytes
-   * count against their author's rate; `paced: false` is for repair, which has another one.
-   * Never throws, and keeps no view of `bytes`.
+   * Processes untrusted bytes. `now` is in milliseconds on a monotonic clock. Broadcast bytes count against their
+   * author's rate limit. Pass `paced: false` for repair, which has a separate limit. Never throws.
+   * Copies `bytes` if they are part of a larger buffer. Otherwise it may keep them, so do not modify them afterwards.
    */
   receive(bytes: Uint8Array, now: number, { paced = true }: { readonly paced?: boolean } = {}): Received {
     if (isProof(bytes)) return this.#counted(this.#receiveProof(bytes, now));
@@ -231,7 +231,7 @@ export class FeedStore implements Feeds {
     return this.#counted('verdict' in checked ? checked : this.#accept(checked, now, paced));
   }
 
-  /** As `receive`, for repair, but reads a large snapshot in slices. Must be run to its end. */
+  /** Works like `receive` for repair, but parses a large snapshot in slices. The caller must run it to completion. */
   *receiveInSlices(bytes: Uint8Array, now: () => number): Sliced<Received> {
     if (isProof(bytes) || bytes.length <= this.limits.maxDeltaBytes)
       return this.receive(bytes, now(), { paced: false });
@@ -239,7 +239,7 @@ export class FeedStore implements Feeds {
     if ('verdict' in checked) return this.#counted(checked);
     const { author, envelope } = checked;
     const feed = `${author.id}/${envelope.store}`;
-    // Several neighbours may bring the same, and it is read once.
+    // Several neighbours may send the same snapshot. Wait, so that it is parsed only once.
     while (this.#reading.has(feed)) yield;
     const early = this.#refusal(checked, now(), false);
     if (early !== undefined) return this.#counted(early);
@@ -255,7 +255,7 @@ export class FeedStore implements Feeds {
     return received;
   }
 
-  /** An envelope of another author whose signature holds, and that may be taken. */
+  /** Runs all checks up to the signature. Returns the checked envelope of another author, or a final result. */
   #check(bytes: Uint8Array, now: number, paced: boolean): Checked | Received {
     if (bytes.length > this.limits.maxSnapshotBytes) return invalid('size');
     const envelope = readEnvelope(bytes, this.#mesh);
@@ -304,7 +304,7 @@ export class FeedStore implements Feeds {
         });
         return { verdict: 'accept', outcome: 'applied' };
       case 'gap':
-        // Its signature holds, so others may be glad of it, whatever this node lacks.
+        // The signature is valid, so forward the envelope. Other nodes may have the one that is missing here.
         return { verdict: 'accept', outcome: 'gap' };
       case 'stale':
         return { verdict: 'ignore', outcome: 'stale' };
@@ -321,13 +321,13 @@ export class FeedStore implements Feeds {
       case 'malformed': {
         const reason = `malformed: ${accepted.reason}`;
         const done = this.#quarantine(author, 'malformed', accepted.proof, accepted.reason, now);
-        // An honest peer does not pass on what only a stranger has signed, so the sender is to blame.
+        // An honest peer does not forward a malformed envelope of an unknown author, so penalise the sender.
         return done === 'stranger' ? invalid(reason) : { verdict: 'ignore', outcome: 'quarantined', reason };
       }
     }
   }
 
-  /** Anybody may hand this node its own envelopes back; only what it did not write is of interest. */
+  /** Handles an envelope with this node's key. Any peer may echo one, so only one that it did not write matters. */
   #receiveOwn(envelope: Envelope): Received {
     if (envelope.epoch < this.epoch) return { verdict: 'ignore', outcome: 'stale' };
     const log = this.#ownFeed(envelope.store).log;
@@ -342,7 +342,7 @@ export class FeedStore implements Feeds {
   }
 
   #receiveProof(bytes: Uint8Array, now: number): Received {
-    // A long one takes as long as a large snapshot, so it is followed only where it changes something.
+    // A long proof costs as much as a large snapshot, so verify it only if it would change something.
     if (bytes.length > this.limits.maxDeltaBytes) {
       const { id } = this.#keys.get(accusedKey(bytes));
       const moot = id === this.self ? undefined : this.#replicas.whyMoot(id, now);
@@ -374,29 +374,29 @@ export class FeedStore implements Feeds {
     return 'done';
   }
 
-  /** Drops the feeds of a member that has departed; an older state of it can never come back. */
+  /** Drops the feeds of a departed member, and remembers their heads so that older state cannot reappear. */
   forget(author: NodeId): void {
     this.#emitChanges(this.#replicas.forget(author, false));
   }
 
-  /** Drops the feeds of an author that never was a member; they are taken again when they come again. */
+  /** Drops the feeds of an author that was never a member. They are accepted again if they arrive again. */
   drop(author: NodeId): void {
     this.#emitChanges(this.#replicas.forget(author, true));
   }
 
-  /** Drops one feed, which is taken again when it is held again. */
+  /** Drops one feed. It is accepted again once this node holds it again. */
   release(author: NodeId, store: StoreName): void {
     this.#emitChanges(this.#replicas.release(author, store));
   }
 
-  /** All authors that take a place, this node not counted. */
+  /** Yields all authors that count towards the limit of authors. This node is not included. */
   *known(): Generator<NodeId> {
     for (const { id } of this.#replicas.authors()) yield id;
   }
 
   /**
-   * Publishes this node's feeds once more. Others that have forgotten it show nothing of it until they hear something
-   * newer than what they remember; this is that.
+   * Publishes this node's feeds again. Nodes that have forgotten this node hide its feeds until they receive
+   * a newer envelope, which this provides.
    */
   refresh(): void {
     for (const [store, feed] of this.#own) {
@@ -410,27 +410,27 @@ export class FeedStore implements Feeds {
     return this.#replicas.quarantineOf(author) !== undefined;
   }
 
-  /** Eight bytes over all heads: equal on two nodes exactly when they hold the same (collisions aside). */
+  /** Returns an 8-byte digest of all heads. Two nodes with equal digests hold the same feeds, barring collisions. */
   rootDigest(): Uint8Array {
     return this.#digest.root();
   }
 
-  /** 64 digests of 8 bytes, by the first byte of the author's key. */
+  /** Returns 64 digests of 8 bytes, one for each bucket of authors. */
   bucketDigests(): Uint8Array {
     return this.#digest.buckets();
   }
 
-  /** What this node holds of the authors in those buckets, to be told to another. */
+  /** Returns a summary of the feeds held for the authors in `buckets`, to send to another node. */
   summary(buckets: ReadonlySet<number>): RemoteAuthor[] {
     return summarise(this.#syncSource, buckets);
   }
 
-  /** Everything kept in those buckets that a node with that summary lacks, oldest first in each feed. */
+  /** Yields the envelopes in `buckets` that a node with the summary `theirs` lacks, oldest first in each feed. */
   missing(theirs: readonly RemoteAuthor[], buckets: ReadonlySet<number>): Generator<Uint8Array> {
     return missingFeeds(this.#syncSource, theirs, buckets);
   }
 
-  /** The kept envelopes of one feed after `known`; with a proof instead when the author is quarantined. */
+  /** Returns the kept envelopes of one feed after `known`, or the proof if the author is quarantined. */
   envelopesAfter(author: NodeId, store: StoreName, known: Position | undefined): Uint8Array[] {
     const proof = this.#replicas.quarantineOf(author)?.proof;
     if (proof !== undefined) return [proof];
@@ -439,7 +439,7 @@ export class FeedStore implements Feeds {
     return log.from(known?.epoch === log.epoch ? known.seq + 1 : 0);
   }
 
-  /** Kept envelopes and evidence, in bytes, and the number of authors, this node not counted. */
+  /** Returns the bytes of the kept envelopes and the number of authors. This node's own feeds are not included. */
   usage(): { readonly bytes: number; readonly authors: number } {
     return { bytes: this.#replicas.totalBytes, authors: this.#replicas.authorCount };
   }
@@ -473,7 +473,7 @@ function mootProof(why: 'known' | 'stranger', author: NodeId): Received {
   return { verdict: 'ignore', outcome: 'refused', reason: 'proof against a stranger', author };
 }
 
-/** An envelope that keeps no larger buffer alive: what arrives is often a view into a read chunk. */
+/** Copies the envelope if it is a view into a larger buffer, such as a read chunk, which it would keep alive. */
 function owned(envelope: Envelope): Envelope {
   return envelope.bytes.byteLength === envelope.bytes.buffer.byteLength ? envelope : copyEnvelope(envelope);
 }

@@ -1,6 +1,4 @@
-/**
- * What two nodes tell each other of what they hold, and what follows from it. Pure: replication moves it.
- */
+/** Summarises the feeds that a node holds, and finds what another node lacks. Pure: replication does the I/O. */
 import { sameBytes } from '../byte-fields.ts';
 import type { NodeId } from '../node-id.ts';
 import type { AuthorKey } from './author-keys.ts';
@@ -13,7 +11,7 @@ import { isBefore, type Position, type Replicas } from './replicas.ts';
 
 export interface RemoteHead extends Position {
   readonly store: StoreName;
-  /** First 8 bytes of the head's content hash; empty for a feed that is not kept but known to this place. */
+  /** The first 8 bytes of the head's content hash. Empty if the feed is not kept and only a position is known. */
   readonly hash: Uint8Array;
 }
 
@@ -37,9 +35,9 @@ export interface SyncSource {
   readonly holds: ((author: NodeId, store: StoreName) => boolean) | undefined;
 }
 
-/** What a node says of a feed that it does not want: nothing comes after this place. */
+/** The position reported for an unwanted feed. No envelope comes after it. */
 const end: Position = { epoch: Number.MAX_SAFE_INTEGER, seq: Number.MAX_SAFE_INTEGER };
-/** What it says of one that it wants from the beginning. */
+/** The position reported for a feed that is wanted from the beginning. */
 const beginning: Position = { epoch: 0, seq: 0 };
 
 export function summarise(source: SyncSource, buckets: ReadonlySet<number>): RemoteAuthor[] {
@@ -50,19 +48,19 @@ export function summarise(source: SyncSource, buckets: ReadonlySet<number>): Rem
     const heads = storeNames.map(head).filter((known) => known !== undefined);
     summaries.push({ key: author.raw, quarantined: false, heads });
   };
-  // Nobody need send this node its own feeds: what it has not written in this epoch is void.
+  // Peers need not send this node its own feeds, because those of earlier epochs are no longer valid.
   add(
     ownKey,
     (store) => headOf(store, source.own.get(store)?.log) ?? notKept(store, { epoch: source.ownEpoch, seq: 0 }),
   );
   for (const author of replicas.authors()) {
-    // Then its other feeds are welcome as it left them.
+    // If a forgotten author has returned, its other feeds are wanted even if they have not changed.
     const returned = replicas.hasReturned(author.id);
     add(author, (store) => {
       const isHeld = source.holds?.(author.id, store);
       if (isHeld === false) return notKept(store, end);
       const log = replicas.log(author.id, store);
-      // A sleeping feed is asked for from where it stands, so that it can wake.
+      // Request a dormant feed from its current position, so that newer envelopes can wake it.
       const floor = returned ? undefined : replicas.floor(author.id, store);
       return headOf(store, log) ?? notKept(store, floor ?? (isHeld && beginning));
     });
@@ -95,7 +93,7 @@ export function* missingFeeds(
     const known = find(source.ownKey);
     for (const [store, feed] of source.own) yield* missingOf(feed.log, known, store);
   }
-  // Copies, since feeds come and go while a slow stream is being written.
+  // Iterate over copies, because feeds are added and removed while a slow stream is being written.
   for (const { key, proof } of [...source.replicas.quarantines()]) {
     // Only a peer that holds feeds of that author can use the proof.
     const holds = buckets.has(bucketOf(key.raw)) && find(key)?.heads.some(({ hash }) => hash.length > 0) === true;
@@ -119,7 +117,7 @@ function missingOf(log: FeedLog | undefined, known: RemoteAuthor | undefined, st
   if (head.hash.length === 0) return isBefore(head, ours) ? log.from(0) : [];
   if (head.epoch !== ours.epoch) return isBefore(head, ours) ? log.from(0) : [];
   const kept = log.at(head.seq);
-  // Two contents for one place: a node that sees both has the proof.
+  // The peer has different content at the same seq. Send this version, so that it can prove the equivocation.
   if (kept !== undefined && !sameBytes(kept.hash.subarray(0, summaryHashBytes), head.hash)) return log.from(head.seq);
   return head.seq < ours.seq ? log.from(head.seq + 1) : [];
 }

@@ -1,7 +1,7 @@
 /**
- * The face of the replicated feeds, as the protocols see it. Each node is the single writer of its own
- * feeds; everybody holds a copy of everybody's. Reads are synchronous and local. Implemented by
- * `FeedStore`; how bytes travel is the business of `protocols/replication`.
+ * The interface of the replicated feeds that the protocols use. Each node is the only writer of its own feeds, and
+ * holds replicas of the other nodes' feeds. Reads are synchronous and local. `FeedStore` implements the interface,
+ * and `protocols/replication` transfers the bytes.
  */
 import type { NodeId } from '../node-id.ts';
 import type { Value } from '../value.ts';
@@ -9,11 +9,11 @@ import type { Value } from '../value.ts';
 /** A feed is one author's map for one purpose. Append only: a second implementation relies on the names. */
 export type StoreName = 'members' | 'registry' | 'variables' | 'counters';
 
-/** How far a feed is known. `epoch` rises with each start of the author, `seq` with each envelope in it. */
+/** The newest known position of a feed. `epoch` increases with each start of the author, `seq` with each envelope. */
 export interface FeedHead {
   readonly epoch: number;
   readonly seq: number;
-  /** Content hash of the newest envelope. Not to be written to. */
+  /** The content hash of the newest envelope. Do not modify it. */
   readonly hash: Uint8Array;
 }
 
@@ -30,16 +30,16 @@ export interface Feeds {
   readonly self: NodeId;
   /**
    * Writes to this node's own feed; visible here when the call returns, elsewhere after replication.
-   * Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` or `LIMIT_EXCEEDED` and then has written nothing.
+   * Throws `UNSUPPORTED_VALUE`, `PAYLOAD_TOO_LARGE` or `LIMIT_EXCEEDED` without writing anything.
    */
   set(store: StoreName, key: string, value: Value): void;
-  /** Deletes from this node's own feed; a missing key is no error. */
+  /** Deletes from this node's own feed. A missing key is not an error. */
   delete(store: StoreName, key: string): void;
   get(author: NodeId, store: StoreName, key: string): Value;
   entries(author: NodeId, store: StoreName): ReadonlyMap<string, Value>;
-  /** Authors with a feed in that store, without the quarantined ones. */
+  /** Returns the authors that have a feed in `store`, except quarantined ones. */
   authors(store: StoreName): Iterable<NodeId>;
   head(author: NodeId, store: StoreName): FeedHead | undefined;
-  /** Local writes too, after the write. Changes of one envelope come together, in one call. */
+  /** Calls `listener` after each change, including local writes. The changes of one envelope arrive in one call. */
   onChange(listener: (changes: readonly FeedChange[]) => void): () => void;
 }

@@ -1,32 +1,32 @@
 /**
- * How much one author may ask of everybody else. Every node checks these of what it hears; the author
- * checks them of itself, so that an honest one never meets them elsewhere. Nodes of one mesh should use
- * the same figures: an author over another's limits is not punished, but its newest data stays out there.
+ * The resources that one author may use on other nodes. Every node enforces these limits on what it receives. Authors
+ * enforce them on their own writes too, so an honest author never exceeds them. All nodes of a mesh should use the same
+ * limits. An author that exceeds another node's limits is not penalised, but that node refuses its newest data.
  */
 export type FeedLimits = Readonly<typeof defaultFeedLimits>;
 
 /** Bytes, milliseconds and counts. */
 export const defaultFeedLimits = {
-  /** Largest envelope of kind `delta`. Gossip re-sends each message over several links, and gossipsub forgets a peer whose frame is over its limit. */
+  /** The largest `delta` envelope. Gossip sends it over several links, and drops a peer that sends too large a frame. */
   maxDeltaBytes: 64 * 1024,
-  /** Largest envelope of kind `snapshot`, and so of the state of one feed. 10,000 agents of 200 bytes on one node are 2 MB; twice that. */
+  /** The largest `snapshot` envelope, and so the largest feed state. Twice the 2 MB of 10,000 agents of 200 bytes. */
   maxSnapshotBytes: 4 * 1024 * 1024,
   /** Longest key, in UTF-8. An agent id has up to 256 bytes; an accusation's key is a prefix and a node id. */
   maxKeyBytes: 512,
   /** Largest encoded value: half a delta, so that any single entry fits in one. */
   maxValueBytes: 32 * 1024,
-  /** Live keys in one feed. Guess: ten times what one process is known to host. */
+  /** The most live keys in one feed. An estimate: ten times the most agents that one process is known to host. */
   maxKeys: 100_000,
-  /** Snapshot and deltas after it that are kept of one feed, for passing on: a full snapshot and twice its weight in deltas (`compactFactor`), and one delta more. */
+  /** The bytes kept per feed for forwarding: a full snapshot, twice that in deltas (`compactFactor`), and one more. */
   maxFeedBytes: 13 * 1024 * 1024,
-  /** The same, as a count of envelopes. A joiner verifies them all at about 100 µs each: 1.6 s at the very worst feed. */
+  /** The envelopes kept per feed. A joining node verifies each in about 100 µs, so the worst feed takes 1.6 s. */
   maxFeedEnvelopes: 16_384,
   /**
-   * What the entries of one feed take once they are read, with every key since its last snapshot; estimated. Twice what 20,000 agents of 200 bytes take, the most that fit
-   * into a snapshot. Lists of empty things would take 200 times their bytes.
+   * The estimated memory of one feed's decoded entries, including every key since its last snapshot. This is twice what
+   * 20,000 agents of 200 bytes use, the most that fit in a snapshot. Lists of empty values decode to 200 times their size.
    */
   maxFeedMemoryBytes: 64 * 1024 * 1024,
-  /** The same of all authors together. Guess: what a process that hosts agents can spare. */
+  /** The same for all authors together. An estimate of what a process that hosts agents can spare. */
   maxTotalMemoryBytes: 512 * 1024 * 1024,
   /** Kept bytes of all authors together. */
   maxTotalBytes: 256 * 1024 * 1024,
@@ -34,36 +34,43 @@ export const defaultFeedLimits = {
   maxAuthors: 1024,
   /** Departed authors remembered by their last heads, about 250 bytes each; the oldest are dropped first. */
   maxForgotten: 4096,
-  /** Authors quarantined at a time: all of them may lie. The oldest quarantine ends first. */
+  /** The most authors in quarantine. Every author may be malicious. Above this, the oldest quarantine ends early. */
   maxQuarantined: 1024,
-  /** Kept proofs against them: three of the largest; nearly all have 392 bytes. The oldest quarantine ends first. */
+  /** The bytes of kept proofs: three of the largest, though most have 392. Above this, the oldest quarantine ends. */
   maxProofsBytes: 16 * 1024 * 1024,
   /**
-   * How long a quarantine lasts: as long as a removed member is remembered. An author that goes on lying is caught again, and a key that two processes used by mistake can be
-   * used again.
+   * How long a quarantine lasts: as long as a removed member is remembered. An author that keeps misbehaving is
+   * quarantined again. A key that two processes used by mistake becomes usable again.
    */
   quarantineMs: 60 * 60_000,
-  /** An envelope counts as one of these for each so many bytes, and as one at least. Ten agents' entries: so 1 MB a second of one author is applied, and 2 MB at once. */
+  /**
+   * An envelope counts once per this many bytes against the rate limit, and at least once. This is about ten agents'
+   * entries. So an author may broadcast 1 MB per second, and 2 MB in a burst.
+   */
   usualEnvelopeBytes: 1024,
-  /** Envelopes per second one author may have applied by broadcast, on average. Four stores with a flush every 5 ms are 800; a liar costs others 11 % of a core. */
+  /**
+   * The average envelopes per second that one author may broadcast. Four stores that flush every 5 ms send 800.
+   * A malicious author costs each other node 11 % of a core.
+   */
   envelopesPerSecond: 1000,
-  /** Envelopes it may have applied at once after a pause. */
+  /** The envelopes that one author may broadcast in a burst. */
   envelopeBurst: 2000,
   /**
-   * What one author may have applied by repair, on average: all it may broadcast, and the snapshots that come of it. So an honest one, of whom repair brings only what it
-   * has written meanwhile, never meets it; a liar that writes new snapshots without end costs others 20 % of a core.
+   * The average rate at which one author's envelopes are accepted through repair: its broadcast limit plus the resulting
+   * snapshots. Repair only delivers what an honest author has written, so it never reaches this limit. A malicious author
+   * that keeps writing snapshots costs each other node 20 % of a core.
    */
   repairBytesPerSecond: 1536 * 1024,
-  /** At once after a pause: more than is kept of one feed. */
+  /** The burst limit for repair. It is more than is kept of one feed. */
   repairBytesBurst: 16 * 1024 * 1024,
   /**
-   * An author compacts when the deltas outweigh the state by this factor … Snapshots are at most half of the bytes that deltas are. Measured, 100 authors of 10 entries,
-   * 100,000 overwrites: 17 % more bytes sent, 0.43 MB kept instead of 25.5 MB.
+   * An author compacts when its deltas exceed its state by this factor. So snapshots add at most half the deltas' bytes.
+   * Measured with 100 authors of 10 entries and 100,000 overwrites: 17 % more bytes sent, 0.43 MB kept instead of 25.5.
    */
   compactFactor: 2,
-  /** … and weigh at least this much: about 16 small deltas, so that a joiner verifies 100 small feeds within 0.2 s. */
+  /** No compaction below this many bytes of deltas (about 16). A joining node verifies 100 such feeds in 0.2 s. */
   compactFloorBytes: 4096,
 };
 
-/** What an entry takes beside its value: its key and the places that know of it, measured. Bytes. */
+/** The measured memory of an entry apart from its value: its key and the maps that refer to it. In bytes. */
 export const keyMemoryBytes = 300;

@@ -1,10 +1,10 @@
 /**
- * The author's side of one feed. Writes change the view at once and are remembered by key; `flush` writes what
- * differs from the last flush into a Yjs document, whose updates are the payloads of the envelopes. Writing a key
- * many times between two flushes therefore costs one item, and writing back the former value costs none.
+ * The author's side of one feed. A write changes the local view immediately and marks its key dirty. `flush` writes the
+ * differences since the last flush into a Yjs document, whose updates become the envelopes' payloads. So writing a key
+ * many times between two flushes costs one item, and restoring the previous value costs none.
  *
- * Compaction: every overwrite leaves an envelope in everybody's log. When the deltas outweigh the state by
- * `compactFactor`, the live entries are written into a fresh document, and that update is the next envelope, a snapshot.
+ * Compaction: every overwrite adds an envelope to every node's log. When the deltas exceed the state by
+ * `compactFactor`, the live entries are written into a new document. That update is the next envelope, a snapshot.
  */
 import { decodeMeasured, encodeValue } from '../codec.ts';
 import { QuorateError } from '../errors.ts';
@@ -17,12 +17,12 @@ import type { StoreName } from './feeds.ts';
 import { type FeedLimits, keyMemoryBytes } from './limits.ts';
 import { clientId } from './update-check.ts';
 
-/** What an entry takes in an update beside its key and value, with its deletion elsewhere: an upper bound. */
+/** An upper bound on an entry's size in an update apart from its key and value, including its deletion range. */
 const entryOverheadBytes = 40;
-/** Head and tail of an update. */
+/** The header and trailer of an update. */
 const updateOverheadBytes = 64;
 
-/** What an entry became since the last flush; undefined when it was deleted. */
+/** A key and its new encoded value since the last flush. The value is undefined if the entry was deleted. */
 type PendingEntry = readonly [string, Uint8Array | undefined];
 
 export interface OwnFeedOptions {
@@ -38,9 +38,9 @@ export class OwnFeed {
   readonly #options: OwnFeedOptions;
   readonly #encoded = new Map<string, Uint8Array>();
   readonly #dirty = new Set<string>();
-  /** What was flushed. */
+  /** The state as of the last flush. */
   #doc = createFeedDoc(clientId);
-  /** Keys deleted since the last snapshot, which others keep until the next. */
+  /** The number of keys deleted since the last snapshot. Followers remember them until the next one. */
   #deletedKeys = 0;
   readonly #memory = new Map<string, number>();
   #stateBytes = 0;
@@ -60,12 +60,12 @@ export class OwnFeed {
     return this.#dirty.size > 0 || this.#refreshDue;
   }
 
-  /** The next flush publishes the whole state once more, as news that is newer than whatever others remember. */
+  /** Makes the next flush publish a snapshot, which is newer than any position that other nodes remember. */
   refresh(): void {
     this.#refreshDue = this.#log !== undefined;
   }
 
-  /** The change made, or undefined when the entry already was that value. Throws before anything is written. */
+  /** Sets an entry and returns the change, or undefined if the value is unchanged. Writes nothing if it throws. */
   set(key: string, value: Value): EntryChange | undefined {
     const keyBytes = this.#checkKey(key);
     if (value === undefined) {
@@ -75,7 +75,7 @@ export class OwnFeed {
     const former = this.#encoded.get(key);
     if (former !== undefined && Buffer.compare(former, bytes) === 0) return undefined;
     this.#checkSize(key, keyBytes, bytes.length, former?.length);
-    // A copy, as others will read it.
+    // Store a decoded copy, so that this node sees the same value as other nodes.
     const copy = decodeMeasured(bytes);
     if (!copy.ok) {
       throw new QuorateError('UNSUPPORTED_VALUE', `The value of "${key}" would not be readable elsewhere.`, { key });
@@ -104,7 +104,7 @@ export class OwnFeed {
     return { key, value: undefined, previous };
   }
 
-  /** The envelopes that carry what changed since the last flush, in order; none when nothing did. */
+  /** Returns the envelopes for the changes since the last flush, in order. Returns none if nothing changed. */
   flush(): Uint8Array[] {
     const pending = this.#takePending();
     if (pending.length === 0 && !this.#refreshDue) return [];
@@ -113,7 +113,7 @@ export class OwnFeed {
     const due = this.#compactionDue(pending.reduce((sum, [key, bytes]) => sum + pendingSize(key, bytes), 0));
     const stateFits = this.#stateBytes + updateOverheadBytes + envelopeOverheadBytes <= maxDeltaBytes;
     if (due && stateFits) return [this.#snapshot()];
-    // A snapshot over the limit of broadcast travels slowly, so the changes go ahead of it.
+    // A snapshot that is too large to broadcast spreads slowly, so send the changes as deltas first.
     const envelopes: Uint8Array[] = [];
     for (const chunk of this.#chunks(pending)) envelopes.push(this.#seal('delta', writeEntries(this.#doc, chunk)));
     if (due) envelopes.push(this.#snapshot());
@@ -196,7 +196,7 @@ export class OwnFeed {
     return bytes;
   }
 
-  /** Others count what an entry takes once it is read: an empty list is a byte, and an object. */
+  /** Enforces the followers' limit on decoded memory. An empty list is one byte encoded, but an object in memory. */
   #checkMemory(key: string, bytes: number): void {
     const { maxFeedMemoryBytes } = this.#options.limits;
     const before = this.#memory.get(key) ?? -keyMemoryBytes;

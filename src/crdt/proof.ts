@@ -1,5 +1,5 @@
 /**
- * Proofs of misbehaviour: bytes that convince a third party without a word of trust in who sends them.
+ * Proofs of misbehaviour, which any node can verify without trusting their sender.
  *
  *     at  size  field
  *      0     1  mark, 0xf1 (an envelope starts with its version)
@@ -12,8 +12,8 @@
  * `previous` is not the first's content hash. The order is fixed, so equal evidence gives equal bytes.
  *
  * *Malformed*: a chain of signed envelopes of one feed and epoch, from a snapshot on, each continuing the
- * one before, of which exactly the last has a payload that no honest author writes. When that shows
- * without the ones before, the chain is that one envelope.
+ * one before, of which exactly the last has a payload that no honest author writes. If the last envelope
+ * is malformed on its own, the chain consists of only that envelope.
  */
 import { sameBytes } from '../byte-fields.ts';
 import type { AuthorKey, AuthorKeys } from './author-keys.ts';
@@ -48,17 +48,17 @@ export function isProof(bytes: Uint8Array): boolean {
   return bytes[0] === mark;
 }
 
-/** The author that a chain of envelopes accuses, by the header of the first; nothing of it has been checked. */
+/** Returns the key of the author that a chain proof accuses, from its first header. Nothing is verified. */
 export function accusedKey(chain: Uint8Array): Uint8Array {
   return chain.subarray(6 + 19, 6 + 51);
 }
 
-/** Largest proof that is passed on: a snapshot and its deltas may be more than anybody should carry. */
+/** Returns the size of the largest proof that is forwarded. A snapshot with all its deltas may be larger. */
 export function maxProofBytes(limits: FeedLimits): number {
   return limits.maxSnapshotBytes + 2 * limits.maxDeltaBytes;
 }
 
-/** `a` and `b` must contradict each other in one of the two ways, in any order. */
+/** Builds a proof of equivocation. `a` and `b`, in any order, must contradict each other in one of the two ways. */
 export function equivocationProof(a: Envelope, b: Envelope): Uint8Array {
   const inOrder = a.seq === b.seq ? Buffer.compare(a.hash, b.hash) < 0 : a.seq < b.seq;
   const [first, second] = inOrder ? [a, b] : [b, a];
@@ -67,7 +67,7 @@ export function equivocationProof(a: Envelope, b: Envelope): Uint8Array {
   );
 }
 
-/** The evidence that the last of `chain` is malformed, or undefined when it would be too long to pass on. */
+/** Builds the proof that the last envelope of `chain` is malformed. Returns undefined if it is too long to forward. */
 export function malformedProof(chain: readonly Uint8Array[], limits: FeedLimits): Uint8Array | undefined {
   const last = chain[chain.length - 1] as Uint8Array;
   const alone = encodeChain([last]);
@@ -86,7 +86,7 @@ function encodeChain(chain: readonly Uint8Array[]): Uint8Array {
   return new Uint8Array(Buffer.concat(parts));
 }
 
-/** What `bytes` prove, or the reason why they prove nothing. */
+/** Verifies a proof. Returns what it proves, or why it is not valid. */
 export function verifyProof(bytes: Uint8Array, mesh: Uint8Array, keys: AuthorKeys, limits: FeedLimits): Proof | string {
   if (bytes.length > maxProofBytes(limits)) return 'size';
   if (bytes[1] === equivocation) return verifyEquivocation(bytes, mesh, keys);
@@ -128,7 +128,7 @@ function verifyMalformed(bytes: Uint8Array, mesh: Uint8Array, keys: AuthorKeys, 
   }
   const last = chain[chain.length - 1];
   if (last === undefined) return 'length';
-  // The replay is cheap beside the signatures, and an honest author's chain ends here.
+  // Replay first: it is cheaper than the signatures, and it already rejects an honest author's chain.
   const replay = chain.map((envelope) => envelope.bytes);
   if (!isMalformedChain(replay, limits)) return 'nothing malformed';
   const author = keys.get(last.authorKey);
@@ -136,7 +136,7 @@ function verifyMalformed(bytes: Uint8Array, mesh: Uint8Array, keys: AuthorKeys, 
   return { author, misbehaviour: 'malformed' };
 }
 
-/** Whether exactly the last payload is one that no honest author writes after the ones before. */
+/** Returns whether the last payload is malformed, given the earlier ones, and all earlier ones are valid. */
 function isMalformedChain(chain: readonly Uint8Array[], limits: FeedLimits): boolean {
   const [first, ...rest] = chain as [Uint8Array, ...Uint8Array[]];
   const payload = first.subarray(envelopeOverheadBytes);

@@ -1,6 +1,6 @@
 /**
- * Criteria, in either of their two styles, compiled into one list of tests that all must hold. A test knows
- * how to check a record, and which index answers it where one does; `AgentIndex` picks the most selective.
+ * Compiles both styles of criteria into one list of tests, all of which must pass. A test can check a record, and names
+ * the index that answers it, if there is one. `AgentIndex` picks the most selective index.
  *
  * Fields are read by own properties only, so a path such as `__proto__` or `constructor` finds nothing.
  */
@@ -12,35 +12,41 @@ import { type AgentRecord, isPlainObject, recordFields } from './registry-record
 /**
  * How a field is compared with the value of a criterion.
  *
- * - `eq`: equal, with type: `1` is neither `'1'` nor `1n`. Lists, objects, dates and bytes by content. `null` means
- *   "has no value". `neq`: not `eq`; so a missing field matches.
- * - `gt`, `gte`, `lt`, `lte`: same type only, of numbers, bigints, strings (by UTF-16 units) and dates. A missing
- *   field never matches.
- * - `in`: the value is a list, and the field equals one of it; a list field has one of it. `notIn`: not `in`;
- *   so a missing field matches.
- * - `contains`: a list field has the value, or a text field has it as a part.
+ * - `eq`: equal in type and value, so `1` is neither `'1'` nor `1n`. Lists, objects, dates and bytes are compared by
+ *   content. `null` also matches a missing field.
+ * - `neq`: the opposite of `eq`, so a missing field matches any value but `null`.
+ * - `gt`, `gte`, `lt`, `lte`: compare numbers, bigints, strings (by UTF-16 code units) or dates. Both sides must have
+ *   the same type. A missing field never matches.
+ * - `in`: the value is a list, and the field equals one of its items. A list field must contain one of them.
+ * - `notIn`: the opposite of `in`, so a missing field matches unless the list contains `null`.
+ * - `contains`: a list field contains the value, or a string field contains it as a substring.
  */
 export type Operator = (typeof operators)[number];
 const operators = ['eq', 'neq', 'gt', 'gte', 'lt', 'lte', 'in', 'notIn', 'contains'] as const;
 
-/** A field of an agent's record, or what is in it: `zone`, `capacity.cpu`, `custom.model`. */
+/** A field of an agent's record, or a dotted path into one: `zone`, `capacity.cpu`, `custom.model`. */
 export type AgentPath = keyof AgentRecord | `${keyof AgentRecord}.${string}`;
 
-/** `['capacity.cpu', 0.5, 'gte']`; a path is dotted or an array of keys, and starts at the record. */
+/** One condition, such as `['capacity.cpu', 0.5, 'gte']`. The path is a dotted string or an array of keys. */
 export type Criterion = readonly [
   path: AgentPath | readonly [keyof AgentRecord, ...string[]],
   value: Value,
   op: Operator,
 ];
 
-/** `{ gte: 0.5 }`: several operators on one field are ANDed. */
+/** Conditions on one field, such as `{ gte: 0.5 }`. If there are several operators, all must match. */
 export type OperatorObject = { readonly [K in Operator]?: Value };
 
 /**
- * Either a list of tuples, all of which must hold, or an object of fields: a plain value means `eq`
- * (for a list field: `contains`), an array means `in` (for a list field: any in common), an
- * `OperatorObject` its operators, another object nests. A dotted field name is a path. No criteria at all,
- * `{}` or `[]`, hold for every record.
+ * Conditions that select agents. All of them must match. Give either a list of `Criterion` tuples, or an object whose
+ * keys are field names or dotted paths. In an object:
+ *
+ * - A plain value means `eq`, or `contains` for a list field.
+ * - An array means `in`. A list field matches if it has any item in common with the array.
+ * - An `OperatorObject` applies its operators.
+ * - Any other object gives conditions on nested fields.
+ *
+ * Empty criteria, `{}` or `[]`, match every record.
  *
  * @example { capabilities: 'summarise', zone: ['eu-1', 'eu-2'], capacity: { cpu: { gte: 0.5 } } }
  * @example [['capabilities', 'summarise', 'contains'], ['capacity.cpu', 0.5, 'gte']]
@@ -76,7 +82,7 @@ const isOperator = (name: unknown): name is Operator => (operators as readonly u
 
 const noTests: readonly Test[] = [];
 
-/** Throws `INVALID_CRITERIA` that names everything wrong with them. */
+/** Compiles criteria into tests. Throws `INVALID_CRITERIA`, which lists every problem. */
 export function compileCriteria(criteria: unknown): readonly Test[] {
   if (criteria === undefined) return noTests;
   const tests: Test[] = [];
@@ -140,7 +146,7 @@ function compileNested(value: Record<string, unknown>, path: Path, tests: Test[]
   }
 }
 
-/** The keys of a dotted string or a list of keys; undefined when it is neither. */
+/** Returns the keys of a dotted string or a list of keys, or undefined if `path` is neither. */
 export function compilePath(path: unknown): Path | undefined {
   const keys: unknown = typeof path === 'string' ? path.split('.') : path;
   if (!Array.isArray(keys) || keys.length === 0 || keys.length > maxPathLength) return undefined;
@@ -153,7 +159,7 @@ function addTest(path: Path, op: TestOperator, value: Value, tests: Test[], prob
   else problems.push(`${path.join('.')} ${problem}`);
 }
 
-/** What is wrong with a path that begins at no field of a record: it would find nothing, ever. */
+/** Returns a problem if the path does not start at a field of a record. Such a path could never find a value. */
 export function fieldProblem([field = '']: Path): string | undefined {
   if (recordFields.includes(field)) return undefined;
   const hint = didYouMean(field, recordFields);
@@ -194,7 +200,7 @@ function makeTest(path: Path, op: TestOperator, value: Value): Test {
   return { path, op, value, index: field, keys, holds: indexedTest(field, keys) };
 }
 
-/** The index keys whose records are exactly those that pass, or undefined where no index can tell. */
+/** Returns the index keys that select exactly the passing records, or undefined if the index cannot answer the test. */
 function indexKeys(field: IndexedField, op: TestOperator, value: Value): readonly string[] | undefined {
   const isList = field === 'capabilities';
   if (typeof value === 'string') {
@@ -215,7 +221,7 @@ function indexedTest(field: IndexedField, keys: readonly string[]): (record: Age
   return (record) => set.has(record[field] as string);
 }
 
-/** The value at `path`, by own properties only; undefined where there is none. */
+/** Returns the value at `path`, or undefined if there is none. Follows only own properties. */
 export function readPath(record: AgentRecord, path: Path): Value {
   let value: unknown = record;
   for (const key of path) {
@@ -252,7 +258,7 @@ function applyOperator(op: Exclude<TestOperator, 'in' | 'notIn'>, field: Value, 
   }
 }
 
-/** Whether a field, or an item of a list field, equals one of the values. However many texts and numbers there are, it looks once. */
+/** Returns a test for whether a field, or an item of a list field, is in `values`. Primitives take one lookup. */
 function oneOf(values: readonly Value[]): (field: Value) => boolean {
   const isObject = (value: Value): boolean => typeof value === 'object' && value !== null;
   const plain = new Set(values.filter((value) => !isObject(value)));
@@ -262,12 +268,12 @@ function oneOf(values: readonly Value[]): (field: Value) => boolean {
   return (field) => has(field ?? (plain.has(null) ? null : field)) || (Array.isArray(field) && field.some(has));
 }
 
-/** A missing field equals null: criteria have no other word for "has no value". */
+/** Compares for equality. A missing field equals null, because criteria have no other way to say "has no value". */
 function equalOrNone(field: Value, value: Value): boolean {
   return value === null ? field === undefined || field === null : equalValues(field, value);
 }
 
-/** Equal by type and content. Nesting below 64 levels counts as different, so cycles end. */
+/** Compares by type and content. Values nested deeper than 64 levels count as different, so cycles terminate. */
 export function equalValues(a: Value, b: Value, depth = maxEqualityDepth): boolean {
   if (a === b || (Number.isNaN(a) && Number.isNaN(b))) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null || depth === 0) return false;
@@ -289,7 +295,7 @@ export function equalValues(a: Value, b: Value, depth = maxEqualityDepth): boole
   return keys.every((key) => Object.hasOwn(b, key) && equalValues(a[key] as Value, b[key] as Value, depth - 1));
 }
 
-/** Negative, zero or positive like `a - b`; undefined when the two have no order: other types, NaN, missing. */
+/** Returns the sign of `a - b`, or undefined if the values have no order: other types, NaN or a missing value. */
 export function compareValues(a: Value, b: Value): number | undefined {
   if (a instanceof Date && b instanceof Date) return compareValues(a.getTime(), b.getTime());
   if (typeof a !== typeof b) return undefined;
@@ -302,7 +308,7 @@ export function compareValues(a: Value, b: Value): number | undefined {
 
 const orderOfTypes = ['number', 'bigint', 'object', 'string'];
 
-/** Sorts in place by the field at `path`; stable, records without an orderable value last in both directions. */
+/** Sorts in place, stably, by the field at `path`. Records without an orderable value come last in both directions. */
 export function sortRecords(records: AgentRecord[], path: Path, direction: 'asc' | 'desc'): void {
   const sign = direction === 'asc' ? 1 : -1;
   const keyed = records.map((record) => {

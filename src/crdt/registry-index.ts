@@ -2,16 +2,15 @@
  * Indexes over the visible records: capability, zone, node, kind and health → a bucket of slots. A query walks the
  * smallest bucket that answers one of its tests and checks the other tests on each record of it.
  *
- * Buckets hold slots, not records: a change that touches no indexed field replaces the record in its slot
- * and no bucket at all. Buckets are sorted by id, so answers come out in order; but only when somebody
- * reads them. Until then additions and removals just wait, so a change costs the same however many agents
- * there are, and the reader, who walks the bucket anyway, merges them in.
+ * Buckets hold slots, not records. So a change that touches no indexed field only replaces the record in its slot.
+ * Buckets are sorted by id, so results are ordered, but they are sorted lazily. Additions and removals are buffered
+ * until the next read, which walks the bucket anyway. So the cost of a change does not depend on the number of agents.
  */
 import type { AgentId } from '../value.ts';
 import type { IndexedField, Test } from './registry-criteria.ts';
 import type { AgentRecord } from './registry-record.ts';
 
-/** The place of one id; `record` is what is visible under it now, if anything. */
+/** The slot of one id. `record` is the record that is currently visible under it, if any. */
 export interface Slot {
   readonly id: AgentId;
   record: AgentRecord | undefined;
@@ -20,10 +19,10 @@ export interface Slot {
 type BucketField = Exclude<IndexedField, 'id'>;
 const bucketFields: readonly BucketField[] = ['capabilities', 'zone', 'node', 'kind', 'health'];
 
-/** Up to this length a bucket is kept sorted at once: it costs little, and less than to keep what waits. */
+/** A bucket below this length is sorted on each change, which is cheaper than buffering the changes. */
 const smallBucket = 64;
 
-/** Up to this many waiting changes, single insertions cost less than a pass over the bucket. */
+/** Up to this many buffered changes, single insertions cost less than a pass over the bucket. */
 const fewChanges = 8;
 
 const byId = (a: Slot, b: Slot): number => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0);
@@ -36,7 +35,7 @@ function keysOf(record: AgentRecord, field: BucketField): readonly string[] {
   return key === undefined ? nothing : [key];
 }
 
-/** Where `id` is in the sorted bucket, or where it belongs. */
+/** Returns the index that `id` has, or would have, in the sorted bucket. */
 function position(bucket: readonly Slot[], id: AgentId): number {
   let low = 0;
   let high = bucket.length;
@@ -51,7 +50,7 @@ function position(bucket: readonly Slot[], id: AgentId): number {
 /** A set of slots that is read in order of their ids. */
 class Bucket {
   readonly #sorted: Slot[] = [];
-  /** `coming` is not yet in `#sorted`, `going` still is. Small buckets, of which there may be many, have none waiting. */
+  /** Buffered additions (`coming`) and removals (`going`). Small buckets, which may be numerous, have no buffer. */
   #waiting: { readonly coming: Set<Slot>; readonly going: Set<Slot> } | undefined;
 
   get size(): number {
@@ -71,13 +70,13 @@ class Bucket {
     else if (!waiting.coming.delete(slot)) waiting.going.add(slot);
   }
 
-  /** The slots in order; the caller must not change or keep the list. */
+  /** Returns the slots in order. The caller must not modify or keep the list. */
   read(): readonly Slot[] {
     if (this.#waiting !== undefined) this.#merge(this.#waiting.coming, this.#waiting.going);
     return this.#sorted;
   }
 
-  /** Merges when much waits, since a bucket that nobody reads must not hold on to what was removed. */
+  /** Returns the buffer, if any. Merges a large one first, so that an unread bucket does not retain removed slots. */
   #waitingOrNone(): { readonly coming: Set<Slot>; readonly going: Set<Slot> } | undefined {
     const length = this.#sorted.length;
     if (this.#waiting === undefined) {
@@ -97,7 +96,7 @@ class Bucket {
       let kept = 0;
       for (const slot of sorted) if (!going.has(slot)) sorted[kept++] = slot;
       sorted.length = kept;
-      // Two sorted runs one after the other are what TimSort merges in linear time.
+      // TimSort merges two consecutive sorted runs in linear time.
       for (const slot of [...coming].sort(byId)) sorted.push(slot);
       sorted.sort(byId);
     }
@@ -116,7 +115,7 @@ export class AgentIndex {
   };
   readonly #find: (id: AgentId) => Slot | undefined;
 
-  /** `find` gives the slot of an id. */
+  /** `find` returns the slot of an id. */
   constructor(find: (id: AgentId) => Slot | undefined) {
     this.#find = find;
   }
@@ -125,7 +124,7 @@ export class AgentIndex {
     return this.#all.size;
   }
 
-  /** The slot showed `before` and shows `after` from now on; setting its record is the caller's part. */
+  /** Updates the indexes for a slot that changes from `before` to `after`. The caller sets the slot's record. */
   move(slot: Slot, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
     if (before === undefined) this.#all.add(slot);
     else if (after === undefined) this.#all.remove(slot);
@@ -151,7 +150,7 @@ export class AgentIndex {
     }
   }
 
-  /** A fresh list of the records for which all tests hold, ordered by id; at most `limit`. */
+  /** Returns a new list of at most `limit` records that pass all tests, ordered by id. */
   select(tests: readonly Test[], limit = Number.POSITIVE_INFINITY): AgentRecord[] {
     const found: AgentRecord[] = [];
     if (limit <= 0) return found;
@@ -190,7 +189,7 @@ export class AgentIndex {
     return best;
   }
 
-  /** The slots that pass an indexed test, sorted; a bucket's own list where one key is asked for. */
+  /** Returns the sorted slots that pass an indexed test. For a single key, this is the bucket's own list. */
   #candidates(test: Test): readonly Slot[] {
     const { index, keys } = test;
     if (index === 'id') {
@@ -209,7 +208,7 @@ export class AgentIndex {
   }
 }
 
-/** Whether all tests hold but `known`, which the index has answered. */
+/** Returns whether the record passes all tests except `known`, which the index has already answered. */
 function passes(record: AgentRecord, tests: readonly Test[], known: Test | undefined): boolean {
   for (const test of tests) if (test !== known && !test.holds(record)) return false;
   return true;

@@ -1,51 +1,58 @@
-/** Types of queries of the registry: records, criteria, order, and ways to choose one agent. */
+/** The types of registry queries: their options, and the strategies that choose one agent. */
 import type { NodeId } from '../node-id.ts';
 import type { AgentId, Value } from '../value.ts';
 import type { AgentPath } from './registry-criteria.ts';
 import type { AgentRecord } from './registry-record.ts';
 
 export interface QueryOptions {
-  /** At most so many records, the first in order. Default: all. */
+  /** The most records to return, counted from the start of the order. Default: all. */
   readonly limit?: number;
   /**
-   * Path to sort by, ascending unless `['path', 'desc']`; of equal ones the smaller id first; records without
-   * the field come last either way. Default: by id.
+   * The path to sort by. The order is ascending, unless you pass `['path', 'desc']`. Ties are ordered by id.
+   * Records without the field come last in both directions. Default: by id.
    */
   readonly orderBy?: AgentPath | readonly [path: AgentPath, direction: 'asc' | 'desc'];
-  /** `zone`: only agents in this node's zone; `node`: only its own. Default `cluster`. */
+  /** `zone` finds only agents in this node's zone, and `node` only agents on this node. Default `cluster`. */
   readonly scope?: 'cluster' | 'zone' | 'node';
 }
 
 /**
- * How one of several agents is chosen. None of them chooses an `unhealthy` agent, nor one on a node suspected
- * to be gone while there is any other.
+ * How one of several agents is chosen. No strategy chooses an `unhealthy` agent. An agent on a node that is suspected
+ * to have failed is chosen only if there is no other.
  *
- * - `nearestHealthy`: `healthy` before `degraded`, then this node, then this zone, then the shortest
- *   measured round trip; one of equals at random.
- * - `leastLoaded`: of two random ones the one with fewer pending calls for its size. Its size is
- *   `capacity.cpu`, or where it names none the `cpu` that its node announces as free, or else 1; a quarter of it when `degraded`.
- * - `roundRobin`: one after the other in order of ids, for each criteria by itself.
- * - `random`: each with the same chance.
- * - `sameZone`: as `nearestHealthy`, but nobody outside this node's zone.
+ * - `nearestHealthy`: prefers `healthy` to `degraded`, then this node, then this zone, then the shortest measured
+ *   round trip. Ties are broken at random.
+ * - `leastLoaded`: picks two agents at random, and chooses the one with fewer pending calls relative to its size.
+ *   The size is the agent's `capacity.cpu`, or else the free `cpu` that its node announces, or else 1.
+ *   A `degraded` agent counts as a quarter of its size.
+ * - `roundRobin`: chooses the agents in turn, ordered by id. Each set of criteria has its own rotation.
+ * - `random`: chooses each agent with equal probability.
+ * - `sameZone`: works like `nearestHealthy`, but never chooses an agent outside this node's zone.
  */
 export type BuiltInStrategy = (typeof builtInStrategies)[number];
 export const builtInStrategies = ['nearestHealthy', 'leastLoaded', 'roundRobin', 'random', 'sameZone'] as const;
 
-/** What a resolve strategy may know besides the candidates. */
+/** The information that a resolve strategy gets in addition to the candidates. */
 export interface ResolveContext {
   readonly self: NodeId;
   readonly zone: string;
-  /** Measured round trip to a node in milliseconds; 0 for this node, undefined where not measured. */
+  /** Returns the measured round trip to a node in milliseconds: 0 for this node, and undefined if not measured. */
   rttMs(node: NodeId): number | undefined;
-  /** What a node announces as free: its option `capacity`, and what it measures with `measureCapacity`. Empty where nothing is known. */
+  /**
+   * Returns the free resources that a node announces: its `capacity` option, and the values from `measureCapacity`.
+   * The result is empty if nothing is known.
+   */
   freeCapacity(node: NodeId): Readonly<Record<string, number>>;
-  /** Calls sent from here to that agent and not yet answered. */
+  /** Returns the number of calls from this node to the agent that have not been answered yet. */
   pendingCalls(agent: AgentId): number;
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   random(): number;
 }
 
-/** Picks one of the candidates (never empty, ordered by id), or undefined for none. Must not keep them. */
+/**
+ * Chooses one of the candidates, or returns undefined to choose none.
+ * The list is ordered by id and never empty. Do not keep a reference to it.
+ */
 export type ResolveStrategy<Custom = Record<string, Value>> = (
   candidates: readonly AgentRecord<Custom>[],
   context: ResolveContext,
@@ -54,6 +61,6 @@ export type ResolveStrategy<Custom = Record<string, Value>> = (
 export interface ResolveOptions<Custom = Record<string, Value>> extends Pick<QueryOptions, 'scope'> {
   /** Default `nearestHealthy`. */
   readonly strategy?: BuiltInStrategy | ResolveStrategy<Custom>;
-  /** Leave these out, e.g. one that just failed. */
+  /** Agents that must not be chosen, such as one that has just failed. */
   readonly exclude?: readonly AgentId[];
 }

@@ -1,11 +1,10 @@
 /**
- * Records of agents, and how they get in: metadata from the application and entries from other nodes'
- * feeds pass the same readers. A reader copies what it accepts into fresh, frozen values and notes what it
- * refuses under the field's path, so nothing of the input is shared, no getter or prototype of it survives,
- * and one pass finds every mistake.
+ * Agent records and their validation. Metadata from the application and entries from other nodes' feeds go through the
+ * same readers. A reader copies valid input into new, frozen values, and records each problem under the field's path.
+ * So a record shares nothing with the input, not even a getter or a prototype, and one pass finds every mistake.
  *
- * Invariant: equal entries give equal verdicts on every node; no limit here depends on local state. An
- * entry that is refused is treated as deleted, whatever was there before, so that late joiners agree.
+ * Invariant: every node reaches the same verdict on an entry, because no limit here depends on local state.
+ * An invalid entry is treated as deleted, whatever its previous value, so that nodes that join later agree.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { messageOf } from '../errors.ts';
@@ -20,21 +19,28 @@ export type Health = 'healthy' | 'degraded' | 'unhealthy';
 /** JSON Schema, draft 2020-12 unless it says otherwise. */
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
-/** What people and LLMs need to know to call a method, or an agent whose handler is one function. All travels with the record, but for `input`. */
+/**
+ * What people and LLMs need to know to call a method, or an agent whose handler is a single function.
+ * All fields except `input` are replicated with the agent's record.
+ */
 export interface MethodMetadata {
-  /** What it is for. Of an agent at most 2 KiB. */
+  /** What the method or agent is for. An agent's description is limited to 2 KiB. */
   readonly description?: string;
   /**
-   * Checks each message before the handler runs, which gets what the schema returns. Others get `REJECTED`, reason `invalid-message`. Any Standard Schema (Zod, Valibot,
-   * ArkType …).
+   * A schema that validates each message before the handler runs. The handler receives the schema's output.
+   * An invalid message fails with `REJECTED`, reason `invalid-message`. Any Standard Schema works (Zod, Valibot, ArkType).
    */
   readonly input?: StandardSchemaV1;
-  /** What others read about the message. All schemas of an agent have 16 KiB at most. Default: what the library makes of `input`; Valibot needs `toStandardJsonSchema`. */
+  /**
+   * The JSON Schema that describes the message to callers. All schemas of an agent are limited to 16 KiB.
+   * Default: derived from `input` by its schema library. Valibot needs `toStandardJsonSchema` for that.
+   */
   readonly inputSchema?: JsonSchema;
 }
 
 /**
- * What an agent says of itself. All of it has a default. `input` and `inputSchema` are for a handler that is one function.
+ * The metadata that an agent is registered with. All fields are optional.
+ * `input` and `inputSchema` apply to a handler that is a single function.
  *
  * @example
  * await mesh.registry.register('ada', new Researcher(), {
@@ -43,17 +49,17 @@ export interface MethodMetadata {
  * });
  */
 export interface AgentMetadata<Custom = Record<string, Value>> extends MethodMetadata {
-  /** Its methods by name. One that is not described can be called as well. Default: none is described. */
+  /** Descriptions of the agent's methods, by name. Methods that are not listed can still be called. Default: none. */
   readonly methods?: { readonly [method: string]: MethodMetadata };
-  /** What it can do; at most 64 names of 1 to 128 bytes; repeated names count once. Indexed. Default: none. */
+  /** What the agent can do: at most 64 names of 1 to 128 bytes. Duplicates are removed. Indexed. Default: none. */
   readonly capabilities?: readonly string[];
   /** A class of agents, e.g. `worker`. Indexed. Default: none. */
   readonly kind?: string;
   /** Default: the zone of the node. Indexed. */
   readonly zone?: string;
   /**
-   * Default `healthy`. Indexed. `resolve` by criteria skips `unhealthy` agents. While the agent's handlers hang (one runs on for a
-   * second after its deadline, and none ends), its node says `degraded` in place of `healthy`.
+   * Default `healthy`. Indexed. `resolve` by criteria skips `unhealthy` agents. The node reports `degraded` instead of
+   * `healthy` while the agent's handlers hang: one is still running a second after its deadline, and none finishes.
    */
   readonly health?: Health;
   /** Free resources by name, at most 32, finite and not negative, e.g. `{ cpu: 0.8, memoryMB: 2048 }`. Default: none. */
@@ -66,8 +72,8 @@ export interface AgentMetadata<Custom = Record<string, Value>> extends MethodMet
   /** At most 128 bytes. Default: none. */
   readonly version?: string;
   /**
-   * How long a call to it may take, milliseconds, up to an hour: the deadline of callers that name none, for it travels with the record. Default: `calls.timeoutMs` of
-   * the caller's mesh, a minute.
+   * The timeout for calls to this agent that do not set their own, in milliseconds. At most one hour.
+   * Default: `calls.timeoutMs` of the caller's mesh, which is one minute unless configured.
    */
   readonly timeoutMs?: number;
   /**
@@ -78,15 +84,15 @@ export interface AgentMetadata<Custom = Record<string, Value>> extends MethodMet
 }
 
 /**
- * An agent as the registry knows it. Frozen, with all plain objects, lists and Maps in it: a change makes a new record. Bytes and dates cannot be frozen; do not
- * change them.
+ * An agent's entry in the registry. The record and all plain objects, lists and Maps in it are frozen, and an update
+ * creates a new record. Bytes and dates cannot be frozen, so do not modify them.
  */
 export interface AgentRecord<Custom = Record<string, Value>> {
   readonly id: AgentId;
-  /** The node whose process runs it. */
+  /** The node that runs the agent. */
   readonly node: NodeId;
   readonly description: string | undefined;
-  /** What a handler that is one function takes. */
+  /** The schema of the message, if the handler is a single function. */
   readonly inputSchema: JsonSchema | undefined;
   /** The methods that the agent describes. */
   readonly methods: { readonly [method: string]: Omit<MethodMetadata, 'input'> };
@@ -99,9 +105,9 @@ export interface AgentRecord<Custom = Record<string, Value>> {
   readonly version: string | undefined;
   readonly timeoutMs: number | undefined;
   readonly custom: Custom;
-  /** When the id was claimed: hybrid logical clock, milliseconds since 1970 in its upper part. */
+  /** When the id was claimed, as a hybrid logical timestamp. Its upper part is milliseconds since 1970. */
   readonly claimedAt: number;
-  /** Set when the id was granted by the validators (`consistency: 'strong'`): no other node has it, whatever it says. */
+  /** Set if the validators granted the id (`consistency: 'strong'`). No other node can claim it, even a malicious one. */
   readonly strong: StrongClaim | undefined;
 }
 
@@ -113,7 +119,7 @@ export interface StrongClaim {
   readonly proof: Uint8Array;
 }
 
-/** The metadata of a record: what an agent may change without claiming its id anew. */
+/** The metadata of a record: the fields that an agent may change without claiming its id again. */
 export type RecordFields = Omit<AgentRecord, 'id' | 'node' | 'claimedAt' | 'strong'>;
 
 /** Field path → what is wrong with it. */
@@ -124,11 +130,11 @@ const maxLabelBytes = 128;
 const maxCapabilities = 64;
 const maxResources = 32;
 const maxDescriptionBytes = 2 * 1024;
-/** Of the JSON text. Half of what an entry may have. */
+/** The limit for the JSON text. It is half the limit of an entry. */
 const maxSchemaBytes = 16 * 1024;
-/** Milliseconds. A liar may keep those waiting for so long who call it and name no time. */
+/** A malicious agent can make callers that set no timeout wait this many milliseconds. */
 const maxTimeoutMs = 3_600_000;
-/** Of `custom`, and of descriptions of messages. */
+/** The limits for `custom` and for message schemas. */
 const valueLimits = { bytes: 16 * 1024, depth: 16, values: 1024 };
 
 const noResources: Readonly<Record<string, number>> = Object.freeze({});
@@ -146,7 +152,7 @@ const preferences = {
   },
 };
 
-/** A string that other nodes will read as the same bytes: well-formed UTF-16, of 1 to `maxBytes` bytes as UTF-8. */
+/** Returns whether `value` is well-formed text of 1 to `maxBytes` UTF-8 bytes, which all nodes decode identically. */
 function isText(value: unknown, maxBytes: number): value is string {
   if (typeof value !== 'string' || value.length === 0 || value.length > maxBytes) return false;
   // UTF-8 takes at most three bytes for a UTF-16 unit, so short strings need no encoding to be measured.
@@ -154,9 +160,9 @@ function isText(value: unknown, maxBytes: number): value is string {
 }
 
 /**
- * One string for all equal names: thousands of agents share a few zones, kinds and capabilities, and each
- * entry that is decoded brings its own copies. Saves memory, and a comparison finds the string in the
- * cache. Only that: when a flood of names fills the table, it starts anew.
+ * Interned names. Thousands of agents share a few zones, kinds and capabilities, but each decoded entry has its own
+ * copies. Interning saves memory and makes comparisons cache-friendly. It is only an optimisation, so the table is
+ * cleared when it is full.
  */
 const shared = new Map<string, string>();
 const maxShared = 4096;
@@ -169,12 +175,12 @@ function share(name: string): string {
   return name;
 }
 
-/** What is wrong with an agent id, or undefined. */
+/** Returns why `id` is not a valid agent id, or undefined if it is valid. */
 export function agentIdProblem(id: unknown): string | undefined {
   return isText(id, maxIdBytes) ? undefined : `must be a string of 1 to ${maxIdBytes} bytes`;
 }
 
-/** Of any realm, and without prototype too; an object whose prototype is an object of the input is not. */
+/** Returns whether `value` is a plain object of any realm, or has no prototype. Class instances are not plain. */
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
   const prototype = Object.getPrototypeOf(value);
@@ -210,7 +216,7 @@ const readDescription: Reader<string> = (value, problems) => {
   return undefined;
 };
 
-/** An object of the application, or its JSON in an entry: text keeps the order of fields, in which people and LLMs read them. */
+/** Reads an object from the application, or its JSON text from an entry. Text preserves the order of the fields. */
 function readJson(field: string, value: unknown, problems: Problems): Record<string, Value> | undefined {
   try {
     const text = typeof value === 'string' ? value : JSON.stringify(value);
@@ -307,7 +313,7 @@ function copyWithin(field: string, value: object, problems: Problems): Record<st
   return problems.size > before ? undefined : (copy as Record<string, Value>);
 }
 
-/** A frozen copy of a structured value; stops at the first problem, so that a hostile value costs no more than the budget. */
+/** Returns a frozen copy of a value. Stops at the first problem, so a hostile value costs no more than the budget. */
 function copyValue(
   value: unknown,
   path: string,
@@ -376,10 +382,10 @@ const readers: { readonly [K in keyof RecordFields]-?: Reader<NonNullable<Record
   timeoutMs: readTimeout,
   custom: readCustom,
 };
-/** What metadata may have. */
+/** The names of the metadata fields. */
 export const fieldNames = Object.keys(readers) as readonly (keyof RecordFields)[];
 
-/** The fields given in `metadata`, checked and copied. Read them only when `problems` stayed empty. */
+/** Validates and copies the fields of `metadata`. Use the result only if `problems` is still empty. */
 export function readFields(metadata: Readonly<Record<string, unknown>>, problems: Problems): Partial<RecordFields> {
   const fields: Record<string, unknown> = {};
   for (const name of fieldNames) {
@@ -389,12 +395,12 @@ export function readFields(metadata: Readonly<Record<string, unknown>>, problems
   return fields as Partial<RecordFields>;
 }
 
-/** Names in `metadata` that mean nothing: mistakes in an application, extensions in an entry from a newer version. */
+/** Returns the unknown names in `metadata`: an application's mistakes, or extensions from a newer version. */
 export function unknownFields(metadata: Readonly<Record<string, unknown>>): string[] {
   return Object.keys(metadata).filter((name) => !Object.hasOwn(readers, name));
 }
 
-/** Fields with their defaults filled in; those of `base` where it has them. */
+/** Fills in the defaults for missing fields. */
 export function completeFields(given: Partial<RecordFields>, zone: string): RecordFields {
   return {
     description: given.description,
@@ -418,10 +424,10 @@ const claimFields: OptionNames<Omit<AgentRecord, keyof RecordFields>> = {
   claimedAt: true,
   strong: true,
 };
-/** What criteria may ask for. */
+/** The fields that criteria may refer to. */
 export const recordFields: readonly string[] = [...Object.keys(claimFields), ...fieldNames];
 
-/** All records have their fields in this one order, which keeps them one hidden class. */
+/** Creates a record. All records list their fields in the same order, so that they share one hidden class. */
 export function makeRecord(
   id: AgentId,
   node: NodeId,
@@ -449,7 +455,7 @@ export function makeRecord(
   });
 }
 
-/** The record as an entry of its author's feed: key and author are known there, and defaults are left out. */
+/** Converts a record to a feed entry. The id and the node are implied by the feed, and defaults are omitted. */
 export function entryOfRecord(record: AgentRecord): Value {
   const entry: Record<string, Value> = {
     claimedAt: record.claimedAt,
@@ -470,7 +476,7 @@ export function entryOfRecord(record: AgentRecord): Value {
   return entry;
 }
 
-/** The record in somebody's feed entry, or why it is none. Never throws; unknown fields are left for newer versions. */
+/** Parses a feed entry into a record, or returns why it is not valid. Never throws. Ignores unknown fields. */
 export function recordOfEntry(
   id: string,
   author: NodeId,
@@ -495,7 +501,7 @@ export function recordOfEntry(
 /** A certificate of seven signatures and four changes of validators has 5 kB. */
 const maxProofBytes = 16 * 1024;
 
-/** Its shape only; whether the proof proves anything is for others to judge. */
+/** Checks only the shape of a strong claim. Its proof is verified elsewhere. */
 function readStrong(value: Value, problems: Problems): StrongClaim | undefined {
   if (value === undefined) return undefined;
   const { token, proof } = isPlainObject(value) ? value : {};
@@ -508,8 +514,8 @@ function readStrong(value: Value, problems: Problems): StrongClaim | undefined {
 }
 
 /**
- * Which of two claims to one id wins: the one granted by the validators, of two such the later grant; else the earlier, of equal ones that
- * of the smaller author.
+ * Returns whether `a` wins over `b`, another claim to the same id. A claim that the validators granted wins, and of
+ * two grants the later one. Otherwise the earlier claim wins, and on a tie the one with the smaller node id.
  */
 export function claimsBefore(a: AgentRecord, b: AgentRecord): boolean {
   const [granted, other] = [a.strong?.token ?? 0, b.strong?.token ?? 0];

@@ -1,10 +1,10 @@
 /**
  * The merged registry: many authors' entries, one winner for each id.
  *
- * Intuition: every author may claim any id in its own feed, and nobody can take a claim away from it. What
- * the mesh sees under an id is a pure function of the claims of the visible authors: the earliest claim,
- * of equal ones that of the smaller author. So the order in which entries arrive cannot matter, and two
- * nodes with the same entries and the same visible authors show the same winners.
+ * Intuition: every author may claim any id in its own feed, and no other node can remove that claim. The record shown
+ * for an id is a pure function of the visible authors' claims (`claimsBefore`): the earliest claim wins, and on a tie
+ * the smaller node id. So the order of arrival does not matter. Two nodes with the same entries and the same visible
+ * authors show the same winners.
  *
  * This settles conflicts between honest nodes. It does not protect against a member that backdates a claim;
  * names that must be exclusive under attack need an agreement, not a clock.
@@ -22,7 +22,7 @@ import type { Test } from './registry-criteria.ts';
 import { AgentIndex, type Slot } from './registry-index.ts';
 import { type AgentRecord, claimsBefore } from './registry-record.ts';
 
-/** Why a record is no longer visible. `conflict`: an earlier claim of another author is. */
+/** Why a record is no longer visible. `conflict` means that another node's claim to the same id has won. */
 export type DownReason = 'unregistered' | 'node-down' | 'conflict';
 
 export type ViewChange =
@@ -35,12 +35,12 @@ export type Claim =
   { readonly record: AgentRecord } | { readonly author: NodeId; readonly id: AgentId; readonly record: undefined };
 
 interface ClaimSlot extends Slot {
-  /** Of all authors, the hidden ones too; one for each author. Nearly always a single one. */
+  /** One claim per author, including hidden authors. There is nearly always just one. */
   claims: AgentRecord[];
 }
 
 export interface ViewEvents {
-  /** What one call of `apply`, `hide` or `show` changed, after all of it is done. */
+  /** The changes of one call to `apply`, `hide` or `show`, emitted after all of them are applied. */
   changes: readonly ViewChange[];
 }
 
@@ -63,12 +63,12 @@ export class RegistryView {
     return this.#slots.get(id)?.record;
   }
 
-  /** What the author claims under that id, visible or not. */
+  /** Returns the author's claim to `id`, visible or not. */
   claimOf(author: NodeId, id: AgentId): AgentRecord | undefined {
     return this.#slots.get(id)?.claims.find((claim) => claim.node === author);
   }
 
-  /** How many ids the author claims, visible or not. */
+  /** Returns how many ids the author claims, visible or not. */
   claimCount(author: NodeId): number {
     return this.#slotsOf.get(author)?.size ?? 0;
   }
@@ -85,7 +85,7 @@ export class RegistryView {
     return this.#events.on(type, listener);
   }
 
-  /** Takes claims over in order; of several for one id and author the last counts. */
+  /** Applies claims in order. If there are several for one id and author, the last one wins. */
   apply(claims: readonly Claim[]): void {
     const touched = new Set<ClaimSlot>();
     for (const claim of claims) {
@@ -95,7 +95,7 @@ export class RegistryView {
     this.#settle(touched, 'unregistered');
   }
 
-  /** Hides all the author's claims, and those that it makes until it is shown. */
+  /** Hides all the author's claims, including future ones, until `show` is called. */
   hide(author: NodeId): void {
     if (this.#hidden.has(author)) return;
     this.#hidden.add(author);
@@ -111,7 +111,7 @@ export class RegistryView {
     this.#settle(this.#slotsOf.get(author) ?? [], 'unregistered');
   }
 
-  /** Drops all the author's claims, and that it was hidden. */
+  /** Removes all the author's claims, and its hidden status. */
   forget(author: NodeId): void {
     this.hide(author);
     for (const { id } of [...(this.#slotsOf.get(author) ?? [])]) this.#unclaim(author, id);
@@ -157,7 +157,7 @@ export class RegistryView {
     return winner;
   }
 
-  /** Makes each slot show its winner. `goneReason`: why a record went whose claim no longer stands. */
+  /** Updates each slot to its winner. `goneReason` is reported for a record whose claim was removed or hidden. */
   #settle(slots: Iterable<ClaimSlot>, goneReason: 'unregistered' | 'node-down'): void {
     const changes: ViewChange[] = [];
     for (const slot of slots) {
@@ -177,7 +177,7 @@ export class RegistryView {
     if (changes.length > 0) this.#events.emit('changes', changes);
   }
 
-  /** A record whose author still claims the id and still is visible can only have lost. */
+  /** Returns why a record disappeared. If its author is visible and still claims the id, it lost a conflict. */
   #why(slot: ClaimSlot, goneReason: 'unregistered' | 'node-down', before: AgentRecord): DownReason {
     const stands = !this.#hidden.has(before.node) && slot.claims.some((claim) => claim.node === before.node);
     return stands ? 'conflict' : goneReason;

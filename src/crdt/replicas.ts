@@ -1,13 +1,13 @@
 /**
- * The feeds of the other authors: what is accepted into them, and what takes an author out of the view.
+ * The replicas of other authors' feeds: which envelopes they accept, and what removes an author from the view.
  *
- * Intuition: a feed is a chain with one writer. A replica only ever moves forward along it: one delta, or
- * a jump to a later snapshot. Two different links for one place are the writer's fault, provable to all.
+ * Intuition: a feed is a chain with one writer. A replica only moves forward along it, by one delta or by a jump to
+ * a later snapshot. Two different envelopes for one position prove to every node that the writer misbehaved.
  *
  * Invariants:
- * - (epoch, seq) of a feed never falls, not even by way of `forget`;
- * - all feeds of an author that are kept have the author's highest epoch seen;
- * - a quarantined author has no feeds, takes no place of an honest one, and gets no feed again until the quarantine ends;
+ * - the (epoch, seq) of a feed never decreases, even across `forget`;
+ * - all kept feeds of an author have the highest epoch seen from that author;
+ * - a quarantined author has no feeds, does not count towards `maxAuthors`, and is refused until the quarantine ends;
  * - kept bytes and counts stay within the limits; what is refused changes nothing.
  */
 import { sameBytes } from '../byte-fields.ts';
@@ -26,11 +26,11 @@ import { malformedProof } from './proof.ts';
 interface ReplicaFeed {
   readonly log: FeedLog;
   readonly document: FeedDocument;
-  /** At or below what was known when the author was forgotten: not shown until it is past that, or another feed is. */
+  /** The feed is hidden until it, or another feed of the author, advances past where the author was forgotten. */
   dormant: boolean;
 }
 
-/** A place in a feed. */
+/** A position in a feed. */
 export interface Position {
   readonly epoch: number;
   readonly seq: number;
@@ -48,11 +48,11 @@ interface Author {
   readonly key: AuthorKey;
   epoch: number;
   readonly feeds: Map<StoreName, ReplicaFeed>;
-  /** Where feeds stood when this author was last forgotten. */
+  /** The positions of the feeds when this author was last forgotten. */
   readonly floors: Map<StoreName, Position>;
-  /** Envelopes that it may still have applied by broadcast. */
+  /** The rate limit for this author's broadcasts, in envelopes. */
   readonly allowance: TokenBucket;
-  /** Bytes that it may still have applied by repair. */
+  /** The rate limit for this author's envelopes that arrive through repair, in bytes. */
   readonly repairs: TokenBucket;
 }
 
@@ -65,10 +65,10 @@ interface Tombstone {
 
 export type Acceptance =
   | { readonly outcome: 'applied'; readonly changes: readonly FeedChange[] }
-  /** `full`: its author is new, and as many are known as may be. */
+  /** `full` means that the author is new and the limit of authors is reached. */
   | { readonly outcome: 'stale' | 'gap' | 'full' }
   | { readonly outcome: 'refused'; readonly reason: string }
-  /** The pair contradict each other. */
+  /** The envelope contradicts `other`. */
   | { readonly outcome: 'equivocation'; readonly other: KeptEnvelope }
   | { readonly outcome: 'malformed'; readonly reason: string; readonly proof: Uint8Array | undefined };
 
@@ -92,7 +92,7 @@ export class Replicas {
     return this.#totalBytes;
   }
 
-  /** What can be said of an envelope before its signature is checked, with nothing to lose if it is forged. */
+  /** Runs the checks that can refuse an envelope before its signature is verified. A forgery gains nothing from them. */
   beforeSignature(
     id: NodeId,
     envelope: Envelope,
@@ -111,19 +111,22 @@ export class Replicas {
       if (envelope.seq === log.firstSeq - 1 && sameBytes(envelope.hash, this.#beforeFirst(log))) return 'stale';
     }
     if (author === undefined) return undefined;
-    // A broadcast that continues what repair may not bring yet would only ask for it again.
+    // While repair is over its limit, refuse broadcasts too. They would only find a gap and request more repair.
     const mayBeApplied = author.repairs.level(now) >= 0 && (isRepair || author.allowance.level(now) >= 1);
     return mayBeApplied ? undefined : 'rate';
   }
 
-  /** Takes an envelope of so many bytes from an author's allowance; called when its signature was good. A large broadcast, which holds hundreds of entries, counts for several. */
+  /**
+   * Charges an envelope with a valid signature to its author's allowance.
+   * A large broadcast, which may hold hundreds of entries, counts as several.
+   */
   charge(id: NodeId, bytes: number, now: number, isRepair: boolean): void {
     const author = this.#authors.get(id);
     if (isRepair) author?.repairs.spend(bytes, now);
     else author?.allowance.spend(Math.max(1, bytes / this.#limits.usualEnvelopeBytes), now);
   }
 
-  /** Takes an envelope whose signature holds and that `beforeSignature` had nothing against. `read`: what its snapshot holds, where that is known. */
+  /** Accepts an envelope that passed `beforeSignature` and its signature check. `read` is its snapshot, if parsed. */
   accept(key: AuthorKey, envelope: Envelope, now: number, read?: FeedDocument | Fault): Acceptance {
     const author = this.#authors.get(key.id);
     const feed = author?.feeds.get(envelope.store);
@@ -205,7 +208,7 @@ export class Replicas {
     return { outcome: 'applied', changes: [...changes, ...this.#wake(author)] };
   }
 
-  /** Shows what slept and need not any more; one feed that wakes may wake others. */
+  /** Shows the dormant feeds that have become current. It makes two passes, because waking one feed may wake others. */
   #wake(author: Author): FeedChange[] {
     const changes: FeedChange[] = [];
     for (const name of [...author.feeds.keys(), ...author.feeds.keys()]) {
@@ -219,8 +222,8 @@ export class Replicas {
   }
 
   /**
-   * Takes an author out of the view; the changes that makes. What strangers have done is nothing to be remembered: keys are made for nothing, and
-   * somebody who holds feeds of the author shows the proof to nodes that take them later.
+   * Removes an author from the view, and returns the resulting changes. Unknown authors (strangers) are not recorded,
+   * because keys are free to create. If this node later accepts such an author's feeds, a peer sends it the proof again.
    */
   quarantine(key: AuthorKey, proof: Uint8Array | undefined, now: number): readonly FeedChange[] | 'known' | 'stranger' {
     const moot = this.whyMoot(key.id, now);
@@ -234,7 +237,7 @@ export class Replicas {
     return changes;
   }
 
-  /** Why a proof against that author changes nothing, if so. */
+  /** Returns why a proof against the author would change nothing, or undefined if it would have an effect. */
   whyMoot(id: NodeId, now: number): 'known' | 'stranger' | undefined {
     this.#endQuarantines(now);
     if (this.#quarantines.has(id)) return 'known';
@@ -251,8 +254,8 @@ export class Replicas {
   }
 
   /**
-   * Drops an author's feeds. Of a member that has departed it is remembered how far they went; those of an author that never was one
-   * (`stranger`) are taken again as they are.
+   * Drops an author's feeds. For a departed member, their last positions are remembered. The feeds of an author that was
+   * never a member (`stranger`) can be accepted again unchanged.
    */
   forget(id: NodeId, stranger: boolean): readonly FeedChange[] {
     const author = this.#authors.get(id);
@@ -273,13 +276,13 @@ export class Replicas {
     return changes;
   }
 
-  /** Drops one feed. It is taken again as it is. */
+  /** Drops one feed. It can be accepted again unchanged. */
   release(id: NodeId, store: StoreName): readonly FeedChange[] {
     const author = this.#authors.get(id);
     return author === undefined ? [] : this.#drop(author, store);
   }
 
-  /** The values shown of one feed. */
+  /** Returns the visible values of one feed. */
   values(id: NodeId, store: StoreName): ReadonlyMap<string, Value> | undefined {
     const feed = this.#authors.get(id)?.feeds.get(store);
     return feed === undefined || feed.dormant ? undefined : feed.document.values;
@@ -293,12 +296,12 @@ export class Replicas {
     return this.#authors.get(id)?.feeds.get(store)?.dormant === true;
   }
 
-  /** Where a forgotten feed stood, for authors not back yet. */
+  /** Returns the position that a feed had when its author was forgotten. */
   floor(id: NodeId, store: StoreName): Position | undefined {
     return (this.#authors.get(id) ?? this.#tombstones.get(id))?.floors.get(store);
   }
 
-  /** A forgotten author is known to live again, so that even its unchanged feeds are wanted. */
+  /** Returns whether a forgotten author is known to be alive again, so that even its unchanged feeds are wanted. */
   hasReturned(id: NodeId): boolean {
     const author = this.#authors.get(id);
     return author !== undefined && hasReturned(author);
@@ -352,7 +355,7 @@ export class Replicas {
     return named(author.key.id, store, gone);
   }
 
-  /** At or below the place where the feed was forgotten; at that very place only as long as the author is away. */
+  /** Returns whether `position` is outdated: below the feed's floor, or at the floor while the author is away. */
   #isPast(author: Author, store: StoreName, position: Position): boolean {
     const floor = author.floors.get(store);
     if (floor === undefined || !isAtOrBefore(position, floor)) return false;
@@ -375,13 +378,13 @@ function isAtOrBefore(position: Position, floor: Position | undefined): boolean 
   return floor !== undefined && !isBefore(floor, position);
 }
 
-/** Some feed of it went on past the place where it was forgotten: nobody but the author can have written that. */
+/** Returns whether one of the author's feeds has advanced past its floor. Only the author can have written that. */
 function hasReturned(author: Author): boolean {
   for (const [store, { dormant }] of author.feeds) if (!dormant && author.floors.has(store)) return true;
   return false;
 }
 
-/** The kept envelope that a signed one of the same feed and epoch contradicts. */
+/** Returns the kept envelope that `envelope`, of the same feed and epoch, contradicts. */
 function contradiction(log: FeedLog, envelope: Envelope): KeptEnvelope | undefined {
   const same = log.at(envelope.seq);
   if (same !== undefined) return sameBytes(same.hash, envelope.hash) ? undefined : same;

@@ -1,9 +1,9 @@
 /**
- * Reads a Yjs update (V1 encoding) as strictly as PROTOCOL.md describes it, so that all nodes judge alike what an author
- * may write; see the header of document.ts for the rules. Yjs can't do that: it accepts about a third of all updates with
- * flipped bits, keeps what it cannot place, and makes a hundred bytes of memory and more of each byte.
+ * Parses a Yjs update (V1 encoding) strictly as PROTOCOL.md describes it, so that all nodes agree on what is valid.
+ * The header of document.ts lists the rules. Yjs cannot do this check: it accepts about a third of all updates with
+ * flipped bits, retains items that it cannot place, and can use over 100 bytes of memory per input byte.
  *
- * Nothing here allocates by a declared count: each list grows by what was really read.
+ * Nothing here allocates from a declared count. Each list grows only as items are read.
  */
 import { isUtf8 } from 'node:buffer';
 import { Reader } from '../byte-fields.ts';
@@ -21,11 +21,11 @@ export interface WrittenItem {
   /** Present exactly when `origin` is absent. */
   readonly key: string | undefined;
   readonly keyBytes: number;
-  /** Not read yet: it may take 200 times as much memory. */
+  /** Not decoded yet, because that may take 200 times as much memory. */
   readonly valueBytes: Uint8Array;
 }
 
-/** An update with the right shape; whether it continues a given document is for the document to say. */
+/** A well-formed update. `FeedDocument` checks whether it continues a given document. */
 export interface CheckedUpdate {
   /** Clock of the first item; each item takes one tick. */
   readonly clock: number;
@@ -42,7 +42,7 @@ const overwriteItem = 0xa3;
 /** A failure inside the reader; never leaves this file. */
 class Malformed extends Error {}
 
-/** Items read between two pauses: about a millisecond. */
+/** The items parsed per slice. They take about a millisecond. */
 export const itemsPerSlice = 500;
 
 export function checkUpdate(update: Uint8Array): CheckedUpdate | string {
@@ -62,7 +62,7 @@ export function* checkUpdateInSlices(update: Uint8Array): Sliced<CheckedUpdate |
   }
 }
 
-/** No honest author writes it, whatever came before. */
+/** Returns whether an update is malformed regardless of the updates before it. */
 export function isMalformedAlone(update: Uint8Array): boolean {
   const checked = checkUpdate(update);
   return typeof checked === 'string' || checked.items.some(({ valueBytes }) => !decodeValue(valueBytes).ok);

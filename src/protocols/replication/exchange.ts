@@ -1,9 +1,8 @@
 /**
  * One exchange of `/quorate/sync/1` over one channel, for either side; sync-wire.ts describes it.
  *
- * Everything the peer may do is bounded: the order of messages, the bytes it sends, the time between two
- * frames and the whole. Sent bytes are bounded too, so that asking for everything again and again costs the
- * asker as much; how often it may ask is the scheduler's.
+ * The peer's behaviour is bounded: the order of its messages, the bytes it sends, the time between two frames, and the
+ * total time. The bytes sent to it are bounded too. exchanges.ts limits how often a peer may start an exchange.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import { differingBuckets } from '../../crdt/digest.ts';
@@ -15,24 +14,24 @@ import type { Channel } from '../../p2p/network.ts';
 import { Intake } from './intake.ts';
 import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';
 
-/** This side stops sending after this much. A thousand authors of 32 kB; more takes a second exchange. */
+/** This side stops sending after this many bytes: a thousand authors of 32 kB. The rest needs another exchange. */
 const maxSentBytes = 32 * 1024 * 1024;
-/** More than this from the peer is an abuse. A message may end just past the sender's limit, and versions may differ in it. */
+/** More from the peer is a violation. It is generous because the last message may overshoot, and versions may differ. */
 const maxReceivedBytes = 64 * 1024 * 1024;
-/** Longest silence of the peer. A stopped process answers nothing; one with a long pause of its event loop is back before this. */
+/** How long the peer may be silent. A stopped process never answers, but a long event-loop pause ends sooner. */
 export const idleMs = 5_000;
-/** Longest exchange: 32 MB over 10 Mbit/s and their verification. */
+/** The longest exchange: enough to transfer 32 MB at 10 Mbit/s and verify it. */
 const totalMs = 60_000;
 
-/** The peer broke the protocol, or sent what it cannot have verified itself. */
+/** The peer violated the protocol, or sent data that cannot have passed its own verification. */
 export class SyncViolation extends Error {}
 
 export interface ExchangeParts {
   readonly store: FeedStore;
   readonly clock: Clock;
-  /** What became of each received envelope. */
+  /** Called with the result of each received envelope. */
   onReceived(received: Received, bytes: Uint8Array): void;
-  /** Bytes that the peer costs: what it is sent, and what it sends. */
+  /** Charges the peer for bytes that were sent to it or received from it. */
   onCost(length: number): void;
 }
 
@@ -59,7 +58,7 @@ class Exchange {
   readonly #role: 'initiator' | 'responder';
   readonly #channel: Channel;
   readonly #parts: ExchangeParts;
-  /** Settled by what is heard, awaited by what is said. */
+  /** The receiving side settles these, and the sending side awaits them. */
   readonly #buckets = Promise.withResolvers<Uint8Array>();
   readonly #heads = Promise.withResolvers<Extract<SyncMessage, { type: 'heads' }>>();
   readonly #total: Timer;
@@ -74,7 +73,7 @@ class Exchange {
     this.#role = role;
     this.#parts = parts;
     this.#intake = new Intake(parts.store, parts.clock);
-    // Callers that await them hear of a failure. None has to.
+    // These promises may never be awaited, so prevent unhandled rejections.
     this.#buckets.promise.catch(ignoreHere);
     this.#heads.promise.catch(ignoreHere);
     this.#total = parts.clock.after(totalMs, () => channel.abort(new Error('The exchange took too long.')));
@@ -104,7 +103,7 @@ class Exchange {
     this.#fail(new Error('The exchange is over.'));
   }
 
-  /** What waits to be said need wait no longer. */
+  /** Unblocks the sending side if it is waiting for a message from the peer. */
   #fail(error: unknown): void {
     this.#buckets.reject(error);
     this.#heads.reject(error);
@@ -203,5 +202,5 @@ class Exchange {
   }
 }
 
-/** The failure is told to those who await the promise, and the exchange itself rejects with its cause. */
+/** Ignores a rejection. Code that awaits the promise still sees it, and the exchange itself rejects with the cause. */
 function ignoreHere(): void {}

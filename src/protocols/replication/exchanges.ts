@@ -1,6 +1,6 @@
 /**
- * Exchanges of feeds with neighbours, asked for here or by them: whichever side asks, both send each other what is
- * missing. Nothing periodic is sent. What one brought that nobody here had is passed on.
+ * Exchanges of feeds with neighbours. Either side may start one, and both then send what the other lacks.
+ * Nothing is sent periodically. Envelopes that are new to this node are forwarded.
  */
 
 import type { Clock, Rng } from '../../clock.ts';
@@ -16,17 +16,17 @@ import { idleMs, runExchange, SyncViolation } from './exchange.ts';
 import { SyncScheduler, type Urgency } from './sync-scheduler.ts';
 import { syncProtocol } from './sync-wire.ts';
 
-/** Neighbours asked to confirm the last values at `stop`: one may be just leaving too. */
+/** The neighbours that `stop` syncs the last values to. Several, because one may be leaving too. */
 const farewellPeers = 3;
-/** How long they are waited for: a stop must not hang on a slow peer. */
+/** How long `stop` waits for them. It must not hang on a slow peer. */
 const farewellMs = 1_000;
-/** Exchanges that one peer may start, on average and at once: above what the scheduler of an honest one asks. */
+/** The rate and burst of exchanges that one peer may start. An honest peer's scheduler stays below this. */
 const servedPerSecond = 12;
 const servedBurst = 24;
-/** Bytes that one peer may cost in exchanges, on average and at once. */
+/** The rate and burst of bytes that one peer may transfer in exchanges. */
 const servedBytesPerSecond = 4 * 1024 * 1024;
 const servedBytesBurst = 128 * 1024 * 1024;
-/** What an exchange brought is broadcast on when it is this little, or else offered to the neighbours. */
+/** Up to this many new envelopes from an exchange are broadcast. More are offered to neighbours in exchanges. */
 const maxRelayed = 64;
 
 export type ReplicationLog = (
@@ -39,7 +39,7 @@ export interface ReplicationCounters {
   published: number;
   exchangesStarted: number;
   exchangesServed: number;
-  /** Inbound ones, turned away because the peer asks too much. */
+  /** Inbound exchanges that were refused because the peer exceeded its rate limit, or this node is stopping. */
   exchangesRefused: number;
   violations: number;
 }
@@ -50,10 +50,10 @@ export interface ExchangesParts {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly log: ReplicationLog;
-  /** Default: what `servedBytesPerSecond` and `servedBytesBurst` say. */
+  /** Default: `servedBytesPerSecond` and `servedBytesBurst`. */
   readonly servedBytes?: { readonly perSecond: number; readonly burst: number } | undefined;
   readonly counters: ReplicationCounters;
-  /** Whether to ask that neighbour, where any will do. */
+  /** Returns whether the neighbour holds all feeds. Only such neighbours are chosen when any neighbour will do. */
   readonly holdsAll: (peer: NodeId) => boolean;
   readonly broadcast: (envelope: Uint8Array) => void;
 }
@@ -68,13 +68,13 @@ export class Exchanges {
   readonly #scheduler: SyncScheduler;
   readonly #waiters = new Map<NodeId, Waiter[]>();
   readonly #reputation: Reputation;
-  /** Exchanges that peers may still start here, and bytes that they may still cost in them. */
+  /** The rate limits per peer for exchanges that it starts, and for the bytes that it transfers. */
   readonly #exchangesFor: Allowances;
   readonly #bytesFor: Allowances;
   readonly #channels = new Set<Channel>();
   #stopping = false;
 
-  /** Answers peers from now on. */
+  /** Registers the protocol handler, so that peers can start exchanges. */
   constructor(parts: ExchangesParts) {
     const { store, network, clock, rng, servedBytes } = parts;
     this.#parts = parts;
@@ -100,7 +100,7 @@ export class Exchanges {
     for (const peer of this.#peers()) if (peer !== except) this.request(peer, 'urgent');
   }
 
-  /** Asks the author, which has its own feeds for certain, or else a neighbour, which may. */
+  /** Requests an exchange with the author, which certainly has its own feeds, or else with a random neighbour. */
   askFor(author: NodeId): void {
     const { network, rng } = this.#parts;
     const peers = this.#peers();
@@ -113,17 +113,17 @@ export class Exchanges {
     return network.peers().filter(holdsAll);
   }
 
-  /** Whether that neighbour may ask for feeds now. */
+  /** Returns whether the neighbour may request feeds now, and counts the request if so. */
   allows(peer: NodeId): boolean {
     return this.#bytesFor.of(peer).left > 0 && this.#exchangesFor.of(peer).allows();
   }
 
-  /** So many bytes of feeds were sent to that neighbour, or taken from it. */
+  /** Charges the neighbour for bytes that were sent to it or received from it. */
   charge(peer: NodeId, length: number): void {
     this.#bytesFor.of(peer).take(length);
   }
 
-  /** Resolves when an exchange with that neighbour has ended well; rejects when its connection is lost. */
+  /** Resolves when an exchange with the neighbour has succeeded. Rejects if its connection is lost. */
   completed(peer: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#stopping || !this.#parts.network.isConnected(peer)) {
@@ -137,14 +137,14 @@ export class Exchanges {
     });
   }
 
-  /** The connection with that neighbour is lost. */
+  /** Drops the state of a neighbour whose connection is lost. */
   forget(peer: NodeId): void {
     this.#scheduler.drop(peer);
     const lost = new QuorateError('PEER_UNREACHABLE', `The connection with ${peer} was lost.`, { peer });
     for (const { reject } of this.#takeWaiters(peer)) reject(lost);
   }
 
-  /** Makes sure that some neighbours have the last values, and ends. */
+  /** Tries to sync the last values to a few neighbours, and then stops. */
   async stop(reason: QuorateError): Promise<void> {
     this.#stopping = true;
     this.#scheduler.stop();
@@ -155,7 +155,7 @@ export class Exchanges {
     for (const channel of this.#channels) channel.abort(reason);
   }
 
-  /** Returns the state after it, for the scheduler. Never rejects. */
+  /** Runs one exchange, and returns the resulting digest for the scheduler. Never rejects. */
   async #exchangeWith(peer: NodeId): Promise<string> {
     const { store, log, counters } = this.#parts;
     counters.exchangesStarted += 1;
@@ -165,7 +165,7 @@ export class Exchanges {
       return Buffer.from(store.rootDigest()).toString('hex');
     } catch (error) {
       log('debug', 'An exchange of feeds failed; it is tried again later.', { peer, error: messageOf(error) });
-      // Not every neighbour is probed, and only an answer to a probe would bring it up again.
+      // Retry explicitly. Otherwise only a probe's ack would trigger a retry, and not every neighbour is probed.
       this.request(peer, 'relaxed');
       return 'failed';
     }
@@ -222,8 +222,8 @@ export class Exchanges {
   }
 
   /**
-   * Passes on what a peer brought that nobody here had: a newcomer's own feeds, or the other side of a healed
-   * partition. The one that was asked does so; the one that asked is mostly the newcomer itself.
+   * Forwards the new envelopes from an exchange, such as a new node's own feeds or the other side of a healed partition.
+   * The responder does this, because the initiator is usually the new node itself.
    */
   #relay(role: 'initiator' | 'responder', peer: NodeId, fresh: readonly Uint8Array[]): void {
     if (fresh.length === 0 || this.#stopping) return;

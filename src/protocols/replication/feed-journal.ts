@@ -1,10 +1,11 @@
 /**
- * Keeps on disk what all nodes say, so that a mesh whose processes all end at once goes on where it was.
+ * Persists the feeds of all nodes, so that a mesh can recover after all its processes end at once.
  *
- * Nobody waits for the disk, but for callers of `synced`. News is written a moment later, together, and always as it is then: what was overwritten meanwhile is never written.
+ * Only callers of `synced` wait for the disk. Changes are batched and written shortly afterwards. Each write takes the
+ * feeds as they are at that moment, so envelopes that a snapshot has replaced in the meantime are never written.
  *
- * All of it is in memory as well. So whenever the file has grown too long, is damaged or could not be written, it is written anew beside the old one and takes its name. That is
- * also how a full disk heals.
+ * All of the data is also in memory. So if the file is too long, is damaged or could not be written, a new file is
+ * written and renamed over it. This is also how the journal recovers from a full disk.
  */
 import { type Clock, every, type Timer } from '../../clock.ts';
 import { type FormerFeed, feedFileHead, feedRecord, readFeedFile } from '../../crdt/feed-file.ts';
@@ -16,17 +17,17 @@ import type { NodeId } from '../../node-id.ts';
 import type { LogFile, LogFiles } from '../../p2p/log-files.ts';
 import { unusable } from '../../p2p/whole-file.ts';
 
-/** Agents end with their process, and register again. */
+/** The registry is not persisted, because agents end with their process and register again. */
 const keptStores: readonly StoreName[] = ['members', 'variables', 'counters'];
-/** What others say is on disk so much later. A guess: four writes a second wear out no disk. Milliseconds. */
+/** The delay before changes are written. An estimate: four writes per second do not wear out a disk. */
 const delayMs = 250;
-/** Between two tries while the disk refuses. Milliseconds. */
+/** The delay between retries after a failed write. */
 const retryMs = 1_000;
-/** A write that takes longer counts as failed until it ends. A guess: far longer than a busy disk takes. */
+/** A write that takes longer counts as failed until it completes. An estimate: far longer than a busy disk takes. */
 const stalledSeconds = 10;
-/** By then some live node has written anew what counts of the feeds that were here at the start. Milliseconds. */
+/** How long the feeds loaded at start are kept. By then a live node has republished whatever is still needed. */
 const formerMs = 60_000;
-/** The file may grow to so many times what is in it, and to `smallBytes` in any case. */
+/** The file is rewritten when it exceeds both `smallBytes` and this many times its size after the last rewrite. */
 const growth = 3;
 const smallBytes = 1 << 20;
 const chunkBytes = 1 << 20;
@@ -37,7 +38,7 @@ const nextName = 'feeds.log.next';
 
 export interface FeedJournalParts {
   readonly files: LogFiles;
-  /** For messages. */
+  /** The directory, for log and error messages. */
   readonly path: string;
   readonly mesh: string;
   readonly clock: Clock;
@@ -47,7 +48,7 @@ export interface FeedJournalParts {
 export class FeedJournal {
   readonly #parts: FeedJournalParts;
   #store: FeedStore | undefined;
-  /** Feeds that are on disk up to there, by store and author. */
+  /** The position up to which each feed is on disk, keyed by store and author. */
   readonly #written = new Map<string, Position>();
   readonly #news = new Map<string, { readonly author: NodeId; readonly store: StoreName }>();
   #former: readonly FormerFeed[];
@@ -67,17 +68,17 @@ export class FeedJournal {
     this.#former = former;
   }
 
-  /** What the feeds held when this node last ran; nothing a minute after the start. */
+  /** The feeds from this node's previous run. Empty from one minute after the start. */
   get former(): readonly FormerFeed[] {
     return this.#former;
   }
 
-  /** Why nothing can be written at present. */
+  /** The error that currently prevents writing, if any. */
   get failure(): QuorateError | undefined {
     return this.#failure;
   }
 
-  /** Reads what there is, and changes nothing. Throws `DATA_DIR_UNUSABLE`. */
+  /** Reads the file, and renames it if it is damaged. Throws `DATA_DIR_UNUSABLE`. */
   static async open(parts: FeedJournalParts): Promise<FeedJournal> {
     const { files, path, mesh, log } = parts;
     try {
@@ -95,7 +96,7 @@ export class FeedJournal {
     }
   }
 
-  /** Keeps what the store holds from now on. What the file held is kept for a while too: it may count still. */
+  /** Starts persisting the store. The feeds of the previous run stay in the file for a while, as they may be needed. */
   start(store: FeedStore): void {
     const { clock } = this.#parts;
     this.#store = store;
@@ -106,7 +107,7 @@ export class FeedJournal {
         this.#schedule(delayMs);
       }),
       store.on('change', ([first]) => {
-        // What the mesh has forgotten must not come back with this node.
+        // Remove a forgotten author from the file, so that a restart of this node does not bring it back.
         if (first !== undefined && this.#isForgotten(first.author)) this.#rewriteSoon();
       }),
     ];
@@ -117,16 +118,19 @@ export class FeedJournal {
     this.#write().catch(ignored);
   }
 
-  /** Resolves when what the store holds now is on disk. Rejects with `DATA_DIR_UNUSABLE`: then it is in memory, and on disk as soon as that works again. */
+  /**
+   * Resolves when the store's current content is on disk. Rejects with `DATA_DIR_UNUSABLE` if writing fails.
+   * The data then stays in memory, and is written as soon as the disk works again.
+   */
   synced(): Promise<void> {
     return this.#failure === undefined ? this.#write() : Promise.reject(this.#failure);
   }
 
-  /** Writes the last news. Never rejects. */
+  /** Writes the remaining changes and closes the file. A failure of that write is logged, not thrown. */
   async close(): Promise<void> {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     if (this.#store !== undefined) await this.#write().catch(ignored);
-    // Nothing may be written once the directory has another owner, however long a write takes.
+    // Wait even for a stalled write, because nothing may be written once the directory has another owner.
     await this.#running;
     this.#timer?.cancel();
     this.#forgetting?.cancel();
@@ -151,7 +155,7 @@ export class FeedJournal {
     });
   }
 
-  /** A write that has begun may lack the last news, so there is another one after it. All that ask meanwhile share that. */
+  /** Queues a write after the running one, which may lack the latest changes. Concurrent callers share it. */
   #write(): Promise<void> {
     if (this.#next !== undefined) return this.#next;
     const writing = this.#running.then(() => {
@@ -163,10 +167,10 @@ export class FeedJournal {
     return this.#next;
   }
 
-  /** A disk that hangs gives no error. The write goes on, and ends the failure if it succeeds. */
+  /** Rejects if the write stalls, because a hung disk gives no error. If it succeeds later, the failure is cleared. */
   #inTime(writing: Promise<void>): Promise<void> {
     const stalled = Promise.withResolvers<void>();
-    // Counted one by one: a process that was suspended must not blame its disk.
+    // Count single ticks instead of elapsed time, so that a suspended process does not blame its disk.
     let seconds = 0;
     const stop = every(this.#parts.clock, 1_000, () => {
       if (++seconds !== stalledSeconds) return;
@@ -193,7 +197,7 @@ export class FeedJournal {
     const file = this.#file;
     this.#file = undefined;
     await file?.close().catch(ignored);
-    await files.remove(nextName).catch(ignored); // A disk that was full must not stay full.
+    await files.remove(nextName).catch(ignored); // Free the space of the partial file.
     this.#schedule(retryMs);
     return this.#report(cause);
   }
@@ -207,7 +211,7 @@ export class FeedJournal {
     return this.#failure;
   }
 
-  /** What is not in the file yet. */
+  /** Returns the envelopes that are not in the file yet, and marks them as written. */
   #takeNews(): readonly Uint8Array[] {
     const store = this.#store as FeedStore;
     const envelopes: Uint8Array[] = [];
@@ -248,10 +252,10 @@ export class FeedJournal {
   }
 }
 
-/** What fails here was told, or is told by the next write. */
+/** Ignores an error that was already reported, or that the next write will report. */
 function ignored(): void {}
 
-/** Writes the records of these envelopes at `at`, many at a time. Returns where they end. */
+/** Writes the records of these envelopes at `at`, in large chunks. Returns the offset after the last one. */
 async function append(file: LogFile, at: number, envelopes: readonly Uint8Array[]): Promise<number> {
   let end = at;
   let records: Uint8Array[] = [];

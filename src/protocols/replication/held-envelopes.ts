@@ -1,6 +1,6 @@
 /**
- * Broadcast envelopes that came before the one they continue. Gossip reorders within milliseconds, so the
- * missing one is mostly under way; keeping its successor saves fetching it again. Bounded, oldest out first.
+ * A bounded buffer of broadcast envelopes that arrived before their predecessor. The oldest is evicted first.
+ * Gossip reorders only by milliseconds, so the predecessor is usually in flight, and buffering saves a second fetch.
  */
 import { LRUCache } from 'lru-cache';
 import type { StoreName } from '../../crdt/feeds.ts';
@@ -8,7 +8,7 @@ import type { NodeId } from '../../node-id.ts';
 
 export class HeldEnvelopes {
   readonly #held = new LRUCache<string, Uint8Array>({
-    // Guess: the reordering of a burst of some hundred small envelopes.
+    // An estimate: enough for a reordered burst of a few hundred small envelopes.
     max: 256,
     maxSize: 1_048_576,
     sizeCalculation: (bytes) => bytes.length,
@@ -23,7 +23,7 @@ export class HeldEnvelopes {
     this.#held.set(nameOf(author, store, epoch, seq), new Uint8Array(bytes));
   }
 
-  /** The envelope at that place, which is then no longer held. */
+  /** Removes and returns the envelope at that position, if it is held. */
   take(author: NodeId, store: StoreName, epoch: number, seq: number): Uint8Array | undefined {
     if (this.#held.size === 0) return undefined;
     const name = nameOf(author, store, epoch, seq);

@@ -1,6 +1,6 @@
 /**
- * What a node holds that keeps only its part of the mesh: what all members say of themselves, everything of its own zone, and what it asked for. Which node is in which
- * zone is read from the `members` feeds. Pure: `Sources` gets what this says.
+ * Decides which feeds a node holds if it keeps only part of the mesh: all `members` feeds, all feeds of its own zone,
+ * and the feeds it has asked for. Zones are read from the `members` feeds. Pure: `Sources` fetches the chosen feeds.
  */
 import type { FeedStore } from '../../crdt/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds.ts';
@@ -9,9 +9,12 @@ import { keepNewest } from '../../newest.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
 
-/** Nodes of other zones that one source has named, and whose agents are known at a time. Guess: more than a device talks to. */
+/** The most nodes of other zones, per source, whose agents are held. An estimate: more than one device talks to. */
 const maxAsked = 32;
-/** A node that has left the zone this often is held from then on. Each change costs a question, and sources drop a node that asks too many. */
+/**
+ * A node that has left the zone this many times is held permanently.
+ * Each change costs a request, and sources drop a node that sends too many.
+ */
 const maxDepartures = 3;
 /** Nodes whose departures are counted. */
 const maxDeparted = 1_024;
@@ -21,20 +24,20 @@ export class HeldPart {
   readonly #sources: number;
   readonly #neighbours = new Set<NodeId>();
   readonly #departures = new Map<NodeId, number>();
-  /** Source → nodes that it has named, longest ago first. So a source that lies pushes out none that another one has named. */
+  /** Source → the nodes it has named, oldest first. So a malicious source cannot evict nodes that another has named. */
   readonly #asked = new Map<NodeId, Set<NodeId>>();
   readonly #whole = new Set<StoreName>(['members']);
   readonly #events: Emitter<{ change: readonly NodeId[] }>;
   #store: Pick<FeedStore, 'self' | 'onChange' | 'release'> | undefined;
 
-  /** `sources`: how many this node has at a time. */
+  /** `sources` is the number of sources that this node has at a time. */
   constructor(zone: string, sources: number, onListenerError: (error: unknown, type: string) => void) {
     this.#zone = zone;
     this.#sources = sources;
     this.#events = new Emitter(onListenerError);
   }
 
-  /** Stores of which the feeds of all nodes are held. */
+  /** The stores for which the feeds of all nodes are held. */
   get whole(): ReadonlySet<StoreName> {
     return this.#whole;
   }
@@ -45,12 +48,12 @@ export class HeldPart {
     return false;
   }
 
-  /** Calls `listener` with the nodes of which more is held from now on, or less; with none when it is a whole store. */
+  /** Calls `listener` with the nodes whose held feeds have changed. The list is empty if a whole store was added. */
   onChange(listener: (nodes: readonly NodeId[]) => void): () => void {
     return this.#events.on('change', listener);
   }
 
-  /** To be called once, before the store takes anything. */
+  /** Starts tracking the members' zones. Call it once, before the store receives anything. */
   follow(store: Pick<FeedStore, 'self' | 'onChange' | 'release'>): void {
     this.#store = store;
     store.onChange((changes) => {
@@ -60,7 +63,7 @@ export class HeldPart {
     });
   }
 
-  /** Holds the agents of that node as well, until the source has named enough others. */
+  /** Holds the agents of `node` too, until newer nodes from the same source evict it. */
   ask(node: NodeId, source: NodeId): void {
     const isNew = !this.holds(node, 'registry');
     const named = this.#asked.get(source) ?? new Set();

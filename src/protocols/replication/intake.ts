@@ -1,15 +1,15 @@
-/** Takes the envelopes of a peer one after the other, and lets the event loop turn between them. */
+/** Processes a peer's envelopes in order, and yields to the event loop between batches. */
 import type { Clock } from '../../clock.ts';
 import type { FeedStore, Received } from '../../crdt/feed-store.ts';
 
-/** Envelopes verified between two turns of the event loop, about 5 ms; or bytes of large ones, 15 ms at worst. */
+/** The work per turn of the event loop: 32 envelopes take about 5 ms, and 256 KiB at most 15 ms. */
 const envelopesPerTurn = 32;
 const bytesPerTurn = 256 * 1024;
 
 export class Intake {
   readonly #store: FeedStore;
   readonly #clock: Clock;
-  /** Share of this turn that is used up. */
+  /** The fraction of this turn's budget that is used. */
   #turnUsed = 0;
 
   constructor(store: FeedStore, clock: Clock) {
@@ -29,7 +29,7 @@ export class Intake {
     return step.value;
   }
 
-  /** Lets the event loop turn. */
+  /** Yields to the event loop. */
   async #turn(): Promise<void> {
     this.#turnUsed = 0;
     await new Promise<void>((resolve) => void this.#clock.after(0, resolve));

@@ -1,26 +1,25 @@
 /**
- * Whether a peer's digest says that something is missing, or only that messages are under way.
+ * Decides whether a peer's differing digest means that data is missing, or only that messages are in flight.
  *
- * Intuition: while feeds change, two nodes in good order are seldom at the same digest at the same moment,
- * but each passes through the digests of the other a little earlier or later. So a peer is in step when its
- * digest is ours or was ours a moment ago, and a difference counts only when it is still there after a
- * grace time.
+ * Intuition: while feeds change, two healthy nodes rarely have the same digest at the same moment. But each passes
+ * through the other's digests a little earlier or later. So a peer is in sync if its digest matches this node's current
+ * digest or a recent one. A difference counts only if it outlasts a grace period.
  */
 import type { Clock, Rng, Timer } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
 
-/** A difference must last this long. The slowest of 100 nodes hears gossip within 50 ms; several times that. */
+/** How long a difference must last. Several times the 50 ms in which gossip reaches the slowest of 100 nodes. */
 const graceMs = 300;
-/** A digest counts as ours for this long after it was. An ack is as old as half a round trip; a busy event loop adds to that. */
+/** How long a replaced digest still matches. An ack is half a round trip old, or more on a busy event loop. */
 const recentMs = 500;
-/** Own digests remembered; more changes than this within `recentMs` only make a needless exchange likelier. */
+/** The most recent digests to remember. More changes within `recentMs` only make a needless exchange more likely. */
 const maxRecent = 512;
 
 export class PeerDigests {
   readonly #clock: Clock;
   readonly #rng: Rng;
   readonly #onDiffers: (peer: NodeId) => void;
-  /** Own digest → when it was replaced; the present one last. */
+  /** This node's earlier digests → when each was replaced, oldest first. */
   readonly #own = new Map<string, number>();
   readonly #peers = new Map<NodeId, { digest: string; wasOurs: boolean; timer: Timer | undefined }>();
   #present: string;
@@ -32,7 +31,7 @@ export class PeerDigests {
     this.#present = textOf(present);
   }
 
-  /** Peers whose last digest has not matched ours. A match is valid until the peer's next digest, whatever changes here meanwhile. */
+  /** The number of peers whose last digest has not matched. A match stays valid until the peer's next digest. */
   get behind(): number {
     let count = 0;
     for (const { digest, wasOurs } of this.#peers.values()) if (!wasOurs && !this.#isOurs(digest)) count += 1;

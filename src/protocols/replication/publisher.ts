@@ -1,27 +1,27 @@
 /**
- * Turns local writes into broadcasts: a change after silence goes out at the end of the present turn of the
- * event loop, those of the next few milliseconds are gathered into one envelope.
+ * Turns local writes into broadcasts. A change after an idle period is sent at the end of the current turn of the
+ * event loop. The changes of the next few milliseconds are batched into one envelope.
  *
- * Each envelope costs every node a signature check. So a node that hears many gathers its own changes for longer. All together then
- * send about 200 a second in the long run, however many write all the time.
+ * Each envelope costs every node a signature check. So a node that receives many envelopes batches its own changes for
+ * longer. The whole mesh then sends about 200 envelopes per second, however many nodes write continuously.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import type { FeedStore } from '../../crdt/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds.ts';
 import { Allowance } from '../../p2p/allowance.ts';
 
-/** Changes within this time after a flush go out together. At most 200 signatures of 30 µs a second and store; nobody sees 5 ms. */
+/** Changes within this time after a flush are batched. That allows 200 signatures of 30 µs per second and store. */
 const coalesceMs = 5;
-/** Envelopes of all nodes: on average, and at once after a pause. */
+/** The rate and burst of envelopes from all nodes together. */
 const perSecond = 200;
 const burst = 50;
-/** No node gathers for longer, whatever others send. */
+/** The longest that a node batches its changes, whatever other nodes send. */
 const maxGatherMs = 100;
 
 export interface PublisherParts {
   readonly store: FeedStore;
   readonly clock: Clock;
-  /** Sends one envelope; its failure is the callee's to report. */
+  /** Sends one envelope. It must report failures itself. */
   send(envelope: Uint8Array): Promise<void>;
 }
 
@@ -52,24 +52,24 @@ export class Publisher {
     };
   }
 
-  /** Envelopes handed to the network and not yet taken by it. */
+  /** The number of envelopes that the network has not accepted yet. */
   get sending(): number {
     return this.#sending.size;
   }
 
-  /** Until now writes were only kept. */
+  /** Starts publishing, including the writes made so far. */
   start(): void {
     this.#started = true;
     if (this.#parts.store.dirty) this.#schedule();
   }
 
-  /** Resolves when the network has taken what was written until now. It leaves with what else is written meanwhile. */
+  /** Resolves when the network has accepted all writes so far. It does not cut their batching delay short. */
   async settled(): Promise<void> {
     if (this.#started && this.#parts.store.dirty) await this.#flushed.promise;
     await Promise.all(this.#sending);
   }
 
-  /** Sends out what was written, and resolves when the network has taken all that was sent until now. */
+  /** Sends the pending writes now, and resolves when the network has accepted all writes so far. */
   async flush(): Promise<void> {
     this.flushNow();
     await Promise.all(this.#sending);
@@ -86,7 +86,7 @@ export class Publisher {
     if (!this.#started || this.#scheduled) return;
     this.#scheduled = true;
     this.#dirtySince = this.#parts.clock.now();
-    // Not within the caller's turn: what it writes in one go belongs together.
+    // Flush in a microtask, so that writes from the same synchronous code share an envelope.
     if (this.#waitMs() > 0) this.#wait();
     else {
       queueMicrotask(() => {
@@ -94,7 +94,7 @@ export class Publisher {
         try {
           this.flushNow();
         } catch {
-          // The timer tries again, and what fails there is reported.
+          // Retry from the timer, where a failure is reported.
           this.#scheduled = true;
           this.#wait();
         }
@@ -110,13 +110,13 @@ export class Publisher {
 
   #wait(): void {
     this.#timer = this.#parts.clock.after(Math.max(1, this.#waitMs()), () => {
-      // Others may have written meanwhile.
+      // Other nodes may have used up the shared allowance in the meantime.
       if (this.#waitMs() > 0) this.#wait();
       else this.flushNow();
     });
   }
 
-  /** Sends out what was written, within this call as far as the network takes it. */
+  /** Signs the pending writes and passes them to the network synchronously. */
   flushNow(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -128,7 +128,7 @@ export class Publisher {
     this.#flushed = Promise.withResolvers();
   }
 
-  /** The same for one store alone. What was written to others still waits for its turn. */
+  /** Works like `flushNow` for one store. Writes to other stores keep their schedule. */
   flushStore(name: StoreName): void {
     if (this.#started && this.#parts.store.dirty) this.#send(name);
   }

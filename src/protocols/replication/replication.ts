@@ -1,17 +1,16 @@
 /**
- * Replication: keeps the feeds of all nodes alike. Drives `FeedStore` (which decides what is accepted) over
- * a `Network` (which moves bytes).
+ * Replication keeps the feeds of all nodes in sync. It drives a `FeedStore`, which decides what is accepted, over
+ * a `Network`, which transfers the bytes.
  *
- * Three ways, from fast to certain:
- * - broadcast: what this node writes goes out at once on the mesh's topic, and others pass it on;
- * - repair: an envelope that continues one never seen, or a caller that waits for one, starts an exchange
- *   with a node that has it;
- * - anti-entropy: on each new connection, and whenever the digest in a neighbour's probe acks keeps
- *   differing, the two compare heads and send each other what is missing. Nothing periodic is sent.
+ * It has three mechanisms, from fastest to most reliable:
+ * - Broadcast: this node's writes are published immediately on the mesh's topic, and other nodes forward them.
+ * - Repair: a missing envelope, or a caller that waits for one, starts an exchange with a node that has it.
+ * - Anti-entropy: two nodes compare heads and send each other what is missing. They do so on each new connection, and
+ *   when the digest in a neighbour's probe acks keeps differing. Nothing is sent periodically.
  *
- * What is too large for broadcast travels by exchanges from neighbour to neighbour.
+ * Envelopes that are too large to broadcast spread from neighbour to neighbour through exchanges.
  *
- * A node that holds only a part of the feeds does none of this, but for repair: `Sources` send it its part, and broadcast what it writes.
+ * A node that holds only part of the feeds uses only repair. Its `Sources` send it that part and broadcast its writes.
  *
  * Call `new Replication` before `network.start` (it sets a handler and a topic) and `start` after it.
  */
@@ -35,15 +34,15 @@ import { Waiters } from './waiters.ts';
 
 export interface ReplicationParts extends Omit<ExchangesParts, 'counters' | 'broadcast' | 'holdsAll'> {
   readonly meshName: string;
-  /** Whether a neighbour holds the feeds of all nodes, as far as this one knows. Default: each does. */
+  /** Returns whether a neighbour is known to hold the feeds of all nodes. Default: every neighbour does. */
   readonly holdsAll?: (peer: NodeId) => boolean;
-  /** What this node holds, and who sends it, unless it holds everything. */
+  /** Which feeds this node holds, and how it chooses their sources. Absent if it holds all feeds. */
   readonly part?: { readonly held: HeldPart; readonly choice: SourceChoice } | undefined;
 }
 
 /** How far behind this node may be, and why. */
 export interface ReplicationLag {
-  /** Writes not yet sent, and envelopes the network has not yet taken. */
+  /** There are unsent writes, or envelopes that the network has not accepted yet. */
   readonly unsent: boolean;
   /** Envelopes that wait for an earlier one. */
   readonly held: number;
@@ -54,16 +53,16 @@ export interface ReplicationLag {
   readonly differingPeers: number;
 }
 
-/** An envelope that came too early waits this long for the one before it. Gossip reaches 100 nodes in about 50 ms; reordering is a fraction of that. */
+/** How long an early envelope waits for its predecessor. Gossip reaches 100 nodes in 50 ms, and reorders by less. */
 const gapPatienceMs = 25;
-/** A caller that waits for an envelope waits this long for the broadcast, one gossip hop, then asks for it. */
+/** How long `waitFor` waits for the broadcast before it requests the envelope. About one gossip hop. */
 const waitPatienceMs = 10;
-/** … and asks again this often: a lost connection is known by then. */
+/** The interval at which `waitFor` repeats its request. A lost connection is detected by then. */
 const waitRetryMs = 250;
-/** Broadcasts of versions that this node does not know, of one neighbour, on average and at once. */
+/** The rate and burst of broadcasts with an unknown version that one neighbour may send. */
 const unreadablePerSecond = 50;
 const unreadableBurst = 1_000;
-/** Gaps waited for at a time. */
+/** The most gaps tracked at a time. */
 const maxGaps = 1024;
 
 export class Replication {
@@ -87,7 +86,7 @@ export class Replication {
   readonly #gaps = new Map<string, { author: NodeId; store: StoreName; position: Position; from: NodeId }>();
   readonly #unsubscribe: (() => void)[];
   #gapTimer: Timer | undefined;
-  /** The broadcast bytes being judged: a proof that came that way is passed on by the network. */
+  /** The broadcast being validated. If it is a proof, the network forwards it, so it need not be published again. */
   #judging: Uint8Array | undefined;
   #draining = false;
   #stopped: Promise<void> | undefined;
@@ -127,10 +126,10 @@ export class Replication {
     }
     this.#unsubscribe = [
       store.on('head', ({ author, store: name, epoch, seq }) => this.#onHead(author, name, { epoch, seq })),
-      // A write of this node's own is not in the digest until it is flushed, which gives it a new head.
+      // A local write enters the digest only when it is flushed, which emits `head`.
       store.on('change', ([first]) => first?.author !== store.self && this.#digests.ownChanged(store.rootDigest())),
       store.on('quarantined', ({ proof }) => this.#onQuarantined(proof)),
-      // The side that dialled asks, so that a new connection costs one exchange.
+      // Only the dialling side starts an exchange, so that a new connection costs just one.
       network.on('peer:connected', ({ peer, outbound }) => {
         if (outbound && part === undefined && holdsAll(peer)) this.#exchanges.request(peer, 'urgent');
       }),
@@ -141,66 +140,66 @@ export class Replication {
     ];
   }
 
-  /** Sends out what was written until now, and from now on whatever is written. */
+  /** Starts publishing this node's writes, including those made so far. */
   start(): void {
     this.#publisher.start();
     this.#exchanges.requestAll();
     this.#sources?.start();
   }
 
-  /** Nodes whose connections with this one are needed, because one of the two holds only a part. */
+  /** Returns the peers that must stay connected, because they or this node hold only part of the feeds. */
   neededPeers(): NodeId[] {
     return [...this.#subscriptions.peers(), ...(this.#sources?.peers() ?? [])];
   }
 
-  /** Nodes that send this one its part. */
+  /** Returns the nodes that send this node its part of the feeds. */
   sources(): readonly NodeId[] {
     return this.#sources?.peers() ?? [];
   }
 
-  /** To be called when a member has changed: it may serve as a source now, or not any more. */
+  /** Re-evaluates the sources. Call it when a member has changed, since that may affect whether it can be a source. */
   onMemberChange(): void {
     this.#sources?.look();
   }
 
-  /** Signs and hands out what was written, within this call: `head` then covers it. Cheap when there is nothing. */
+  /** Signs and sends the pending writes synchronously, so that `head` covers them. Cheap if there are none. */
   flushNow(store?: StoreName): void {
     if (store === undefined) this.#publisher.flushNow();
     else this.#publisher.flushStore(store);
   }
 
-  /** Resolves when the network has taken what was written until now. It is gathered with other writes for up to 100 ms. */
+  /** Resolves when the network has accepted all writes so far. They may be batched for up to 100 ms. */
   settled(): Promise<void> {
     return this.#publisher.settled();
   }
 
-  /** Sends out what was written; resolves when the network has taken it. */
+  /** Sends the pending writes now, and resolves when the network has accepted them. */
   flush(): Promise<void> {
     return this.#publisher.flush();
   }
 
-  /** Eight bytes over all feed heads, for probe acks. */
+  /** Returns the 8-byte digest of all feed heads, for probe acks. */
   digest(): Uint8Array {
     return this.#parts.store.rootDigest();
   }
 
-  /** A neighbour's digest, as its probe ack carried it. */
+  /** Handles the digest from a neighbour's probe ack. */
   onPeerDigest(peer: NodeId, digest: Uint8Array): void {
     const { network, part, holdsAll } = this.#parts;
-    // What holds a part is never alike, and hears of what is new from its sources.
+    // Digests never match if either node holds only part of the feeds. Such a node is updated by its sources.
     if (part !== undefined || holdsAll?.(peer) === false) return;
     if (this.#stopped === undefined && network.isConnected(peer)) this.#digests.heard(peer, digest);
   }
 
   /**
-   * Resolves when an exchange with that neighbour has ended well: what it held is here then, but for what was written
-   * meanwhile. Rejects when its connection is lost.
+   * Resolves when an exchange with the neighbour has succeeded. This node then has all that the neighbour held, except
+   * for writes made in the meantime. Rejects if the connection is lost.
    */
   exchanged(peer: NodeId): Promise<void> {
     return this.#sources?.caughtUp(peer) ?? this.#exchanges.completed(peer);
   }
 
-  /** Whether the copy of that feed here has reached `position`. A feed that is not held is waited for by nobody. */
+  /** Returns whether the local replica of a feed has reached `position`. Always true for a feed that is not held. */
   has(author: NodeId, store: StoreName, position: Position): boolean {
     const { part, store: feeds } = this.#parts;
     if (part !== undefined && author !== feeds.self && !part.held.holds(author, store)) return true;
@@ -209,8 +208,8 @@ export class Replication {
   }
 
   /**
-   * Resolves when the copy of that feed here has reached `position`; asks its author, or a neighbour, when
-   * the broadcast does not bring it. Rejects with the signal's reason, or with `STOPPED`.
+   * Resolves when the local replica of a feed has reached `position`. If the broadcast does not arrive, it asks the author
+   * or a neighbour. Rejects with the signal's reason, or with `STOPPED`.
    */
   async waitFor(author: NodeId, store: StoreName, position: Position, signal: AbortSignal): Promise<void> {
     if (this.#stopped !== undefined) throw stopped();
@@ -240,7 +239,7 @@ export class Replication {
     };
   }
 
-  /** Sends the last values out, makes sure that some neighbours have them, and ends. Idempotent. */
+  /** Sends the last writes, tries to sync them to a few neighbours, and stops. Idempotent. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop();
     return this.#stopped;
@@ -272,12 +271,12 @@ export class Replication {
       await network.publish(this.topic, bytes);
       this.counters.published += 1;
     } catch (error) {
-      // Anti-entropy brings it to everybody, only later.
+      // Anti-entropy delivers it to all nodes later.
       log('debug', 'A broadcast failed; anti-entropy will repair it.', { error: messageOf(error) });
     }
   }
 
-  /** Takes what a source sent, or a node that this one is a source of. */
+  /** Processes an envelope from one of this node's sources or subscribers. */
   async #take(intake: Intake, bytes: Uint8Array, from: NodeId): Promise<Verdict> {
     const received = await intake.take(bytes);
     if (received.outcome === 'gap') this.#onGap(received, bytes, from);
@@ -290,12 +289,12 @@ export class Replication {
     const received = store.receive(data, clock.now());
     this.#judging = undefined;
     if (received.outcome === 'gap') this.#onGap(received, data, from);
-    // A neighbour may be newer, and is not blamed for it; but what nobody here can read is not taken without end.
+    // A neighbour may run a newer version, so unreadable envelopes are rejected only above a rate limit.
     if (received.reason === 'version' && !this.#unreadableFrom.of(from).allows()) return 'reject';
     return received.verdict;
   }
 
-  /** Waits for what is missing, keeping what came too early; asks the node that passed it on when it does not come. */
+  /** Buffers an early envelope. If its predecessor does not arrive soon, requests it from the forwarding node. */
   #onGap({ author, store, epoch, seq }: Received, bytes: Uint8Array, from: NodeId): void {
     if (author === undefined || store === undefined || epoch === undefined || seq === undefined) return;
     this.#held.hold(author, store, epoch, seq, bytes);
@@ -316,7 +315,7 @@ export class Replication {
     const { store, clock } = this.#parts;
     this.#digests.ownChanged(store.rootDigest());
     this.#waiters.reached(author, name, position);
-    // Each envelope taken from the held ones comes back here; the outer call goes on with the next.
+    // Applying a held envelope calls this method again. The outer call continues with the next one.
     if (this.#draining) return;
     this.#draining = true;
     for (let { epoch, seq } = position; ; seq++) {

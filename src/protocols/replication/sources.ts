@@ -1,10 +1,10 @@
 /**
- * `/quorate/part/1`, from the side of a node that holds only a part of the feeds: has others send it that part, and what is new in it, and gives them what it writes itself.
- * subscriptions.ts describes the protocol.
+ * The subscriber's side of `/quorate/part/1`, for a node that holds only part of the feeds. Its sources send it that
+ * part and all updates to it, and it sends them its own writes. subscriptions.ts describes the protocol.
  *
- * Intuition: what comes is signed by its authors, so a source cannot invent anything; it could only keep something back. So there are several, one more than may lie. They are
- * asked one after the other, and each next one sends only what the others have not. While no member that holds everything can be reached, as in a zone that is cut off, nodes
- * that hold a part send each other what they have.
+ * Intuition: envelopes are signed by their authors, so a source cannot forge data, but it could withhold some. So a
+ * node has one more source than may be malicious. It subscribes to them in turn, and each sends only what is still
+ * missing. If no member with all feeds is reachable, as in an isolated zone, partial nodes send each other what they have.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import { bucketCount, bucketOf } from '../../crdt/digest.ts';
@@ -21,15 +21,15 @@ import { anybody, partProtocol } from './subscriptions.ts';
 import { decodeSync, encodeSync } from './sync-wire.ts';
 
 export interface SourceChoice {
-  /** How many there should be. */
+  /** The desired number of sources. */
   readonly count: number;
-  /** Whether the peer holds all feeds, as far as this node knows. */
+  /** Returns whether the peer is known to hold all feeds. */
   holdsAll(peer: NodeId): boolean;
-  /** Whether the peer may be out of reach; it is left as soon as there is another one. */
+  /** Returns whether the peer may be unreachable. Such a source is replaced as soon as there is an alternative. */
   isDoubted(peer: NodeId): boolean;
-  /** Smoothed round trip, where it is measured. */
+  /** Returns the smoothed round-trip time, if it is measured. */
   rttMs(peer: NodeId): number | undefined;
-  /** Connects to a member that holds all feeds, and is none of these. False when there is none, or it did not answer. */
+  /** Connects to a member that holds all feeds and is not in `others`. Returns false if none exists or answers. */
   connect(others: ReadonlySet<NodeId>): Promise<boolean>;
 }
 
@@ -39,28 +39,28 @@ export interface SourcesParts {
   readonly clock: Clock;
   readonly part: HeldPart;
   readonly choice: SourceChoice;
-  /** False when no honest peer sends it. */
+  /** Processes an envelope. Returns false if no honest peer would send it. */
   take(bytes: Uint8Array, from: NodeId): Promise<boolean>;
   onViolation(peer: NodeId, reason: string): void;
 }
 
-/** How long a source may take to say that it has sent everything, without a word. Milliseconds. */
+/** How long a source may be silent while it has an unfinished request. */
 const patienceMs = 5_000;
-/** How long a new source may keep the next one from being asked. A malicious one would never finish. Milliseconds. */
+/** How long a new source may delay the subscription to the next one. A malicious source would never finish. */
 const headStartMs = 10_000;
-/** How often better sources are looked for; lost ones are replaced at once. */
+/** How often to look for better sources. Lost sources are replaced immediately. */
 const lookMs = 5_000;
-/** A peer that did not serve is asked again after this. */
+/** The delay before retrying a peer that failed as a source. */
 const restMs = 2_000;
-/** Stands for a round trip that was not measured. */
+/** The round trip assumed for a peer that has no measurement. */
 const unmeasuredMs = 60_000;
 const allBuckets: ReadonlySet<number> = new Set(Array.from({ length: bucketCount }, (_, bucket) => bucket));
 
 interface Source {
   readonly channel: Channel;
-  /** On the clock's scale. */
+  /** When the subscription started, from `clock.now()`. */
   readonly since: number;
-  /** Questions that it has not answered to the end. */
+  /** The number of requests that the source has not finished answering. */
   owed: number;
   readonly silence: { timer: Timer | undefined };
 }
@@ -97,23 +97,23 @@ export class Sources {
     this.#round = this.#parts.clock.after(lookMs, () => this.start());
   }
 
-  /** Nodes whose connection with this one is needed. */
+  /** Returns the current sources, whose connections must stay open. */
   peers(): NodeId[] {
     return [...this.#sources.keys()];
   }
 
-  /** Sources that still owe something, and one more while there is none. */
+  /** The number of sources with unfinished requests, or 1 if there is no source. */
   get behind(): number {
     const owing = [...this.#sources.values()].filter(({ owed }) => owed > 0).length;
     return owing + (this.#sources.size === 0 ? 1 : 0);
   }
 
-  /** Gives an envelope to all sources, which pass it on. */
+  /** Sends an envelope to all sources, which forward it. */
   send(bytes: Uint8Array): void {
     for (const { channel } of this.#sources.values()) channel.send(encodeSync({ type: 'envelope', bytes }));
   }
 
-  /** Resolves when some source has sent everything. Rejects when the connection with `peer` is lost before. */
+  /** Resolves when any source has sent everything. Rejects if the connection to `peer` is lost first. */
   caughtUp(peer: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
       if ([...this.#sources.values()].some(({ owed }) => owed === 0)) resolve();
@@ -125,7 +125,7 @@ export class Sources {
     });
   }
 
-  /** What was written is sent before the channels end. */
+  /** Closes all channels, after sending the queued writes. */
   async stop(): Promise<void> {
     this.#hasStopped = true;
     this.#round?.cancel();
@@ -134,18 +134,18 @@ export class Sources {
     for (const { peer, reject } of this.#waiters) reject(lost(peer));
     for (const { channel, silence } of this.#sources.values()) {
       silence.timer?.cancel();
-      await channel.close().catch(() => undefined); // It was lost already.
+      await channel.close().catch(() => undefined); // The channel was already lost.
     }
   }
 
-  /** Leaves sources that are worse than others, and takes another one where one is missing. */
+  /** Drops sources for which there are better ones, and adds a source if one is missing. */
   look(): void {
     const { choice, clock } = this.#parts;
     if (this.#hasStopped) return;
     const all = [...this.#sources.keys()];
     const whole = all.filter((peer) => choice.holdsAll(peer));
     if (whole.length > 0) for (const peer of all) if (!whole.includes(peer)) this.#leave(peer);
-    // Each next one is asked for what is missing then.
+    // Let a new source finish first, so that the next one sends only what is still missing.
     const isAwaited = ({ owed, since }: Source): boolean => owed > 0 && clock.now() - since < headStartMs;
     if (this.#opening !== undefined || [...this.#sources.values()].some(isAwaited)) return;
     const next = this.#next(true) ?? (whole.length === 0 ? this.#next(false) : undefined);
@@ -157,7 +157,7 @@ export class Sources {
     if (next === undefined || !choice.holdsAll(next)) void this.#connect();
   }
 
-  /** The nearest neighbour that could serve. */
+  /** Returns the nearest neighbour that could become a source. */
   #next(holdsAll: boolean): NodeId | undefined {
     const { network, choice } = this.#parts;
     const distance = (peer: NodeId): number =>
@@ -182,11 +182,11 @@ export class Sources {
     try {
       using patience = new Deadline(clock, patienceMs, () => new Error('No answer.'));
       const channel = await network.open(peer, partProtocol, { signal: patience.signal });
-      this.#opening = undefined; // It may be some time until the channel ends.
+      this.#opening = undefined; // Clear it now, because `#listen` runs until the channel ends.
       if (this.#hasStopped) channel.abort(new Error('This node is stopping.'));
       else await this.#listen(channel);
     } catch {
-      // Another one is asked, and this one later.
+      // Try another peer now, and this one again later.
     }
     if (this.#opening === peer) this.#opening = undefined;
     if (this.#hasStopped) return;
@@ -194,7 +194,7 @@ export class Sources {
     this.look();
   }
 
-  /** Asks for everything, and takes what comes until the channel ends. */
+  /** Requests all held feeds, and processes the replies until the channel ends. */
   async #listen(channel: Channel): Promise<void> {
     const { store, clock, take, onViolation } = this.#parts;
     const { peer } = channel;
@@ -250,7 +250,7 @@ export class Sources {
     for (const source of this.#sources.values()) this.#ask(source, wanted);
   }
 
-  /** Everything that is held, and how far. Feeds that are not held need no word: only whole stores are sent unasked. */
+  /** Returns the positions of all held feeds. Other feeds are omitted, because only whole stores are sent unasked. */
   #wanted(): RemoteAuthor[] {
     const isWanted = ({ epoch }: { readonly epoch: number }): boolean => epoch < Number.MAX_SAFE_INTEGER;
     const places = this.#places(allBuckets).map((author) => ({ ...author, heads: author.heads.filter(isWanted) }));
@@ -258,7 +258,7 @@ export class Sources {
     return [...places, { key: anybody, quarantined: false, heads }];
   }
 
-  /** Without this node's own feeds, and those of authors that nobody wants to hear of. */
+  /** Returns the summary of the buckets, without this node and without quarantined authors. */
   #places(buckets: ReadonlySet<number>): RemoteAuthor[] {
     const own = publicKeyFromNodeId(this.#parts.store.self) as Uint8Array;
     const isOther = ({ key, quarantined }: RemoteAuthor): boolean => !quarantined && Buffer.compare(key, own) !== 0;

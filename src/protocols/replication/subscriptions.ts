@@ -1,11 +1,12 @@
 /**
- * `/quorate/part/1`, from the side of the node that is asked: sends a node that holds only a part of the feeds what it names, and whatever is written to them from then on.
- * The messages are those of sync-wire.ts.
+ * The source's side of `/quorate/part/1`. It sends a subscriber, which holds only part of the feeds, the feeds that it
+ * requests and all later updates to them. The messages are those of sync-wire.ts.
  *
- * The asker says with `heads` which feeds it wants, and from where on: a later place replaces an earlier one, and nothing comes after the highest place there is. An author
- * whose key is zeros stands for all authors. Each `heads` is answered by what is missing, then `end`. Envelopes of the asker are taken as broadcasts are, and passed on.
+ * The subscriber sends `heads` to request feeds from given positions. A new position for a feed replaces the old one,
+ * and the highest possible position unsubscribes. An author key of zeros stands for all authors. The source answers each
+ * `heads` with the missing envelopes, and then `end`. It treats the subscriber's envelopes as broadcasts, and forwards them.
  *
- * What is to be sent is remembered by feed, not by envelope, so a slow reader costs no memory.
+ * Pending data is tracked per feed, not per envelope, so a slow reader costs no extra memory.
  */
 import type { FeedStore } from '../../crdt/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds.ts';
@@ -17,19 +18,19 @@ import type { Channel, Network } from '../../p2p/network.ts';
 import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';
 
 export const partProtocol = '/quorate/part/1';
-/** Stands for all authors. No author has this key: nothing can be signed with it that others would take. */
+/** The key that stands for all authors. No author can have it, because it yields no acceptable signature. */
 export const anybody = new Uint8Array(32);
-/** Feeds that one node may name: four of each node that a mesh can have. */
+/** The most feeds that one subscriber may request: four for each node of the largest mesh. */
 const maxNamed = 4 * 1024;
 
 export interface SubscriptionsParts {
   readonly store: FeedStore;
   readonly network: Network;
-  /** Whether the peer may ask for something now. */
+  /** Returns whether the peer may make a request now. */
   allows(peer: NodeId): boolean;
-  /** Bytes that the peer costs. */
+  /** Charges the peer for bytes that were sent to it or received from it. */
   onCost(peer: NodeId, length: number): void;
-  /** Takes an envelope of the peer and passes it on. False when no honest peer sends it. */
+  /** Processes and forwards an envelope from the peer. Returns false if no honest peer would send it. */
   take(bytes: Uint8Array, from: NodeId): Promise<boolean>;
   onViolation(peer: NodeId, reason: string): void;
 }
@@ -39,7 +40,7 @@ export class Subscriptions {
   readonly #unsubscribe: readonly (() => void)[];
   #hasStopped = false;
 
-  /** Answers peers from now on. */
+  /** Registers the protocol handler, so that peers can subscribe. */
   constructor(parts: SubscriptionsParts) {
     const { store, network } = parts;
     const maxFrameBytes = 1 + maxProofBytes(store.limits);
@@ -57,12 +58,12 @@ export class Subscriptions {
     };
     this.#unsubscribe = [
       store.on('head', ({ author, store: name }) => tell(author, name)),
-      // Then its proof is sent in place of a feed.
+      // For a quarantined author, the proof is sent instead of the feed.
       store.on('quarantined', ({ author }) => tell(author, 'members')),
     ];
   }
 
-  /** Nodes that need their connection with this one. */
+  /** Returns the subscribers, whose connections must stay open. */
   peers(): NodeId[] {
     return [...this.#subscribers].map(({ channel }) => channel.peer);
   }
@@ -70,7 +71,7 @@ export class Subscriptions {
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const { channel } of this.#subscribers) channel.close().catch(() => undefined); // It was lost already.
+    for (const { channel } of this.#subscribers) channel.close().catch(() => undefined); // Already lost.
   }
 }
 
@@ -78,7 +79,7 @@ class Subscriber {
   readonly channel: Channel;
   readonly #parts: SubscriptionsParts;
   readonly #whole = new Set<StoreName>();
-  /** How far the peer has each feed that it named, or was sent. */
+  /** The peer's position in each feed that it requested or was sent. */
   readonly #places = new Map<string, Position>();
   readonly #due = new Map<string, readonly [author: NodeId, store: StoreName]>();
   #endsOwed = 0;
@@ -100,7 +101,7 @@ class Subscriber {
         channel.abort(new Error(`Not what this protocol allows: ${problem}.`));
       }
     } catch {
-      // The connection was lost. The peer asks again, here or elsewhere.
+      // The connection was lost. The peer will subscribe again, here or at another node.
     }
   }
 
@@ -112,7 +113,7 @@ class Subscriber {
     this.#send();
   }
 
-  /** Returns what is wrong with a message. */
+  /** Handles a message. Returns the violation, if it is one. */
   async #hear(message: SyncMessage | string): Promise<string | undefined> {
     const { allows, onCost, take } = this.#parts;
     const { peer } = this.channel;
@@ -165,7 +166,7 @@ class Subscriber {
   async #sendAll(): Promise<void> {
     const { store, onCost } = this.#parts;
     const { channel } = this;
-    await undefined; // What is said in one go is heard first.
+    await undefined; // Yield, so that changes from the same synchronous code are sent together.
     while (!channel.closed && (this.#due.size > 0 || this.#endsOwed > 0)) {
       for (const [name, [author, feed]] of this.#due) {
         this.#due.delete(name);

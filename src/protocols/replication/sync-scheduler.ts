@@ -1,20 +1,26 @@
 /**
- * When to exchange with whom. Reasons come from all sides (a new connection, a gap, a differing digest, a
- * caller that waits); this turns them into few exchanges: one at a time per peer, a few at a time in all,
- * no two with one peer within an interval, and less and less often when exchanges change nothing.
+ * Schedules exchanges with peers. A new connection, a gap, a differing digest or a waiting caller can each request one.
+ * The scheduler coalesces these requests. It runs one exchange at a time per peer and a few in total, keeps a minimum
+ * interval per peer, and backs off when exchanges change nothing.
  *
- * A few at a time, because a joiner that asked all its neighbours at once would be sent everything by each.
+ * Concurrency is limited because a joining node that asked all its neighbours at once would get everything from each.
  */
 import type { Clock, Rng, Timer } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
 
-/** Exchanges under way at a time, in all. Guess: one may hang until its timeout, and two go on. */
+/** The most exchanges in flight. An estimate: if one hangs until its timeout, two others can continue. */
 const maxConcurrent = 3;
-/** Least time between two exchanges with one peer when something is known to be missing. Guess: a repair every few round trips, far below what the responder allows. */
+/**
+ * The minimum interval between exchanges with one peer when data is known to be missing.
+ * An estimate: one repair every few round trips, which is below the responder's rate limit.
+ */
 const urgentIntervalMs = 100;
-/** The same when a digest differs, which may be only a message under way. One probe interval. */
+/** The minimum interval when only a digest differs, which may be due to a message in flight. One probe interval. */
 const relaxedIntervalMs = 1_000;
-/** The relaxed interval doubles with each exchange that changed nothing, up to this. Two nodes that cannot agree cost each other a kilobyte per half minute. */
+/**
+ * The relaxed interval doubles with each exchange that changed nothing, up to this limit.
+ * Two nodes that cannot converge then cost each other a kilobyte every 30 seconds.
+ */
 const maxIntervalMs = 30_000;
 
 export type Urgency = 'urgent' | 'relaxed';
@@ -23,7 +29,7 @@ interface PeerState {
   running: boolean;
   wanted: Urgency | undefined;
   lastStart: number;
-  /** Exchanges in a row that left everything as the one before. */
+  /** The number of consecutive exchanges that ended in the same state as the previous one. */
   fruitless: number;
   after: string;
   timer: Timer | undefined;
@@ -32,7 +38,7 @@ interface PeerState {
 export class SyncScheduler {
   readonly #clock: Clock;
   readonly #rng: Rng;
-  /** Runs one exchange and tells the state after it, to see whether another could change anything. Never rejects. */
+  /** Runs one exchange and returns the resulting state, which shows whether anything changed. Never rejects. */
   readonly #run: (peer: NodeId) => Promise<string>;
   readonly #peers = new Map<NodeId, PeerState>();
   readonly #ready = new Set<NodeId>();
@@ -58,7 +64,7 @@ export class SyncScheduler {
     if (!state.running) this.#arm(peer, state);
   }
 
-  /** The peer's connection is gone. */
+  /** Drops the state of a peer whose connection is lost. */
   drop(peer: NodeId): void {
     this.#peers.get(peer)?.timer?.cancel();
     this.#peers.delete(peer);
@@ -96,7 +102,7 @@ export class SyncScheduler {
       this.#enqueue(peer);
       return;
     }
-    // Jitter, so that nodes that were cut apart together do not come back in step.
+    // Add jitter, so that the nodes of a healed partition do not all retry at once.
     state.timer = this.#clock.after(wait * (1 + 0.2 * this.#rng.float()), () => this.#enqueue(peer));
   }
 

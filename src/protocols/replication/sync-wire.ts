@@ -7,22 +7,22 @@
  *     2           heads      mask: 8 bytes, bit b of byte b / 8 (low bit first) for bucket b;
  *                            then per author: key 32 bytes, flags 1 byte, heads
  *     3           envelope   one envelope or proof as received (envelope.ts, proof.ts)
- *     4           end        nothing: this side has said all
+ *     4           end        nothing: this side has finished sending
  *
  * Flags of an author: bit 0, quarantined; bits 1 to 3, the number of heads, at most 4. A head is: store 1 byte
- * (number as in envelope.ts, plus 128 when the feed is not kept and only its place is known), epoch 8
+ * (number as in envelope.ts, plus 128 when the feed is not kept and only its position is known), epoch 8
  * bytes, seq 8 bytes, and for a kept feed the first 8 bytes of its content hash.
  *
- * The exchange. I opens the channel to R:
+ * The exchange, in which the initiator I opens the channel to the responder R:
  *
  *     I → R  buckets
  *     R → I  heads of the buckets that differ (the mask may be empty)
  *     I → R  heads of the same buckets
  *     both   envelopes that the other lacks, oldest first in each feed, then end
  *
- * With an empty mask both say `end` at once. Each side stops sending after a number of bytes; what is left
- * is for the next exchange. A side that hears anything out of this order ends the channel and counts it
- * against the peer. I closes the channel when both have said `end`.
+ * With an empty mask both send `end` immediately. Each side stops sending after a number of bytes, and leaves the
+ * rest for the next exchange. A side that receives a message out of order aborts the channel and counts a violation
+ * against the peer. The initiator closes the channel when both have sent `end`.
  */
 import { bucketCount, digestBytes } from '../../crdt/digest.ts';
 import { storeNames } from '../../crdt/envelope.ts';
@@ -83,7 +83,7 @@ function encodeHead({ store, epoch, seq, hash }: RemoteHead): Uint8Array {
   return bytes;
 }
 
-/** The message in a frame, or the reason why there is none. Keeps views of the frame. */
+/** Decodes a frame, or returns why it is not a valid message. The result holds views of the frame. */
 export function decodeSync(frame: Uint8Array): SyncMessage | string {
   const rest = frame.subarray(1);
   switch (frame[0]) {

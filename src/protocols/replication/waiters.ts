@@ -1,4 +1,4 @@
-/** Callers that wait for a feed to reach a place. */
+/** Callers that wait for a feed to reach a position. */
 import type { StoreName } from '../../crdt/feeds.ts';
 import { isBefore, type Position } from '../../crdt/replicas.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -19,7 +19,7 @@ export class Waiters {
     return count;
   }
 
-  /** Resolves when `reached` is told of that place or a later one; rejects with the signal's reason. */
+  /** Resolves when `reached` is called with this position or a later one. Rejects with the signal's reason. */
   wait(author: NodeId, store: StoreName, position: Position, signal: AbortSignal): Promise<void> {
     const name = `${author}/${store}`;
     const waiters = this.#waiting.get(name) ?? new Set<Waiter>();
