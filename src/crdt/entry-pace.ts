@@ -64,7 +64,7 @@ export class EntryPace {
   }
 
   /**
-   * Returns the changed keys that may be processed now. The others become pending, unless `isMoot` reports that there is
+   * Returns the changed keys that may be processed now. The rest become pending, unless `isMoot` finds that there is
    * nothing left to process. That keeps an author from exhausting memory by setting and deleting keys.
    */
   admit(id: NodeId, keys: readonly string[], isMoot: (key: string) => boolean = () => false): readonly string[] {

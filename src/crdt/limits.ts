@@ -7,7 +7,7 @@ export type FeedLimits = Readonly<typeof defaultFeedLimits>;
 
 /** Bytes, milliseconds and counts. */
 export const defaultFeedLimits = {
-  /** The largest `delta` envelope. Gossip sends it over several links, and drops a peer that sends too large a frame. */
+  /** The largest `delta` envelope. Gossip sends it over several links, and drops a peer for an oversized frame. */
   maxDeltaBytes: 64 * 1024,
   /** The largest `snapshot` envelope, and so the largest feed state. Twice the 2 MB of 10,000 agents of 200 bytes. */
   maxSnapshotBytes: 4 * 1024 * 1024,
@@ -23,7 +23,7 @@ export const defaultFeedLimits = {
   maxFeedEnvelopes: 16_384,
   /**
    * The estimated memory of one feed's decoded entries, including every key since its last snapshot. This is twice what
-   * 20,000 agents of 200 bytes use, the most that fit in a snapshot. Lists of empty values decode to 200 times their size.
+   * 20,000 agents of 200 bytes use, the most that fit in a snapshot. Decoding can multiply a size by 200.
    */
   maxFeedMemoryBytes: 64 * 1024 * 1024,
   /** The same for all authors together. An estimate of what a process that hosts agents can spare. */
@@ -56,15 +56,15 @@ export const defaultFeedLimits = {
   /** The envelopes that one author may broadcast in a burst. */
   envelopeBurst: 2000,
   /**
-   * The average rate at which one author's envelopes are accepted through repair: its broadcast limit plus the resulting
-   * snapshots. Repair only delivers what an honest author has written, so it never reaches this limit. A malicious author
+   * The average rate of one author's envelopes that repair may deliver: its broadcast limit plus the resulting
+   * snapshots. An honest author never reaches this limit, because it never writes more than that. A malicious author
    * that keeps writing snapshots costs each other node 20 % of a core.
    */
   repairBytesPerSecond: 1536 * 1024,
   /** The burst limit for repair. It is more than is kept of one feed. */
   repairBytesBurst: 16 * 1024 * 1024,
   /**
-   * An author compacts when its deltas exceed its state by this factor. So snapshots add at most half the deltas' bytes.
+   * An author compacts when its deltas exceed its state by this factor. So snapshots add at most 50 % of traffic.
    * Measured with 100 authors of 10 entries and 100,000 overwrites: 17 % more bytes sent, 0.43 MB kept instead of 25.5.
    */
   compactFactor: 2,

@@ -28,7 +28,7 @@ export interface MethodMetadata {
   readonly description?: string;
   /**
    * A schema that validates each message before the handler runs. The handler receives the schema's output.
-   * An invalid message fails with `REJECTED`, reason `invalid-message`. Any Standard Schema works (Zod, Valibot, ArkType).
+   * An invalid message fails with `REJECTED`, reason `invalid-message`. Takes any Standard Schema, such as Zod's.
    */
   readonly input?: StandardSchemaV1;
   /**
@@ -62,7 +62,7 @@ export interface AgentMetadata<Custom = Record<string, Value>> extends MethodMet
    * `healthy` while the agent's handlers hang: one is still running a second after its deadline, and none finishes.
    */
   readonly health?: Health;
-  /** Free resources by name, at most 32, finite and not negative, e.g. `{ cpu: 0.8, memoryMB: 2048 }`. Default: none. */
+  /** Up to 32 free resources, as finite, non-negative numbers: `{ cpu: 0.8, memoryMB: 2048 }`. Default: none. */
   readonly capacity?: Readonly<Record<string, number>>;
   /** Default: not latency sensitive, `eventual`. */
   readonly preferences?: {
@@ -107,7 +107,7 @@ export interface AgentRecord<Custom = Record<string, Value>> {
   readonly custom: Custom;
   /** When the id was claimed, as a hybrid logical timestamp. Its upper part is milliseconds since 1970. */
   readonly claimedAt: number;
-  /** Set if the validators granted the id (`consistency: 'strong'`). No other node can claim it, even a malicious one. */
+  /** Set if the validators granted the id (`consistency: 'strong'`). Not even a malicious node can take it. */
   readonly strong: StrongClaim | undefined;
 }
 

@@ -92,7 +92,7 @@ export class Replicas {
     return this.#totalBytes;
   }
 
-  /** Runs the checks that can refuse an envelope before its signature is verified. A forgery gains nothing from them. */
+  /** Runs the checks that can refuse an envelope before its signature is verified. They are safe on a forgery. */
   beforeSignature(
     id: NodeId,
     envelope: Envelope,
@@ -223,7 +223,7 @@ export class Replicas {
 
   /**
    * Removes an author from the view, and returns the resulting changes. Unknown authors (strangers) are not recorded,
-   * because keys are free to create. If this node later accepts such an author's feeds, a peer sends it the proof again.
+   * because keys are free to create. If this node later accepts such an author's feeds, a peer resends the proof.
    */
   quarantine(key: AuthorKey, proof: Uint8Array | undefined, now: number): readonly FeedChange[] | 'known' | 'stranger' {
     const moot = this.whyMoot(key.id, now);
@@ -254,7 +254,7 @@ export class Replicas {
   }
 
   /**
-   * Drops an author's feeds. For a departed member, their last positions are remembered. The feeds of an author that was
+   * Drops an author's feeds. For a departed member, the last positions are kept. The feeds of an author that was
    * never a member (`stranger`) can be accepted again unchanged.
    */
   forget(id: NodeId, stranger: boolean): readonly FeedChange[] {

@@ -48,7 +48,7 @@ export class InboundBudget {
     return spentBy(account, now) < mostMs / this.#sharers(now);
   }
 
-  /** Returns the number of active peers. The count is cached, because a flood calls this thousands of times a second. */
+  /** Returns the number of active peers. It is cached, because a flood calls this thousands of times a second. */
   #sharers(now: number): number {
     if (now < this.#countedAt + recountMs) return this.#sharing;
     this.#countedAt = now;

@@ -136,7 +136,7 @@ export interface Network {
   /** Accepts channels of a protocol. Call before `start`. A throwing handler closes only its channel. */
   handle(protocol: string, limits: ChannelLimits, onChannel: (channel: Channel) => void): void;
 
-  /** Broadcasts to every subscriber in the mesh, best effort; bytes over the topic's limit throw `PAYLOAD_TOO_LARGE`. */
+  /** Broadcasts to every subscriber in the mesh, best effort. Throws `PAYLOAD_TOO_LARGE` above the topic's limit. */
   publish(topic: string, data: Uint8Array): Promise<void>;
   /**
    * Receives a topic's messages, each at most once. `validate` runs after deduplication and decides whether the

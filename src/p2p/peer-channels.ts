@@ -12,7 +12,7 @@ export interface PeerChannelsOptions
   readonly network: Network;
   /** Longer frames are neither sent nor accepted. */
   readonly maxFrameBytes: number;
-  /** Both sides send on the same channel, whichever opened it. Otherwise each side sends on a channel that it opened. */
+  /** Both sides send on the same channel, whichever opened it. Otherwise each side opens its own. */
   readonly shared: boolean;
   /** The sustained rate and the burst of frames that a peer may send. Excess frames are dropped and counted. */
   readonly allowance?: { readonly perSecond: number; readonly burst: number };

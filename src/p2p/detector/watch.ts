@@ -39,7 +39,7 @@ export interface Watch {
   proven: boolean;
   /** The last value of `Network.progress` during this silence. */
   progress: number | undefined;
-  /** The node was linked, and has not refuted while unlinked since. Only then does a refused dial mean that it ended. */
+  /** The node was linked, and has not refuted while unlinked since. Only then is a refused dial evidence. */
   everLinked: boolean;
   /** When the next probe or dial is due. While a probe is unanswered that is when it counts as missed. */
   nextAt: number;

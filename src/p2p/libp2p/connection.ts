@@ -10,7 +10,7 @@ import type { Multiaddr } from '@multiformats/multiaddr';
 import type { Uint8ArrayList } from 'uint8arraylist';
 import { MessageSocket } from './message-socket.ts';
 
-/** Up to this length the pieces of one write are copied together, so that they become one TLS record and one system call. */
+/** The chunks of a write up to this length are merged, so that they need one TLS write and one system call. */
 const joinedUpTo = 65_536;
 
 /** The underlying byte stream: a TCP socket, or an object that behaves like one. */

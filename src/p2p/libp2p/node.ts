@@ -32,7 +32,7 @@ export interface NodeSettings {
 export interface Node {
   readonly libp2p: Libp2p;
   readonly gossipsub: GossipSub;
-  /** Returns the addresses for dialling this node directly: the announced ones, or else its current listen addresses. */
+  /** Returns the addresses for dialling this node directly: the announced ones, or else the listen addresses. */
   addresses(): string[];
   /** Starts listening. Throws `PORT_IN_USE`, or `INVALID_OPTIONS` for an address that this machine does not have. */
   start(): Promise<void>;

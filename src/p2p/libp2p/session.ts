@@ -163,7 +163,7 @@ export class Session {
     this.admission.start();
   }
 
-  /** Returns true if the peer sends anything within a second. On a busy connection the pong queues behind other data. */
+  /** Returns true if the peer sends anything within a second. A pong may be queued behind other data. */
   async ping(): Promise<boolean> {
     if (!this.admitted) return false;
     const askedAt = this.#port.clock.now();

@@ -173,7 +173,7 @@ export class SocketTransport implements Transport {
     tcp.on('data', look);
   }
 
-  /** Returns whether the first bytes show a mismatch. A peer with a key starts with a nonce, any other with the header. */
+  /** Detects a key mismatch. A peer with a key starts with a nonce, any other with the header. */
   #isWrong(first: Uint8Array): boolean {
     const header = startsLikeHeader(first);
     return this.#hooks.keyed ? header === true && first.length >= multistreamHeader.length : header === false;

@@ -16,7 +16,7 @@ import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';
 
 /** This side stops sending after this many bytes: a thousand authors of 32 kB. The rest needs another exchange. */
 const maxSentBytes = 32 * 1024 * 1024;
-/** More from the peer is a violation. It is generous because the last message may overshoot, and versions may differ. */
+/** More from the peer is a violation. It allows for a last message that overshoots, and for other versions. */
 const maxReceivedBytes = 64 * 1024 * 1024;
 /** How long the peer may be silent. A stopped process never answers, but a long event-loop pause ends sooner. */
 export const idleMs = 5_000;

@@ -222,7 +222,7 @@ export class Exchanges {
   }
 
   /**
-   * Forwards the new envelopes from an exchange, such as a new node's own feeds or the other side of a healed partition.
+   * Forwards the new envelopes from an exchange, such as a new node's feeds or those from across a healed partition.
    * The responder does this, because the initiator is usually the new node itself.
    */
   #relay(role: 'initiator' | 'responder', peer: NodeId, fresh: readonly Uint8Array[]): void {

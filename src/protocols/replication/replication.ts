@@ -208,7 +208,7 @@ export class Replication {
   }
 
   /**
-   * Resolves when the local replica of a feed has reached `position`. If the broadcast does not arrive, it asks the author
+   * Resolves when the local replica of a feed has reached `position`. If no broadcast arrives, it asks the author
    * or a neighbour. Rejects with the signal's reason, or with `STOPPED`.
    */
   async waitFor(author: NodeId, store: StoreName, position: Position, signal: AbortSignal): Promise<void> {

@@ -4,7 +4,7 @@
  *
  * Intuition: envelopes are signed by their authors, so a source cannot forge data, but it could withhold some. So a
  * node has one more source than may be malicious. It subscribes to them in turn, and each sends only what is still
- * missing. If no member with all feeds is reachable, as in an isolated zone, partial nodes send each other what they have.
+ * missing. If no member with all feeds is reachable, as in an isolated zone, partial nodes serve each other.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import { bucketCount, bucketOf } from '../../crdt/digest.ts';

@@ -3,8 +3,8 @@
  * requests and all later updates to them. The messages are those of sync-wire.ts.
  *
  * The subscriber sends `heads` to request feeds from given positions. A new position for a feed replaces the old one,
- * and the highest possible position unsubscribes. An author key of zeros stands for all authors. The source answers each
- * `heads` with the missing envelopes, and then `end`. It treats the subscriber's envelopes as broadcasts, and forwards them.
+ * and the highest possible position unsubscribes. A key of zeros stands for all authors. The source answers each
+ * `heads` with the missing envelopes, and then `end`. It validates and broadcasts the subscriber's own envelopes.
  *
  * Pending data is tracked per feed, not per envelope, so a slow reader costs no extra memory.
  */
