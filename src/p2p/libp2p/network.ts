@@ -177,6 +177,11 @@ export class Libp2pNetwork implements Network {
       this.#listenToConnections(node);
       await this.#handleStreams(node);
       await node.start();
+      if (this.#stopping !== undefined) {
+        // `stop` was called in the meantime, and libp2p ignores a stop until it has started.
+        await node.libp2p.stop();
+        throw stopped();
+      }
       this.#gossip.start(node.gossipsub);
     } catch (error) {
       await this.stop();
