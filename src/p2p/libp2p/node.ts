@@ -34,7 +34,7 @@ export interface Node {
   readonly gossipsub: GossipSub;
   /** Returns the addresses for dialling this node directly: the announced ones, or else the listen addresses. */
   addresses(): string[];
-  /** Starts listening. Throws `PORT_IN_USE`, or `INVALID_OPTIONS` for an address that this machine does not have. */
+  /** Starts listening. Throws `PORT_IN_USE`, or `INVALID_OPTIONS` for an address that cannot be used here. */
   start(): Promise<void>;
   /** Dials directly, bypassing libp2p's dial queue, which would return an existing connection. */
   dial(address: Multiaddr, signal: AbortSignal): Promise<Connection>;
@@ -97,6 +97,8 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
       } catch (cause) {
         throw listenError(settings.listen, cause);
       }
+      const cause = announced.length === 0 ? transport.listingError : undefined;
+      if (cause !== undefined) throw unknownAddresses(settings.listen, cause);
     },
     dial: (address, signal) => transport.connect(address, signal),
     accept: (socket, remoteAddr) => void transport.accept(socket, remoteAddr, AbortSignal.timeout(upgradeTimeoutMs)),
@@ -111,6 +113,11 @@ function listenError(listen: readonly string[], cause: unknown): QuorateError {
     return new QuorateError('PORT_IN_USE', text, { listen }); // No cause: it refers to libp2p's settings.
   }
   const text = `Cannot listen on ${addresses}. The addresses must be multiaddrs of this machine, such as /ip4/0.0.0.0/tcp/4001.`;
+  return new QuorateError('INVALID_OPTIONS', text, { listen }, { cause });
+}
+
+function unknownAddresses(listen: readonly string[], cause: Error): QuorateError {
+  const text = `Cannot find the addresses of this node for ${listen.join(', ')}: the system cannot list its network interfaces (${cause.message}). Set announce (--announce) to the address that other nodes use, or listen on a specific address. Under systemd, you can instead add AF_NETLINK to RestrictAddressFamilies.`;
   return new QuorateError('INVALID_OPTIONS', text, { listen }, { cause });
 }
 

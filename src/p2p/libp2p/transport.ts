@@ -77,6 +77,11 @@ export class SocketTransport implements Transport {
     return this.#listeners.flatMap((listener) => listener.getAddrs());
   }
 
+  /** Why a listener has no addresses: the system has never listed the interfaces behind its wildcard address. */
+  get listingError(): Error | undefined {
+    return this.#listeners.map((listener) => listener.listingError).find((error) => error !== undefined);
+  }
+
   /** Does not accept `/wss`: a proxy must provide TLS for WebSockets. */
   listenFilter = (addresses: Multiaddr[]): Multiaddr[] =>
     addresses.filter((address) => TCP.exactMatch(address) || WebSockets.exactMatch(address));
@@ -250,7 +255,8 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
   readonly #stopped = new AbortController();
   #address: Multiaddr | undefined;
   /** The addresses that the system listed last. */
-  #listed: Multiaddr[] | undefined;
+  #listed: Multiaddr[] = [];
+  #listingError: Error | undefined;
   /** Present when it listens for WebSockets. */
   #door: WebSocketDoor | undefined;
 
@@ -275,14 +281,19 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
     this.safeDispatchEvent('listening');
   }
 
+  get listingError(): Error | undefined {
+    return this.getAddrs().length === 0 ? this.#listingError : undefined;
+  }
+
+  /** Never throws, because libp2p calls it from a timer, where an exception would crash the process. */
   getAddrs(): Multiaddr[] {
     const bound = this.#server.address();
     if (this.#address === undefined || bound === null || typeof bound === 'string') return [];
     try {
       this.#listed = getThinWaistAddresses(this.#address, bound.port);
     } catch (error) {
-      // Listing the interfaces needs a file descriptor. libp2p asks from a timer, where an error would end the process.
-      if (this.#listed === undefined) throw error;
+      // Listing the interfaces needs a free file descriptor and, on Linux, netlink. Keep the last known addresses.
+      this.#listingError = asError(error);
     }
     return this.#listed.map((address) => (this.#door === undefined ? address : address.encapsulate('/ws')));
   }
