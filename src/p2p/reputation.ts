@@ -48,8 +48,10 @@ export class Bans {
     this.#clock = clock;
   }
 
+  /** Bans the peer for `forMs`. An existing ban is never shortened. */
   add(peer: NodeId, forMs: number): void {
-    keepNewest(this.#until, peer, this.#clock.now() + forMs, maxBans);
+    const until = this.#clock.now() + forMs;
+    keepNewest(this.#until, peer, Math.max(until, this.#until.get(peer) ?? until), maxBans);
   }
 
   has(peer: NodeId): boolean {

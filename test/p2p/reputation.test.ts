@@ -46,6 +46,15 @@ describe('Bans', () => {
     expect(bans.has(peer)).toBe(false);
   });
 
+  it('are not shortened by a later, shorter ban', () => {
+    const clock = clockAt();
+    const bans = new Bans(clock);
+    bans.add(peer, 10_000);
+    bans.add(peer, 1_000);
+    clock.time = 9_999;
+    expect(bans.has(peer)).toBe(true);
+  });
+
   it('are bounded: the oldest ends early', () => {
     const bans = new Bans(clockAt());
     bans.add(peer, 1_000);
