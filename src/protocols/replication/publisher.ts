@@ -124,8 +124,6 @@ export class Publisher {
     if (!this.#started || !this.#parts.store.dirty) return;
     this.#lastFlush = this.#parts.clock.now();
     this.#send();
-    this.#flushed.resolve();
-    this.#flushed = Promise.withResolvers();
   }
 
   /** Works like `flushNow` for one store. Writes to other stores keep their schedule. */
@@ -138,5 +136,9 @@ export class Publisher {
       const sent: Promise<void> = this.#parts.send(envelope).finally(() => this.#sending.delete(sent));
       this.#sending.add(sent);
     }
+    // `flushStore` may have sent the last pending write, and then no later flush would release the waiters.
+    if (only !== undefined && this.#parts.store.dirty) return;
+    this.#flushed.resolve();
+    this.#flushed = Promise.withResolvers();
   }
 }

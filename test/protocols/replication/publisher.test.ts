@@ -3,6 +3,7 @@ import type { FeedStore } from '../../../src/crdt/feed-store.ts';
 import { Publisher } from '../../../src/protocols/replication/publisher.ts';
 import { Supervisor } from '../../../src/supervisor.ts';
 import { HandClock } from '../../composition/hand-clock.ts';
+import { storeOf } from '../../crdt/feed-harness.ts';
 
 it('sends what could not be sent at once, and the process goes on', async () => {
   const clock = new HandClock();
@@ -30,4 +31,15 @@ it('sends what could not be sent at once, and the process goes on', async () => 
   for (let turn = 0; turn < 10; turn++) clock.turn(50);
   expect(sent).toEqual([envelope]);
   expect(supervisor.failing()).toMatchObject([{ part: 'replication', failures: 1 }]);
+});
+
+it('settles when the only pending writes were sent by `flushStore`', async () => {
+  const clock = new HandClock();
+  const store = storeOf('ada');
+  const publisher = new Publisher({ store, clock, send: async () => undefined });
+  publisher.start();
+  store.set('registry', 'key', 1);
+  const settled = publisher.settled();
+  publisher.flushStore('registry');
+  await expect(settled).resolves.toBeUndefined();
 });
