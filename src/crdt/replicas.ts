@@ -187,11 +187,12 @@ export class Replicas {
     }
     if (known === undefined && this.#authors.size >= maxAuthors) return { outcome: 'full' };
     const author = known ?? this.#admit(key, now);
-    const changes: FeedChange[] = [];
+    // One list per feed. A feed can have too many changes to spread them into `push`.
+    const changes: FeedChange[][] = [];
     if (envelope.epoch > author.epoch) {
       author.epoch = envelope.epoch;
       for (const store of [...author.feeds.keys()]) {
-        if (store !== envelope.store) changes.push(...this.#drop(author, store));
+        if (store !== envelope.store) changes.push(this.#drop(author, store));
       }
     }
     const visible = former !== undefined && !former.dormant ? former : undefined;
@@ -203,22 +204,22 @@ export class Replicas {
     if (!feed.dormant) {
       this.#digest.toggle(key.raw, envelope.hash);
       const difference = FeedDocument.difference(visible?.document, document);
-      changes.push(...named(key.id, envelope.store, difference));
+      changes.push(named(key.id, envelope.store, difference));
     }
-    return { outcome: 'applied', changes: [...changes, ...this.#wake(author)] };
+    return { outcome: 'applied', changes: [...changes, this.#wake(author)].flat() };
   }
 
   /** Shows the dormant feeds that have become current. It makes two passes, because waking one feed may wake others. */
   #wake(author: Author): FeedChange[] {
-    const changes: FeedChange[] = [];
+    const changes: FeedChange[][] = [];
     for (const name of [...author.feeds.keys(), ...author.feeds.keys()]) {
       const feed = author.feeds.get(name) as ReplicaFeed;
       if (!feed.dormant || this.#isPast(author, name, feed.log.head)) continue;
       feed.dormant = false;
       this.#digest.toggle(author.key.raw, feed.log.head.hash);
-      changes.push(...named(author.key.id, name, FeedDocument.difference(undefined, feed.document)));
+      changes.push(named(author.key.id, name, FeedDocument.difference(undefined, feed.document)));
     }
-    return changes;
+    return changes.flat();
   }
 
   /**

@@ -847,3 +847,23 @@ describe('FeedStore against hostile authors', () => {
     expect(bob.isQuarantined(alice.self)).toBe(false);
   });
 });
+
+it('reports every change of a snapshot that replaces all keys of a large feed', () => {
+  const liar = new HostileAuthor('liar');
+  const store = storeOf('alice');
+  const keys = 70_000;
+  const snapshot = (epoch: number): Uint8Array => {
+    // Encoded by hand, because Yjs is slow with this many keys. Each item is a key of 6 bytes with the value 0.
+    const items = Array.from({ length: keys }, (_, n) => `\x23\x01\x01e\x06${epoch * 100_000 + n}\x01\x00`);
+    const count = [0x80 | (keys & 0x7f), 0x80 | ((keys >> 7) & 0x7f), keys >> 14];
+    const payload = Buffer.concat([Buffer.of(1, ...count, 1, 0), Buffer.from(items.join('')), Buffer.of(0)]);
+    return liar.seal({ epoch, seq: 1, payload }).bytes;
+  };
+  store.receive(snapshot(1), 0, { paced: false });
+  let changes = 0;
+  store.onChange(({ length }) => {
+    changes += length;
+  });
+  expect(store.receive(snapshot(2), 0, { paced: false }).outcome).toBe('applied');
+  expect(changes).toBe(2 * keys);
+});
