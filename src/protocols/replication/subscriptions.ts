@@ -22,6 +22,8 @@ export const partProtocol = '/quorate/part/1';
 export const anybody = new Uint8Array(32);
 /** The most feeds that one subscriber may request: four for each node of the largest mesh. */
 const maxNamed = 4 * 1024;
+/** The positions of departed authors are dropped each time a subscriber's table has grown by this many. */
+const pruneEvery = 256;
 
 export interface SubscriptionsParts {
   readonly store: FeedStore;
@@ -82,6 +84,7 @@ class Subscriber {
   /** The peer's position in each feed that it requested or was sent. */
   readonly #places = new Map<string, Position>();
   readonly #due = new Map<string, readonly [author: NodeId, store: StoreName]>();
+  #pruneAt = pruneEvery;
   #endsOwed = 0;
   #isSending = false;
 
@@ -153,14 +156,21 @@ class Subscriber {
     }
   }
 
+  /** Drops the positions of feeds that no longer exist in whole stores. Each member that ever joined would leave one. */
+  #prune(): void {
+    for (const name of this.#places.keys()) {
+      const [author, feed] = name.split('/') as [NodeId, StoreName];
+      if (this.#whole.has(feed) && this.#parts.store.head(author, feed) === undefined) this.#places.delete(name);
+    }
+    this.#pruneAt = this.#places.size + pruneEvery;
+  }
+
   #send(): void {
     if (this.#isSending) return;
     this.#isSending = true;
-    this.#sendAll()
-      .catch(() => undefined) // The channel has ended, and `run` with it.
-      .finally(() => {
-        this.#isSending = false;
-      });
+    this.#sendAll().catch(() => {
+      this.#isSending = false; // The channel has ended, and `run` with it.
+    });
   }
 
   async #sendAll(): Promise<void> {
@@ -173,6 +183,7 @@ class Subscriber {
         const head = store.head(author, feed);
         const envelopes = store.envelopesAfter(author, feed, this.#places.get(name));
         if (head !== undefined && envelopes.length > 0) this.#places.set(name, head);
+        if (this.#places.size >= this.#pruneAt) this.#prune();
         for (const bytes of envelopes) {
           onCost(channel.peer, bytes.length);
           if (!channel.send(encodeSync({ type: 'envelope', bytes }))) await channel.drained();
@@ -180,5 +191,7 @@ class Subscriber {
       }
       for (; this.#endsOwed > 0; this.#endsOwed--) channel.send(encodeSync({ type: 'end' }));
     }
+    // Clear the flag in the same step as the last check. A change that came in between would not be sent.
+    this.#isSending = false;
   }
 }
