@@ -56,6 +56,7 @@ export class FeedJournal {
   #end = 0;
   #longest = 0;
   #mustRewrite = true;
+  #isClosed = false;
   #timer: Timer | undefined;
   #forgetting: Timer | undefined;
   #running: Promise<void> = Promise.resolve();
@@ -129,7 +130,9 @@ export class FeedJournal {
   /** Writes the remaining changes and closes the file. A failure of that write is logged, not thrown. */
   async close(): Promise<void> {
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    if (this.#store !== undefined) await this.#write().catch(ignored);
+    const last = this.#store === undefined ? undefined : this.#write();
+    this.#isClosed = true;
+    await last?.catch(ignored);
     // Wait even for a stalled write, because nothing may be written once the directory has another owner.
     await this.#running;
     this.#timer?.cancel();
@@ -158,6 +161,7 @@ export class FeedJournal {
   /** Queues a write after the running one, which may lack the latest changes. Concurrent callers share it. */
   #write(): Promise<void> {
     if (this.#next !== undefined) return this.#next;
+    if (this.#isClosed) return this.#running.then(() => this.#failure && Promise.reject(this.#failure));
     const writing = this.#running.then(() => {
       this.#next = undefined;
       return this.#writeNow();

@@ -51,6 +51,20 @@ describe('the feeds on disk', () => {
     await journal.close();
   });
 
+  it('are not written after `close`, when the directory may have another owner', async () => {
+    const files = new SmallDisk();
+    const { journal, store } = await started(files);
+    write(store, 1);
+    await journal.synced();
+    // The last write makes the file so long that the next one would rewrite it.
+    for (let key = 0; key < 40; key++) store.set('counters', `key-${key}`, 'x'.repeat(30_000));
+    store.flush();
+    await journal.close();
+    const { written } = files;
+    await journal.synced();
+    expect(files.written).toBe(written);
+  });
+
   it('do not grow with what was overwritten', async () => {
     const files = new SmallDisk();
     const { journal, store } = await started(files);
