@@ -8,6 +8,7 @@
  * Invariants:
  * - `of(key)` holds exactly the entries of visible authors, and no undefined value;
  * - each call that changes `of(key)` or `hiddenOf(key)` notifies the listener once, after all its changes are applied.
+ *   The exception is `forget`, which does not report that hidden entries are removed.
  */
 import type { NodeId } from '../node-id.ts';
 import type { Value } from '../value.ts';

@@ -137,6 +137,7 @@ const maxTimeoutMs = 3_600_000;
 /** The limits for `custom` and for message schemas. */
 const valueLimits = { bytes: 16 * 1024, depth: 16, values: 1024 };
 
+const noCapabilities: readonly string[] = Object.freeze([]);
 const noResources: Readonly<Record<string, number>> = Object.freeze({});
 const noCustom: Record<string, Value> = Object.freeze({});
 const noMethods: AgentRecord['methods'] = Object.freeze({});
@@ -406,7 +407,7 @@ export function completeFields(given: Partial<RecordFields>, zone: string): Reco
     description: given.description,
     inputSchema: given.inputSchema,
     methods: given.methods ?? noMethods,
-    capabilities: given.capabilities ?? [],
+    capabilities: given.capabilities ?? noCapabilities,
     kind: given.kind,
     zone: given.zone ?? zone,
     health: given.health ?? 'healthy',

@@ -1,7 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeValue, encodeValue } from '../../src/codec.ts';
-import { entryOfRecord, fieldNames, type Problems, readFields, recordOfEntry } from '../../src/crdt/registry-record.ts';
+import {
+  completeFields,
+  entryOfRecord,
+  fieldNames,
+  type Problems,
+  readFields,
+  recordOfEntry,
+} from '../../src/crdt/registry-record.ts';
 import type { NodeId } from '../../src/node-id.ts';
 import type { Value } from '../../src/value.ts';
 import { record } from './registry-arbitraries.ts';
@@ -179,4 +186,8 @@ describe('readFields', () => {
       'zone',
     ]);
   });
+});
+
+it('the defaults of a record are frozen too', () => {
+  expect(Object.values(completeFields({}, 'z')).flatMap(unfrozen)).toEqual([]);
 });
