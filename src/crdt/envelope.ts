@@ -43,7 +43,7 @@ export const headerBytes = 99;
 const signatureBytes = 64;
 export const envelopeOverheadBytes = headerBytes + signatureBytes;
 const hashBytes = 32;
-const signedHeaderBytes = headerBytes + hashBytes + signatureBytes;
+export const signedHeaderBytes = headerBytes + hashBytes + signatureBytes;
 const version = 1;
 /** The second byte of a snapshot; that of a delta is 0. */
 export const snapshotKind = 1;

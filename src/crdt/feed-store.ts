@@ -13,7 +13,7 @@ import type { Sliced } from '../sliced.ts';
 import type { Value } from '../value.ts';
 import { type AuthorKey, AuthorKeys } from './author-keys.ts';
 import { FeedDigest } from './digest.ts';
-import { type Fault, FeedDocument } from './document.ts';
+import { type EntryChange, type Fault, FeedDocument } from './document.ts';
 import {
   copyEnvelope,
   type Envelope,
@@ -170,7 +170,7 @@ export class FeedStore implements Feeds {
 
   #write(
     store: StoreName,
-    change: (feed: OwnFeed) => { key: string; value: Value; previous: Value } | undefined,
+    change: (feed: OwnFeed) => EntryChange | undefined,
   ): void {
     const feed = this.#ownFeed(store);
     const wasDirty = feed.dirty;

@@ -185,10 +185,10 @@ export class OwnFeed {
     const { maxKeyBytes } = this.#options.limits;
     const bytes = Buffer.byteLength(key);
     if (bytes === 0 || !key.isWellFormed()) {
-      throw new QuorateError('INVALID_ARGUMENT', 'A key is well-formed text of at least one character.', { key });
+      throw new QuorateError('INVALID_ARGUMENT', 'A key must be well-formed text of at least one character.', { key });
     }
     if (bytes > maxKeyBytes) {
-      throw new QuorateError('LIMIT_EXCEEDED', `A key has at most ${maxKeyBytes} bytes; this one has ${bytes}.`, {
+      throw new QuorateError('LIMIT_EXCEEDED', `A key may have at most ${maxKeyBytes} bytes; this one has ${bytes}.`, {
         limit: maxKeyBytes,
         actual: bytes,
       });

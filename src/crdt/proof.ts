@@ -21,7 +21,7 @@ import { FeedDocument } from './document.ts';
 import {
   type Envelope,
   envelopeOverheadBytes,
-  headerBytes,
+  signedHeaderBytes,
   readEnvelope,
   readSignedHeader,
   type SignedHeader,
@@ -35,7 +35,6 @@ import { isMalformedAlone } from './update-check.ts';
 const mark = 0xf1;
 const equivocation = 1;
 const malformedChain = 2;
-const signedHeaderBytes = headerBytes + 32 + 64;
 
 export type Misbehaviour = 'equivocation' | 'malformed';
 

@@ -223,7 +223,7 @@ function readJson(field: string, value: unknown, problems: Problems): Record<str
     const text = typeof value === 'string' ? value : JSON.stringify(value);
     const bytes = Buffer.byteLength(text);
     if (bytes > maxSchemaBytes) {
-      problems.set(field, `has ${bytes} bytes as JSON, and ${maxSchemaBytes} is the limit; describe less`);
+      problems.set(field, `has ${bytes} bytes as JSON, and ${maxSchemaBytes} is the limit; shorten the schemas or descriptions`);
       return undefined;
     }
     const parsed: unknown = JSON.parse(text);
@@ -280,7 +280,7 @@ const readTimeout: Reader<number> = (value, problems) => {
   if (typeof value === 'number' && value >= 1 && value <= maxTimeoutMs) return value;
   problems.set(
     'timeoutMs',
-    `must be a number from 1 to ${maxTimeoutMs}; who needs longer can be called with a timeoutMs`,
+    `must be a number from 1 to ${maxTimeoutMs}; for a longer call, pass timeoutMs with the call`,
   );
   return undefined;
 };
@@ -489,11 +489,10 @@ export function recordOfEntry(
   if (!isPlainObject(entry)) return { ok: false, reason: 'not an object' };
   const { claimedAt, zone, capabilities } = entry;
   if (typeof claimedAt !== 'number' || !Number.isSafeInteger(claimedAt) || claimedAt < 0) {
-    return { ok: false, reason: 'claimedAt is no timestamp' };
+    return { ok: false, reason: 'claimedAt is not a valid timestamp' };
   }
   if (zone === undefined || capabilities === undefined) return { ok: false, reason: 'zone or capabilities missing' };
   const fields = readFields(entry, problems);
-  for (const [field, problem] of problems) return { ok: false, reason: `${field} ${problem}` };
   const strong = readStrong(entry['strong'], problems);
   for (const [field, problem] of problems) return { ok: false, reason: `${field} ${problem}` };
   return { ok: true, record: makeRecord(id, author, completeFields(fields, ''), claimedAt, strong) };

@@ -11,6 +11,7 @@
  * - kept bytes and counts stay within the limits; what is refused changes nothing.
  */
 import { sameBytes } from '../byte-fields.ts';
+import { keepNewest } from '../newest.ts';
 import type { NodeId } from '../node-id.ts';
 import { TokenBucket } from '../token-bucket.ts';
 import type { Value } from '../value.ts';
@@ -269,11 +270,7 @@ export class Replicas {
     const changes = [...author.feeds.keys()].flatMap((store) => this.#drop(author, store));
     this.#authors.delete(id);
     if (floors.size === 0) return changes;
-    for (const oldest of this.#tombstones.keys()) {
-      if (this.#tombstones.size < this.#limits.maxForgotten) break;
-      this.#tombstones.delete(oldest);
-    }
-    this.#tombstones.set(id, { key: author.key, epoch: author.epoch, floors });
+    keepNewest(this.#tombstones, id, { key: author.key, epoch: author.epoch, floors }, this.#limits.maxForgotten);
     return changes;
   }
 

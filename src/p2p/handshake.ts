@@ -218,5 +218,5 @@ const remedies: Readonly<Record<RefusalCode, string>> = {
   WRONG_VERSION: 'Update the older of the two to a version of quorate that the other understands.',
   NOT_ALLOWED: 'Add the node id to the allow-list of the refusing node if it should be let in.',
   DUPLICATE: 'Nothing needs to be done.',
-  IDENTITY_IN_USE: 'Stop the other process, or give each node its own data directory and thereby its own key.',
+  IDENTITY_IN_USE: 'Stop the other process, or give each node its own data directory, so that each has its own key.',
 };

@@ -74,7 +74,7 @@ export function identityIn(text: string, file: string): Identity {
 }
 
 function damaged(file: string, cause?: unknown): QuorateError {
-  const text = `The key file ${file} holds no Ed25519 private key in PEM: it is damaged, or another kind of file. Restore it from a backup; or delete it, and the node gets a new key and id.`;
+  const text = `The key file ${file} is not a valid Ed25519 private key in PEM format: it is damaged, or another kind of file. Restore it from a backup, or delete it to give the node a new key and id.`;
   return new QuorateError('KEY_INVALID', text, { file }, { cause });
 }
 

@@ -7,7 +7,7 @@ export function stopped(): QuorateError {
 }
 
 export function startedBefore(): QuorateError {
-  return new QuorateError('STOPPED', 'A network starts once; make a new one.');
+  return new QuorateError('STOPPED', 'This network has already been started or stopped. Create a new one.');
 }
 
 // Dials.
@@ -29,7 +29,7 @@ export function unanswered(address: string, why: string, cause?: unknown): Quora
 
 /** Returns `PEER_UNREACHABLE` for an address of a kind that this network cannot dial. */
 export function undialable(address: string): QuorateError {
-  return unreachable(address, 'this node has no means to dial addresses of that kind', undefined, { undialable: true });
+  return unreachable(address, 'this node cannot dial addresses of that kind', undefined, { undialable: true });
 }
 
 export function ownAddress(address: string): QuorateError {
@@ -38,6 +38,10 @@ export function ownAddress(address: string): QuorateError {
 
 export function notConnected(peer: NodeId): QuorateError {
   return new QuorateError('PEER_UNREACHABLE', `${peer} is not connected. Connect to it first.`, { peer });
+}
+
+export function connectionLost(peer: NodeId): QuorateError {
+  return new QuorateError('PEER_UNREACHABLE', `The connection with ${peer} was lost.`, { peer });
 }
 
 // Channels.

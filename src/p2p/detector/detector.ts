@@ -74,7 +74,7 @@ export class FailureDetector {
 
   step(input: DetectorInput, now: number): DetectorEffect[] {
     this.#effects = [];
-    if (this.#health.noticeStall(this.#now, now)) this.#voidTimings(now);
+    if (this.#health.noticeStall(this.#now, now)) this.#restartTimings(now);
     this.#now = now;
     switch (input.type) {
       case 'subjects':
@@ -283,7 +283,7 @@ export class FailureDetector {
   // Time.
 
   /** Restarts the timing of silent nodes after a local stall, during which their replies may have gone unread. */
-  #voidTimings(now: number): void {
+  #restartTimings(now: number): void {
     for (const watch of this.#watches.values()) {
       if (watch.status === 'accused' || watch.silentSince === undefined) continue;
       clearSilence(watch);

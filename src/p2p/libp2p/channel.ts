@@ -77,7 +77,7 @@ export class Libp2pChannel implements Channel {
   #closing: Promise<void> | undefined;
   #remoteClosedWrite = false;
   #end: { readonly error: Error | undefined } | undefined;
-  #endTold = false;
+  #endReported = false;
 
   constructor(stream: MuxedStream, peer: NodeId, maxFrameBytes: number, hooks: ChannelHooks) {
     this.#stream = stream;
@@ -115,13 +115,13 @@ export class Libp2pChannel implements Channel {
       this.#flushScheduled = true;
       queueMicrotask(() => process.nextTick(this.flush));
     }
-    return this.#bytesUnderWay() < highWaterBytes || this.#cutOffWhenFlooded();
+    return this.#bytesInFlight() < highWaterBytes || this.#abortWhenFlooded();
   }
 
   drained(signal?: AbortSignal): Promise<void> {
     if (this.closed) return Promise.reject(this.#closedError());
     if (signal?.aborted === true) return Promise.reject(signal.reason);
-    if (this.#bytesUnderWay() < highWaterBytes) return Promise.resolve();
+    if (this.#bytesInFlight() < highWaterBytes) return Promise.resolve();
     return this.#waiters.wait(signal);
   }
 
@@ -181,12 +181,12 @@ export class Libp2pChannel implements Channel {
     if (waiting !== undefined) this.#stream.send(waiting);
   }
 
-  #bytesUnderWay(): number {
+  #bytesInFlight(): number {
     return this.#writer.bytes + this.#stream.writeBufferLength;
   }
 
-  #cutOffWhenFlooded(): false {
-    if (this.#bytesUnderWay() > maxQueuedBytes) {
+  #abortWhenFlooded(): false {
+    if (this.#bytesInFlight() > maxQueuedBytes) {
       const message = `More than ${maxQueuedBytes} bytes wait to be sent to ${this.peer}. Wait for drained() when send() returns false.`;
       this.abort(new QuorateError('LIMIT_EXCEEDED', message, { peer: this.peer, protocol: this.protocol }));
     }
@@ -195,7 +195,7 @@ export class Libp2pChannel implements Channel {
 
   #onDrain(): void {
     this.flush();
-    if (this.#bytesUnderWay() >= highWaterBytes) return;
+    if (this.#bytesInFlight() >= highWaterBytes) return;
     this.#waiters.resolveAll();
   }
 
@@ -278,7 +278,7 @@ export class Libp2pChannel implements Channel {
       this.#deliver();
       return;
     }
-    if (this.#end !== undefined) this.#tellEnd(receiver, this.#end.error);
+    if (this.#end !== undefined) this.#reportEnd(receiver, this.#end.error);
     else this.#resumeStream();
   }
 
@@ -323,7 +323,7 @@ export class Libp2pChannel implements Channel {
 
   /** Closes this side after the pending data. Aborts the stream if the peer takes too long to close its side. */
   async #endStream(): Promise<void> {
-    const watch = this.#cutOffWhenStuck();
+    const watch = this.#abortWhenStuck();
     try {
       await this.#stream.close();
     } catch (error) {
@@ -337,13 +337,13 @@ export class Libp2pChannel implements Channel {
     });
   }
 
-  #cutOffWhenStuck(): Timer {
+  #abortWhenStuck(): Timer {
     let left = this.#stream.writeBufferLength;
     const look = (): void => {
       const before = left;
       left = this.#stream.writeBufferLength;
       if (left < before) timer = this.#hooks.clock.after(stuckMs, look);
-      else this.#stream.abort(new Error('The peer takes no more bytes.'));
+      else this.#stream.abort(new Error('The peer has stopped reading.'));
     };
     let timer = this.#hooks.clock.after(stuckMs, look);
     return { cancel: () => timer.cancel() };
@@ -359,9 +359,9 @@ export class Libp2pChannel implements Channel {
     this.#deliver();
   }
 
-  #tellEnd(receiver: ChannelReceiver, error: Error | undefined): void {
-    if (this.#endTold) return;
-    this.#endTold = true;
+  #reportEnd(receiver: ChannelReceiver, error: Error | undefined): void {
+    if (this.#endReported) return;
+    this.#endReported = true;
     try {
       receiver.onClose(error);
     } catch (thrown) {

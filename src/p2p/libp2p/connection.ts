@@ -95,7 +95,7 @@ export class SocketConnection extends AbstractMultiaddrConnection {
 
   #check(data: Uint8Array): boolean {
     const isHonest = this.#isHonest(data);
-    if (!isHonest) this.abort(new Error('The peer sent what no honest one does.'));
+    if (!isHonest) this.abort(new Error('The peer sent data that violates the protocol.'));
     return isHonest;
   }
 

@@ -63,7 +63,7 @@ export function resting(address: string): QuorateError {
 function identityInUse(address: string, self: NodeId): QuorateError {
   return new QuorateError(
     'IDENTITY_IN_USE',
-    `The node at ${address} answers with this node's own identity ${self}. Stop one of the two, or give each its own data directory and thereby its own key.`,
+    `The node at ${address} answers with this node's own identity ${self}. Stop one of the two, or give each its own data directory, so that each has its own key.`,
     { address, peer: self },
   );
 }

@@ -55,11 +55,11 @@ export class Dialer {
   metOwnKey(error: unknown): boolean {
     const isExplained = this.#selfMeetings.inboundFailed();
     if (!/dial self/i.test(String(error))) return false;
-    if (!isExplained && this.#dials.size === 0) this.#tellOwnKey("another process with this node's key dialled it");
+    if (!isExplained && this.#dials.size === 0) this.#reportOwnKey("another process with this node's key dialled it");
     return true;
   }
 
-  #tellOwnKey(what: string): void {
+  #reportOwnKey(what: string): void {
     const reason = `IDENTITY_IN_USE: ${what}`;
     this.#port.events.emit('refused', { peer: this.#port.self, reason, code: 'IDENTITY_IN_USE', by: 'us' });
   }
@@ -92,7 +92,7 @@ export class Dialer {
     }
     const reached = this.#reach(target, address, timeout.signal);
     const peer = peerOf(target);
-    return await (peer === undefined || relayOf(address) === undefined ? reached : this.#orMet(peer, reached));
+    return await (peer === undefined || relayOf(address) === undefined ? reached : this.#orDialledBack(peer, reached));
   }
 
   async #reach(target: Multiaddr, address: string, signal: AbortSignal): Promise<NodeId> {
@@ -100,7 +100,7 @@ export class Dialer {
   }
 
   /** Resolves when `reached` does, or when the peer connects directly instead of through the relay (relays.ts). */
-  async #orMet(peer: NodeId, reached: Promise<NodeId>): Promise<NodeId> {
+  async #orDialledBack(peer: NodeId, reached: Promise<NodeId>): Promise<NodeId> {
     const over = new AbortController();
     try {
       return await Promise.race([reached, this.#whenConnected(peer, over.signal).then(() => peer)]);
@@ -122,7 +122,7 @@ export class Dialer {
       const reachedOurselves = /dial self/i.test(String(cause)) && (await this.#selfMeetings.explain(begun));
       const { keyed, self } = this.#port;
       const error = dialError(cause, { address, keyed, self, reachedOurselves });
-      if (error.code === 'IDENTITY_IN_USE') this.#tellOwnKey(`the node at ${address} has this node's key`);
+      if (error.code === 'IDENTITY_IN_USE') this.#reportOwnKey(`the node at ${address} has this node's key`);
       if (reachedOurselves) this.met(target, peerOf(target));
       throw error;
     }
@@ -179,7 +179,7 @@ function parse(address: string): Multiaddr {
   try {
     return multiaddr(address);
   } catch (cause) {
-    const message = `"${address}" is not an address. Addresses look like /ip4/192.0.2.1/tcp/4001 or /dns4/node.example/tcp/4001/p2p/12D3KooW….`;
+    const message = `"${address}" is not a valid address. Addresses look like /ip4/192.0.2.1/tcp/4001 or /dns4/node.example/tcp/4001/p2p/12D3KooW….`;
     throw new QuorateError('INVALID_ARGUMENT', message, { address }, { cause });
   }
 }

@@ -30,7 +30,7 @@ export class Door {
    */
   enter(remoteAddr: Multiaddr, lose: (reason: Error) => void): () => void {
     const address = originOf(remoteAddr);
-    const full = new Error('too many wait to be let in');
+    const full = new Error('too many connections are waiting for admission');
     const leave = this.#arrivals.of(address).allows() ? this.#waitingRoom.enter(address, () => lose(full)) : undefined;
     if (leave === undefined) throw full;
     return leave;
@@ -38,7 +38,7 @@ export class Door {
 
   /** Holds a place for a secured connection while it waits for the peer's hello. */
   greet(session: Session): void {
-    const lose = (): void => session.abort('others wait to be let in');
+    const lose = (): void => session.abort('it was evicted for other connections that are waiting for admission');
     const leave = this.#waitingRoom.enter(originOf(session.connection.remoteAddr), lose);
     if (leave === undefined) lose();
     else void session.outcome.then(leave);

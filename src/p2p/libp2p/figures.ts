@@ -33,7 +33,7 @@ export class Libp2pFigures {
   get metrics(): Metrics {
     const gauge = (name: string, terms?: Terms) => this.#sampled('createObservableGauge', name, terms);
     const counter = (name: string, terms?: Terms) => this.#sampled('createObservableCounter', name, terms);
-    const histogram = (name: string, terms?: Terms) => this.#told(name, terms);
+    const histogram = (name: string, terms?: Terms) => this.#histogram(name, terms);
     const all = {
       start: () => this.start(),
       stop: () => this.stop(),
@@ -79,7 +79,7 @@ export class Libp2pFigures {
     };
   }
 
-  #told(name: string, terms: Terms = {}) {
+  #histogram(name: string, terms: Terms = {}) {
     const { label = 'kind' } = terms;
     const instrument = this.#meter.createHistogram(nameOf(name), { description: descriptionOf(name, terms) });
     const record = (key: string, value: number): void => instrument.record(value, key === '' ? {} : { [label]: key });

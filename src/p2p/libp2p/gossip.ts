@@ -70,7 +70,7 @@ export class Gossip {
   readonly #topics = new Map<string, GossipTopic>();
   readonly #reputation: Reputation;
   readonly #packets: Allowances;
-  readonly #missing = new Map<NodeId, number>();
+  #missing = new Map<NodeId, number>();
   /** Gossipsub's callbacks for peers that connect and disconnect. */
   #topology: Topology | undefined;
   #service: GossipSub | undefined;
@@ -149,7 +149,7 @@ export class Gossip {
       const violation = parser.push(bytes);
       if (violation !== undefined) {
         this.#port.violated(peer, `gossip: packet ${violation}`);
-        stream.abort(new Error('Not a packet of gossip.'));
+        stream.abort(new Error('Not a valid gossip packet.'));
       } else if (allowance.left < 0) this.#rest(stream, allowance);
     });
   }
@@ -233,8 +233,7 @@ export class Gossip {
         if (sweeps > 1) this.attach(connection);
       }
     }
-    this.#missing.clear();
-    for (const [peer, sweeps] of missing) this.#missing.set(peer, sweeps);
+    this.#missing = missing;
   }
 }
 

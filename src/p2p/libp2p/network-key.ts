@@ -44,7 +44,7 @@ export function checkNetworkKey(networkKey: string): void {
   if (/^[0-9a-f]{64}$/i.test(networkKey)) return;
   throw new QuorateError(
     'INVALID_OPTIONS',
-    'A network key has 32 bytes, written as 64 hexadecimal digits. Make one with: openssl rand -hex 32.',
+    'A network key must have 32 bytes, written as 64 hexadecimal digits. Make one with: openssl rand -hex 32.',
     { option: 'networkKey', length: networkKey.length },
   );
 }

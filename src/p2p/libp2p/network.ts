@@ -462,6 +462,6 @@ export class Libp2pNetwork implements Network {
 
 function checkMeshName(meshName: string): void {
   if (meshName.length > 0 && meshName.length <= maxNameLength) return;
-  const text = `A mesh name has 1 to ${maxNameLength} characters; this one has ${meshName.length}.`;
+  const text = `A mesh name must have 1 to ${maxNameLength} characters; this one has ${meshName.length}.`;
   throw new QuorateError('INVALID_OPTIONS', text, { option: 'meshName', length: meshName.length });
 }

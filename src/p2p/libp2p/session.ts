@@ -138,7 +138,7 @@ export class Session {
   /** Starts the handshake on the hello stream. A second hello stream is a violation. */
   greetOn(stream: Stream): void {
     if (this.#channel !== undefined || this.#over) {
-      stream.abort(new Error('One hello stream is enough.'));
+      stream.abort(new Error('A connection may have only one hello stream.'));
       if (this.#channel !== undefined) this.#port.onViolation(this, 'a second hello stream');
       return;
     }
@@ -263,7 +263,7 @@ export class Session {
   async #endConnection(): Promise<void> {
     const { clock } = this.#port;
     const timer = clock.after(farewellMs, () => {
-      if (!this.#over) this.#cut(new Error('The peer took too long to say goodbye.'));
+      if (!this.#over) this.#cut(new Error('The peer took too long to close the connection.'));
     });
     try {
       await this.#channel?.close();

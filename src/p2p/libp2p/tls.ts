@@ -108,5 +108,5 @@ function wrap(socket: Duplex, isServer: boolean, secureContext: SecureContext, m
 function whyRefused(certificate: X509Certificate | undefined, now: number): string {
   if (certificate === undefined || nodeOfCertificate(certificate, Date.parse(certificate.validFrom)) === undefined)
     return 'The certificate of the peer does not prove its identity.';
-  return `The clock of this machine says ${new Date(now).toISOString()}, and the certificate of the peer is valid from ${certificate.validFrom} to ${certificate.validTo}. Set the clock that is wrong.`;
+  return `The clock of this machine shows ${new Date(now).toISOString()}, but the certificate of the peer is valid from ${certificate.validFrom} to ${certificate.validTo}. Check the clocks of both machines.`;
 }

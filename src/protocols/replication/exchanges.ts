@@ -10,6 +10,7 @@ import { messageOf, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { Allowances } from '../../p2p/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
+import { connectionLost } from '../../p2p/network-errors.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/reputation.ts';
 import { Deadline, within } from '../../waiting.ts';
 import { idleMs, runExchange, SyncViolation } from './exchange.ts';
@@ -140,7 +141,7 @@ export class Exchanges {
   /** Drops the state of a neighbour whose connection is lost. */
   forget(peer: NodeId): void {
     this.#scheduler.drop(peer);
-    const lost = new QuorateError('PEER_UNREACHABLE', `The connection with ${peer} was lost.`, { peer });
+    const lost = connectionLost(peer);
     for (const { reject } of this.#takeWaiters(peer)) reject(lost);
   }
 
@@ -236,7 +237,7 @@ export class Exchanges {
   violated(peer: NodeId, reason: string): void {
     const { network, counters, log } = this.#parts;
     counters.violations += 1;
-    log('warn', 'A peer broke the rules of an exchange.', { peer, reason });
+    log('warn', 'A peer violated the replication protocol. It is banned if this continues.', { peer, reason });
     if (this.#reputation.rejected(peer)) network.ban(peer, misbehaviourBanMs, `feeds: ${reason}`);
   }
 }

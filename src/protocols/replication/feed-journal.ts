@@ -88,7 +88,7 @@ export class FeedJournal {
       const { feeds, damagedAt } = readFeedFile(content, mesh);
       if (damagedAt !== undefined) {
         await files.rename(feedsName, damagedName);
-        const text = `${feedsName} in ${path} is damaged at byte ${damagedAt}. It is ${damagedName} now. This node continues with the ${feeds.length} feeds that can be read, and gets the rest from other nodes. Check the disk.`;
+        const text = `${feedsName} in ${path} is damaged at byte ${damagedAt}. It was renamed to ${damagedName}. This node continues with the ${feeds.length} feeds that can be read, and gets the rest from other nodes. Check the disk.`;
         log('error', text, { path, offset: damagedAt, feeds: feeds.length });
       }
       return new FeedJournal(parts, feeds);
@@ -193,7 +193,7 @@ export class FeedJournal {
     }
     if (this.#failure === undefined) return;
     this.#failure = undefined;
-    log('warn', `The data directory ${path} can be written again, and has everything that this node knows.`, { path });
+    log('warn', `The data directory ${path} can be written again, and is up to date.`, { path });
   }
 
   async #fail(cause: unknown): Promise<QuorateError> {
@@ -209,7 +209,7 @@ export class FeedJournal {
   #report(cause: unknown): QuorateError {
     const { path, log } = this.#parts;
     const { code, message, data } = unusable(path, cause);
-    const text = `${message} Until then, nothing new is kept there. This node keeps running, and tries again every second.`;
+    const text = `${message} Until then, changes are not saved to disk. This node keeps running, and tries again every second.`;
     if (this.#failure === undefined) log('error', text, data);
     this.#failure ??= new QuorateError(code, text, data, { cause });
     return this.#failure;

@@ -6,6 +6,7 @@
  * digest or a recent one. A difference counts only if it outlasts a grace period.
  */
 import type { Clock, Rng, Timer } from '../../clock.ts';
+import { keepNewest } from '../../newest.ts';
 import type { NodeId } from '../../node-id.ts';
 
 /** How long a difference must last. Several times the 50 ms in which gossip reaches the slowest of 100 nodes. */
@@ -41,13 +42,8 @@ export class PeerDigests {
   ownChanged(digest: Uint8Array): void {
     const next = textOf(digest);
     if (next === this.#present) return;
-    this.#own.delete(this.#present);
-    this.#own.set(this.#present, this.#clock.now());
+    keepNewest(this.#own, this.#present, this.#clock.now(), maxRecent);
     this.#present = next;
-    for (const oldest of this.#own.keys()) {
-      if (this.#own.size <= maxRecent) break;
-      this.#own.delete(oldest);
-    }
   }
 
   heard(peer: NodeId, digest: Uint8Array): void {

@@ -11,10 +11,11 @@ import { bucketCount, bucketOf } from '../../crdt/digest.ts';
 import { storeNames } from '../../crdt/envelope.ts';
 import type { FeedStore } from '../../crdt/feed-store.ts';
 import type { RemoteAuthor } from '../../crdt/feed-sync.ts';
-import { QuorateError } from '../../errors.ts';
+import type { QuorateError } from '../../errors.ts';
 import { type NodeId, publicKeyFromNodeId } from '../../node-id.ts';
 import { channelDuplex } from '../../p2p/channel-duplex.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
+import { connectionLost } from '../../p2p/network-errors.ts';
 import { Deadline } from '../../waiting.ts';
 import type { HeldPart } from './held-part.ts';
 import { anybody, partProtocol } from './subscriptions.ts';
@@ -117,7 +118,7 @@ export class Sources {
   caughtUp(peer: NodeId): Promise<void> {
     return new Promise((resolve, reject) => {
       if ([...this.#sources.values()].some(({ owed }) => owed === 0)) resolve();
-      else if (this.#hasStopped || !this.#parts.network.isConnected(peer)) reject(lost(peer));
+      else if (this.#hasStopped || !this.#parts.network.isConnected(peer)) reject(connectionLost(peer));
       else {
         this.#waiters.add({ peer, resolve, reject });
         this.look();
@@ -131,7 +132,7 @@ export class Sources {
     this.#round?.cancel();
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     for (const timer of this.#resting.values()) timer.cancel();
-    for (const { peer, reject } of this.#waiters) reject(lost(peer));
+    for (const { peer, reject } of this.#waiters) reject(connectionLost(peer));
     for (const { channel, silence } of this.#sources.values()) {
       silence.timer?.cancel();
       await channel.close().catch(() => undefined); // The channel was already lost.
@@ -209,12 +210,12 @@ export class Sources {
       }
       for await (const frame of channelDuplex(channel).source) {
         const message = decodeSync(frame);
-        if (source.owed > 0) this.#awaitWord(source);
+        if (source.owed > 0) this.#restartSilenceTimer(source);
         if (typeof message !== 'string' && message.type === 'envelope' && (await take(message.bytes, peer))) continue;
         if (typeof message !== 'string' && message.type === 'end' && source.owed > 0) this.#onEnd(source);
         else {
-          onViolation(peer, 'not what a source sends');
-          channel.abort(new Error('Not what a source sends.'));
+          onViolation(peer, 'invalid message from a source');
+          channel.abort(new Error('Protocol violation: invalid message from a source.'));
         }
       }
     } finally {
@@ -225,11 +226,11 @@ export class Sources {
 
   #ask(source: Source, authors: readonly RemoteAuthor[]): void {
     source.owed += 1;
-    this.#awaitWord(source);
+    this.#restartSilenceTimer(source);
     source.channel.send(encodeSync({ type: 'heads', buckets: new Set(), authors }));
   }
 
-  #awaitWord({ channel, silence }: Source): void {
+  #restartSilenceTimer({ channel, silence }: Source): void {
     silence.timer?.cancel();
     silence.timer = this.#parts.clock.after(patienceMs, () => channel.abort(new Error('The source went silent.')));
   }
@@ -270,7 +271,7 @@ export class Sources {
     for (const waiter of this.#waiters) {
       if (waiter.peer !== peer) continue;
       this.#waiters.delete(waiter);
-      waiter.reject(lost(peer));
+      waiter.reject(connectionLost(peer));
     }
     this.look();
   }
@@ -278,7 +279,7 @@ export class Sources {
   #leave(peer: NodeId): void {
     const source = this.#sources.get(peer);
     this.#sources.delete(peer);
-    source?.channel.abort(new Error('Another source is asked.'));
+    source?.channel.abort(new Error('This node switched to another source.'));
   }
 
   #rest(peer: NodeId): void {
@@ -289,8 +290,4 @@ export class Sources {
     };
     this.#resting.set(peer, this.#parts.clock.after(restMs, wake));
   }
-}
-
-function lost(peer: NodeId): QuorateError {
-  return new QuorateError('PEER_UNREACHABLE', `The connection with ${peer} was lost.`, { peer });
 }

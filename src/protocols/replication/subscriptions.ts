@@ -98,10 +98,10 @@ class Subscriber {
     const { channel } = this;
     try {
       for await (const frame of channelDuplex(channel).source) {
-        const problem = await this.#hear(decodeSync(frame));
+        const problem = await this.#handle(decodeSync(frame));
         if (problem === undefined) continue;
         this.#parts.onViolation(channel.peer, problem);
-        channel.abort(new Error(`Not what this protocol allows: ${problem}.`));
+        channel.abort(new Error(`Protocol violation: ${problem}.`));
       }
     } catch {
       // The connection was lost. The peer will subscribe again, here or at another node.
@@ -117,7 +117,7 @@ class Subscriber {
   }
 
   /** Handles a message. Returns the violation, if it is one. */
-  async #hear(message: SyncMessage | string): Promise<string | undefined> {
+  async #handle(message: SyncMessage | string): Promise<string | undefined> {
     const { allows, onCost, take } = this.#parts;
     const { peer } = this.channel;
     if (typeof message === 'string') return message;
@@ -128,7 +128,7 @@ class Subscriber {
     if (message.type !== 'heads') return `unexpected ${message.type}`;
     const { maxAuthors, maxForgotten } = this.#parts.store.limits;
     if (message.authors.length > maxAuthors + maxForgotten + 1) return 'too many authors';
-    if (!allows(peer)) this.channel.abort(new Error('Too many questions.'));
+    if (!allows(peer)) this.channel.abort(new Error('Too many requests.'));
     else {
       this.#onHeads(message);
       if (this.#places.size > maxNamed + maxAuthors) return 'too many feeds';
