@@ -168,10 +168,7 @@ export class FeedStore implements Feeds {
     this.#write(store, (feed) => feed.delete(key));
   }
 
-  #write(
-    store: StoreName,
-    change: (feed: OwnFeed) => EntryChange | undefined,
-  ): void {
+  #write(store: StoreName, change: (feed: OwnFeed) => EntryChange | undefined): void {
     const feed = this.#ownFeed(store);
     const wasDirty = feed.dirty;
     const changed = change(feed);

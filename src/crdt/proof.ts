@@ -21,10 +21,10 @@ import { FeedDocument } from './document.ts';
 import {
   type Envelope,
   envelopeOverheadBytes,
-  signedHeaderBytes,
   readEnvelope,
   readSignedHeader,
   type SignedHeader,
+  signedHeaderBytes,
   snapshotKind,
   toSignedHeader,
   verifySigned,

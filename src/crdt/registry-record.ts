@@ -223,7 +223,10 @@ function readJson(field: string, value: unknown, problems: Problems): Record<str
     const text = typeof value === 'string' ? value : JSON.stringify(value);
     const bytes = Buffer.byteLength(text);
     if (bytes > maxSchemaBytes) {
-      problems.set(field, `has ${bytes} bytes as JSON, and ${maxSchemaBytes} is the limit; shorten the schemas or descriptions`);
+      problems.set(
+        field,
+        `has ${bytes} bytes as JSON, and ${maxSchemaBytes} is the limit; shorten the schemas or descriptions`,
+      );
       return undefined;
     }
     const parsed: unknown = JSON.parse(text);
