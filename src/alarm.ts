@@ -1,12 +1,13 @@
 /**
- * One alarm that is set anew whenever plans change, mostly to a later time. A timer that would fire too early is left alone and set again when it fires.
- * Otherwise a busy replica or breaker would make and cancel thousands of timers each second.
+ * A single alarm that is rescheduled often, usually to a later time. A timer that would fire too early is left running
+ * and is set again when it fires. Otherwise a busy replica or breaker would create and cancel thousands of timers each
+ * second.
  *
- * It never rings early: a core that is woken too early sees nothing to do, and asks for nothing.
+ * The alarm never rings early, because a core that is woken too early finds nothing to do and sets no new alarm.
  */
 import type { Clock, Timer } from './clock.ts';
 
-/** Rings again after an exception. Milliseconds. */
+/** Delay before the alarm rings again after `ring` threw, in milliseconds. */
 const againMs = 1_000;
 
 export class Alarm {
@@ -16,24 +17,27 @@ export class Alarm {
   #timer: Timer | undefined;
   #timerAt = Number.POSITIVE_INFINITY;
 
-  /** `ring` is told the time that was set. */
+  /** `ring` receives the time for which the alarm was set. */
   constructor(clock: Clock, ring: (dueAt: number) => unknown) {
     this.#clock = clock;
     this.#ring = ring;
   }
 
-  /** When it rings next; `Infinity` when it isn't set. */
+  /** The time at which the alarm rings next, or `Infinity` if it is not set. */
   get at(): number {
     return this.#at;
   }
 
-  /** Rings once at this time of the monotonic clock or later, in place of what was set before. `Infinity`: never. */
+  /**
+   * Sets the alarm to ring once at or after `atMs` (monotonic clock), replacing any earlier setting. `Infinity` means
+   * never.
+   */
   set(atMs: number): void {
     this.#at = atMs;
     if (atMs < this.#timerAt) this.#arm();
   }
 
-  /** Rings at this time, or earlier when an earlier one was set before. */
+  /** Sets the alarm to `atMs`, unless it is already set to an earlier time. */
   setBy(atMs: number): void {
     if (atMs < this.#at) this.set(atMs);
   }
@@ -59,7 +63,7 @@ export class Alarm {
       try {
         return this.#ring(dueAt);
       } catch (error) {
-        this.setBy(this.#clock.now() + againMs); // Who set it has not heard it, and waits for it.
+        this.setBy(this.#clock.now() + againMs); // The owner did not handle the alarm and still depends on it.
         throw error;
       }
     });

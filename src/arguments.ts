@@ -1,9 +1,12 @@
-/** Checks what callers give, which may come from plain JavaScript. An error names every wrong field, and for a misspelt one the name that was probably meant. */
+/**
+ * Validates arguments, which may come from plain JavaScript. An error lists every invalid field, and suggests the
+ * intended name for a misspelt one.
+ */
 import * as v from 'valibot';
 import { type ErrorCode, QuorateError } from './errors.ts';
 import { didYouMean, refuseUnknown } from './known-names.ts';
 
-/** Field → what is wrong with it. */
+/** Maps each invalid field to a description of its problem. */
 export type Problems = Record<string, string>;
 
 export const text = (mostBytes: number) =>
@@ -30,14 +33,17 @@ export const oneOf = <const T extends string>(...allowed: readonly T[]) =>
 
 export const functionOf = <F>() => v.custom<F>((given) => typeof given === 'function', 'must be a function');
 
-/** Accepts what `problemWith` returns undefined for, and leaves it as it is. */
+/** Returns a schema that accepts a value, unchanged, if `problemWith` returns undefined for it. */
 export const custom = <T>(problemWith: (given: unknown) => string | undefined) =>
   v.custom<T>(
     (given) => problemWith(given) === undefined,
     ({ input }) => problemWith(input) ?? '',
   );
 
-/** Returns what was given, with defaults. Throws an error with every wrong field in `data.fields`; its message begins with `text`. */
+/**
+ * Returns the validated input with defaults applied. Otherwise throws an error whose message begins with `text` and
+ * whose `data.fields` lists every invalid field.
+ */
 export function checked<S extends v.GenericSchema>(
   schema: S,
   given: unknown,
@@ -49,11 +55,12 @@ export function checked<S extends v.GenericSchema>(
   throw invalid(text, problemsIn(parsed.issues), code);
 }
 
-/** Does not compile for options that the schema lacks. */
+/** Causes a compile error if `Options` has an option that the schema lacks. */
 type Known<Options, Entries> = Options & { readonly [Name in Exclude<keyof Options, keyof Entries>]: never };
 
 /**
- * Returns the options of a call, with what is given beside them, and defaults. Throws `INVALID_ARGUMENT` for an option that the call does not have; else it names every one that is wrong.
+ * Validates the options of a call together with its other arguments (`beside`), and returns both with defaults applied.
+ * Throws `INVALID_ARGUMENT`, which lists the unknown options or, if there are none, all invalid values.
  *
  * @example
  * checkCall('lock', lockArguments, { leaseMS: 5_000 }, { name }); // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
@@ -70,8 +77,11 @@ export function checkCall<const Entries extends v.ObjectEntries, Options extends
 }
 
 /**
- * Returns the options of a thing to be made, with their defaults; those that were not given are undefined. `between` names options that do not go together. It receives those that are
- * valid by themselves. Throws `INVALID_ARGUMENT` with `data.fields`.
+ * Validates the options of an object that is being created, such as a variable or a breaker, and returns them with
+ * defaults applied. Omitted options without a default are undefined.
+ *
+ * `between` receives the options that are individually valid, and returns the conflicts between them. Throws
+ * `INVALID_ARGUMENT` with `data.fields`.
  */
 export function checkOptions<const Entries extends v.ObjectEntries>(
   kind: string,
@@ -91,26 +101,26 @@ export function checkOptions<const Entries extends v.ObjectEntries>(
   throw invalid(`The ${kind}${typeof name === 'string' ? ` '${name}'` : ''} cannot be made`, fields);
 }
 
-/** Makes the error of the wrong options of a mesh, one a line. */
+/** Creates the `INVALID_OPTIONS` error for the options of a mesh, with one problem per line. */
 export function wrongOptions(fields: Problems): QuorateError {
   const list = Object.entries(fields).map(([path, problem]) => `  ${path}: ${problem}`);
   return new QuorateError('INVALID_OPTIONS', `These options cannot be used:\n${list.join('\n')}`, { fields });
 }
 
-/** Makes the error of wrong fields: `text`, then each field with its problem. */
+/** Creates an error for invalid fields. Its message is `text`, followed by each field and its problem. */
 export function invalid(text: string, fields: Problems, code: ErrorCode = 'INVALID_ARGUMENT'): QuorateError {
   const listed = Object.entries(fields).map(([field, problem]) => `${field} ${problem}`);
   return new QuorateError(code, `${text}: ${listed.join('; ')}.`, { fields });
 }
 
-/** Returns what is wrong, by the path of the field; the first problem of each. */
+/** Returns the first problem of each field, keyed by the path of the field. */
 export function problemsIn(issues: readonly v.BaseIssue<unknown>[] = []): Problems {
   const fields: Problems = {};
   for (const issue of issues) fields[v.getDotPath(issue) ?? '(options)'] ??= issue.message;
   return fields;
 }
 
-/** Returns the fields that `taker` does not know. A schema names the first of them only. */
+/** Returns a problem for each option that `taker` does not accept. A strict schema would report only the first. */
 export function unknownIn(options: unknown, known: object, taker: string, prefix = ''): Problems {
   if (typeof options !== 'object' || options === null) return {};
   const names = Object.keys(known);
@@ -120,7 +130,7 @@ export function unknownIn(options: unknown, known: object, taker: string, prefix
   );
 }
 
-/** Says what is wrong where a schema has no text of its own: the library's names types, not options. */
+/** Describes an issue for which the schema has no message. Valibot's default messages refer to types, not options. */
 export function problemOf({ expected, received, path }: v.BaseIssue<unknown>): string {
   if (expected === 'never') return 'is not an option here';
   if (expected === 'Object' && path === undefined) return 'must be an object';

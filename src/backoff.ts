@@ -1,4 +1,4 @@
-/** Waits that grow from one attempt to the next, with jitter, so that many nodes don't try again at the same moment. */
+/** Exponential backoff with jitter, so that many nodes do not retry at the same moment. */
 import type { Rng } from './clock.ts';
 
 export class Backoff {
@@ -16,14 +16,17 @@ export class Backoff {
     this.#nextMs = firstMs;
   }
 
-  /** Returns the next wait, ± 25 %: at least `atLeastMs`, and longer by the factor each time, up to the maximum. */
+  /**
+   * Returns the next delay, with ± 25 % jitter. The base delay is at least `atLeastMs`, grows by the factor on each
+   * call, and is capped at the maximum.
+   */
   next(atLeastMs = 0): number {
     const base = Math.max(this.#nextMs, atLeastMs);
     this.#nextMs = Math.min(this.#maxMs, base * this.#factor);
     return Math.min(this.#maxMs, base) * (0.75 + 0.5 * this.#rng.float());
   }
 
-  /** The next wait is the first one again. */
+  /** Restarts from the initial delay. */
   reset(): void {
     this.#nextMs = this.#firstMs;
   }

@@ -1,10 +1,10 @@
 /**
- * Fields as bytes: unsigned varints, length-prefixed bytes and ASCII text, nothing else. One value has exactly
- * one encoding (varints must be shortest, nothing may follow the end). So signed bytes and digests are canonical
- * by construction, and reading costs no more than the fields it reads.
+ * A minimal binary encoding: unsigned varints, length-prefixed bytes and ASCII text. Each value has exactly one
+ * encoding, because varints must be minimal and trailing bytes are not allowed. Signed bytes and digests are therefore
+ * canonical, and the cost of decoding is proportional to the fields read.
  *
- * A `Reader` never throws. The first thing that does not fit sets `failed`, and everything read from then
- * on is empty. The caller asks `complete` at the end, and discards the lot when it is false.
+ * A `Reader` never throws. The first invalid field sets `failed`, and all later reads return empty values. The caller
+ * checks `complete` at the end, and discards everything if it is false.
  */
 
 export class Writer {
@@ -18,7 +18,7 @@ export class Writer {
     this.#buffer = larger;
   }
 
-  /** A whole number from 0 to 2^53 − 1. */
+  /** Writes an integer from 0 to 2^53 − 1. */
   uint(value: number): this {
     this.#reserve(8);
     let rest = value;
@@ -30,7 +30,7 @@ export class Writer {
     return this;
   }
 
-  /** Bytes of a length the reader knows. */
+  /** Writes bytes without a length prefix. The reader must know the length. */
   fixed(bytes: Uint8Array): this {
     this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#length);
@@ -42,7 +42,7 @@ export class Writer {
     return this.uint(bytes.length).fixed(bytes);
   }
 
-  /** ASCII only, as node ids are. */
+  /** Writes text, which must be ASCII (as node ids are). */
   text(text: string): this {
     this.uint(text.length);
     this.#reserve(text.length);
@@ -50,7 +50,7 @@ export class Writer {
     return this;
   }
 
-  /** A SHA-256 digest, in hexadecimal here and as 32 bytes on the wire. */
+  /** Writes a SHA-256 digest, given in hexadecimal, as 32 bytes. */
   digest(hex: string): this {
     this.#reserve(32);
     this.#length += this.#buffer.write(hex, this.#length, 32, 'hex');
@@ -79,12 +79,12 @@ export class Reader {
     this.#buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** Everything was read, and all of it fitted. */
+  /** True if all input was read and all of it was valid. */
   get complete(): boolean {
     return !this.failed && this.#at === this.#buffer.length;
   }
 
-  /** Where the next read begins; with `since`, the raw bytes of what was read. */
+  /** The offset of the next read. Pass it to `since` later to get the raw bytes read in between. */
   get at(): number {
     return this.#at;
   }
@@ -167,7 +167,7 @@ export class Reader {
     return start < 0 ? '' : this.#buffer.toString('hex', start, start + 32);
   }
 
-  /** Reads at most `maxItems`; stops at the first thing that does not fit. */
+  /** Reads a list of at most `maxItems` items. Stops at the first invalid one. */
   list<T>(maxItems: number, read: (reader: Reader) => T): T[] {
     const count = this.uint();
     const items: T[] = [];
@@ -177,7 +177,7 @@ export class Reader {
   }
 }
 
-/** Whether two byte strings have the same length and content. */
+/** Reports whether two byte strings are equal. */
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return Buffer.compare(a, b) === 0;
 }

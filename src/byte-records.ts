@@ -1,28 +1,28 @@
 /**
- * Records as bytes: each field is named once, with how it is written and read, in the order in which it stands on the wire.
- * So writing and reading cannot differ. What a `Reader` says of bytes that don't fit holds here as well.
+ * Declarative binary records. Each field is declared once, in wire order, so the encoder and the decoder cannot
+ * diverge. Invalid input is handled as described for `Reader`.
  */
 import type { Reader, Writer } from './byte-fields.ts';
 
-/** How one kind of thing is written and read. */
+/** The encoder and decoder of one type. */
 export interface Field<T> {
   readonly write: (writer: Writer, value: T) => void;
   readonly read: (reader: Reader) => T;
 }
 
-/** What a field of a record, or a whole record, reads: so a type need not be written beside it. */
+/** The type that a field or a record decodes to. */
 export type ValueOf<F> = F extends Field<infer T> ? Readonly<T> : never;
 
 export const uint: Field<number> = { write: (w, value) => w.uint(value), read: (r) => r.uint() };
 export const bool: Field<boolean> = { write: (w, value) => w.uint(value ? 1 : 0), read: (r) => r.bool() };
-/** A SHA-256 digest, in hexadecimal here. */
+/** A SHA-256 digest: hexadecimal in memory, 32 bytes on the wire. */
 export const digest: Field<string> = { write: (w, value) => w.digest(value), read: (r) => r.digest() };
 
 export function blob(maxLength: number): Field<Uint8Array> {
   return { write: (w, value) => w.bytes(value), read: (r) => r.bytes(maxLength) };
 }
 
-/** Text in ASCII. */
+/** Returns a field for ASCII text. */
 export function text<T extends string>(maxLength: number): Field<T> {
   return { write: (w, value) => w.text(value), read: (r) => r.text(maxLength) as T };
 }

@@ -4,33 +4,33 @@
  */
 import { randomBytes } from 'node:crypto';
 
-/** A pending timer; `cancel` after it fired does nothing. */
+/** A pending timer. Calling `cancel` after it has fired has no effect. */
 export interface Timer {
   cancel(): void;
 }
 
 export interface Clock {
-  /** Milliseconds on a clock that never goes back; only differences mean something. */
+  /** Returns monotonic time in milliseconds. Only differences are meaningful. */
   now(): number;
-  /** Milliseconds since 1970, as this machine believes; may jump either way. */
+  /** Returns this machine's wall-clock time in milliseconds since 1970. It may jump forward or backward. */
   wallNow(): number;
   /**
-   * Runs `fire` once, `delayMs` or more from now. Never keeps the process alive by itself. In a mesh, `fire` may throw, or return a promise that rejects: it is run again then
-   * (`supervisor.ts`).
+   * Runs `fire` once, at least `delayMs` from now. The timer does not keep the process alive. In a mesh, if `fire`
+   * throws or its promise rejects, the supervisor runs it again (`supervisor.ts`).
    */
   after(delayMs: number, fire: () => unknown): Timer;
 }
 
 export interface Rng {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   float(): number;
-  /** Uniform whole number in [0, bound). */
+  /** Returns a uniformly distributed integer in [0, bound). */
   below(bound: number): number;
-  /** `length` random bytes. */
+  /** Returns `length` random bytes. */
   bytes(length: number): Uint8Array;
 }
 
-/** Node.js takes a longer wait for one of 1 ms. */
+/** Node.js treats any longer timeout as 1 ms. */
 const longestTimeoutMs = 2 ** 31 - 1;
 
 export const realClock: Clock = {
@@ -49,13 +49,13 @@ export const realClock: Clock = {
       timer = setTimeout(look, Math.min(waitMs, longestTimeoutMs));
       timer.unref?.(); // In a browser it is a number.
     };
-    // What was due while the process stood still has a negative delay; Node warns of those.
+    // The delay is negative if the timer became due while the process was paused. Node warns about negative delays.
     set(Math.max(0, delayMs));
     return { cancel: () => clearTimeout(timer) };
   },
 };
 
-/** Runs something again and again, until the returned function is called. `run` receives the delay in milliseconds. */
+/** Calls `run` periodically until the returned function is called. `run` receives how late it is, in milliseconds. */
 export function every(
   clock: Pick<Clock, 'now' | 'after'>,
   periodMs: number,
@@ -73,7 +73,7 @@ export function every(
   return () => timer.cancel();
 }
 
-/** Resolves after `ms`. Rejects with the reason of `signal` when that aborts before. */
+/** Resolves after `ms`. Rejects with the reason of `signal` if it aborts first. */
 export function pause(clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
@@ -95,7 +95,7 @@ export const realRng: Rng = {
   bytes: (length) => new Uint8Array(randomBytes(length)),
 };
 
-/** A seeded generator (sfc32) for simulations and property tests: equal seeds give equal runs. */
+/** Returns a seeded generator (sfc32) for simulations and property tests. The same seed gives the same sequence. */
 export function seededRng(seed: number): Rng {
   let a = seed >>> 0;
   let b = 0x9e3779b9;

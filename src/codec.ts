@@ -1,6 +1,6 @@
 /**
- * Values that are stored, signed or compared: equal values have equal bytes. For messages, where that would only cost time, see `payload.ts`;
- * each reads what the other writes.
+ * The canonical encoding, for values that are stored, signed or compared: equal values have equal bytes. Messages use
+ * the faster encoding of `payload.ts`. Each of the two decodes the output of the other.
  */
 import { MalformedFrame, PayloadReader } from './payload-reader.ts';
 import { PayloadWriter } from './payload-writer.ts';
@@ -11,16 +11,18 @@ const writer = new PayloadWriter();
 let writing = false;
 
 /**
- * Throws `UNSUPPORTED_VALUE` for what would not come back the same: functions, symbols, cycles, deep nesting, text with half a surrogate pair. An instance
- * of a class travels as the plain object of its own fields. Throws `PAYLOAD_TOO_LARGE` beyond `limit` bytes.
+ * Encodes a value canonically. A class instance is encoded as a plain object with its own fields.
+ *
+ * Throws `UNSUPPORTED_VALUE` for values that would not round-trip: functions, symbols, cycles, deep nesting and text
+ * with a lone surrogate. Throws `PAYLOAD_TOO_LARGE` if the result exceeds `limit` bytes.
  */
 export function encodeValue(value: unknown, limit: number = Number.POSITIVE_INFINITY): Uint8Array {
   return encoded(value, limit, true);
 }
 
-/** The same without an order of keys; for `payload.ts`. */
+/** Encodes a value, sorting its keys only if `sorted` is true. Shared with `payload.ts`. */
 export function encoded(value: unknown, limit: number, sorted: boolean, trusted = false): Uint8Array {
-  // A getter of the user's own may encode something else while its object is being written.
+  // A getter in the application's object may call this function again while that object is being written.
   const out = writing ? new PayloadWriter() : writer;
   const outermost = !writing;
   writing = true;
@@ -35,12 +37,15 @@ export function encoded(value: unknown, limit: number, sorted: boolean, trusted 
 
 export type Decoded = { readonly ok: true; readonly value: Value } | { readonly ok: false; readonly reason: string };
 
-/** The value in `bytes`, or why there is none: bytes from outside never throw. As many items as the bytes have room for. */
+/**
+ * Decodes `bytes`, or returns the reason why they are invalid. Never throws for invalid input. Only the length of the
+ * input limits the number of items.
+ */
 export function decodeValue(bytes: Uint8Array): Decoded {
   return decoded(bytes, Number.POSITIVE_INFINITY);
 }
 
-/** The same for what is kept, with about how much memory the value takes. */
+/** Decodes like `decodeValue`, and also estimates how much memory the value occupies. */
 export function decodeMeasured(
   bytes: Uint8Array,
 ): { readonly ok: true; readonly value: Value; readonly memoryBytes: number } | Exclude<Decoded, { ok: true }> {
@@ -48,7 +53,7 @@ export function decodeMeasured(
   return found.ok ? { ...found, memoryBytes: reader.memoryBytes } : found;
 }
 
-/** The same with at most so many items; for `payload.ts`. */
+/** Decodes a value of at most `maxItems` items. Shared with `payload.ts`. */
 export function decoded(bytes: Uint8Array, maxItems: number, trusted = false): Decoded {
   reader.begin(bytes, maxItems, trusted);
   try {
@@ -60,8 +65,8 @@ export function decoded(bytes: Uint8Array, maxItems: number, trusted = false): D
 }
 
 /**
- * For the state that an application keeps, with keys in the order in which they came about. It must be stored and read back whatever is in it, so Maps whose keys collide are let pass:
- * they are here already. Never for bytes from outside.
+ * Encodes application state, with keys in insertion order. State must always be storable, so Maps with colliding keys
+ * are allowed: they are already in memory. Never use `decodeState` on untrusted bytes.
  */
 export const encodeState = (value: unknown): Uint8Array => encoded(value, Number.POSITIVE_INFINITY, false, true);
 export const decodeState = (bytes: Uint8Array): Decoded => decoded(bytes, Number.POSITIVE_INFINITY, true);

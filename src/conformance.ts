@@ -1,5 +1,5 @@
 /**
- * `quorate/conformance`: test suites that any implementation of the protocols must pass. They work with any test
+ * `quorate/conformance`: test suites that every implementation of the protocols must pass. They work with any test
  * runner.
  *
  * @example

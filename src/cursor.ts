@@ -1,4 +1,4 @@
-/** One reader of events, in order, for a `for await` loop. A subclass keeps those that the reader has not taken yet. */
+/** An async iterator that delivers events in order to one consumer. A subclass buffers the undelivered events. */
 export abstract class Cursor<Event> implements AsyncIterableIterator<Event> {
   readonly #onEnd: () => void;
   readonly #readers: ((result: IteratorResult<Event>) => void)[] = [];
@@ -9,13 +9,13 @@ export abstract class Cursor<Event> implements AsyncIterableIterator<Event> {
     this.#onEnd = onEnd;
   }
 
-  /** Returns the next event that was kept, and keeps it no more. */
+  /** Removes and returns the next buffered event. */
   protected abstract take(): Event | undefined;
 
-  /** Drops all that was kept. */
+  /** Discards all buffered events. */
   protected abstract clear(): void;
 
-  /** Gives the event to a reader who waits for it; false when there is none. */
+  /** Passes the event to a pending `next` call. Returns false if there is none. */
   protected hand(event: Event): boolean {
     const reader = this.#readers.shift();
     reader?.({ done: false, value: event });
@@ -34,7 +34,7 @@ export abstract class Cursor<Event> implements AsyncIterableIterator<Event> {
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** Ends at once: what waits is not told any more. */
+  /** Ends the iteration immediately and discards the buffered events. */
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

@@ -1,4 +1,4 @@
-/** `50 ms`, `2.5 s`, `3 min 20 s`, `6 h 45 min`, `7 days`: a span of time as messages say it. */
+/** Formats a duration for messages: `50 ms`, `2.5 s`, `3 min 20 s`, `6 h 45 min`, `7 days`. */
 export function duration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 120_000) return `${Math.round(ms / 100) / 10} s`;

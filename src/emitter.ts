@@ -1,12 +1,12 @@
 /**
- * Calls functions that the application gave: listeners, loggers, and those that must answer at once. What goes wrong in one of them never reaches
- * the caller and never ends the process, be it an exception or a promise that rejects.
+ * Helpers for invoking application callbacks, such as listeners and loggers. An exception or a rejected promise in a
+ * callback never reaches the caller and never ends the process.
  */
 import { QuorateError } from './errors.ts';
 
 export type Listener<T> = (event: T) => void;
 
-/** Calls a function that nobody waits for. `onError` is told what it throws, now or by the promise it returns. */
+/** Calls a function without awaiting it. If it throws or its promise rejects, `onError` receives the error. */
 export function tell<Args extends unknown[]>(
   listener: (...args: Args) => unknown,
   args: Args,
@@ -20,12 +20,12 @@ export function tell<Args extends unknown[]>(
   }
 }
 
-/** For an answer that is wanted at once: when an async function gave it, nobody waits for its promise, which may reject. */
+/** Suppresses the unhandled rejection if a callback that should be synchronous returned a promise. */
 export function ignorePromise(answer: unknown): void {
   if (isThenable(answer)) answer.then(undefined, () => undefined);
 }
 
-/** For a call that nobody has to await: its promise may reject then, or before somebody awaits it, and that does not end the process. */
+/** Wraps an async function so that callers need not await it: its promise never causes an unhandled rejection. */
 export function neverUnhandled<Call extends (...given: never[]) => Promise<unknown>>(call: Call): Call {
   const calling = (...given: Parameters<Call>): Promise<unknown> => {
     const promise = call(...given);
@@ -35,12 +35,12 @@ export function neverUnhandled<Call extends (...given: never[]) => Promise<unkno
   return calling as Call;
 }
 
-/** True for promises and whatever behaves like one. */
+/** Reports whether the value is a promise or another object with a `then` method. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
 }
 
-/** Typed events for cores and drivers. Listeners are called in the order in which they came. */
+/** A typed event emitter for cores and drivers. Listeners are called in the order in which they were added. */
 export class Emitter<Events extends object> {
   readonly #listeners = new Map<keyof Events, Set<Listener<never>>>();
   readonly #onListenerError: (error: unknown, type: string) => void;
@@ -49,7 +49,10 @@ export class Emitter<Events extends object> {
     this.#onListenerError = onListenerError;
   }
 
-  /** Calls `listener` for each event of that type until the returned function is called. Throws `INVALID_ARGUMENT` for what is no function. */
+  /**
+   * Calls `listener` for each event of that type until the returned function is called. Throws `INVALID_ARGUMENT` if
+   * `listener` is not a function.
+   */
   on<K extends keyof Events>(type: K, listener: Listener<Events[K]>): () => void {
     if (typeof listener !== 'function') throw new QuorateError('INVALID_ARGUMENT', 'The listener must be a function.');
     let listeners = this.#listeners.get(type);

@@ -1,13 +1,12 @@
 /**
  * Every expected failure of Quorate is a `QuorateError` with a stable `code`.
  *
- * Two kinds of failure exist. Expected ones (a peer is gone, a name is taken, an option is wrong) are
- * `QuorateError`s: the message says what happened, why, and what to do. A broken invariant of our own is
- * an `AssertionError` from `assert`, and stops the core it happened in. Bytes from outside never cause
- * either: they become a verdict at the boundary.
+ * Expected failures include an unreachable peer, a name that is taken and an invalid option. Their message states what
+ * happened, why, and what to do. A violated internal invariant is instead an `AssertionError` from `assert`, and stops
+ * the core in which it occurred. Invalid bytes from the network cause neither: they are rejected at the boundary.
  */
 export type ErrorCode =
-  // Options, arguments and values, found before anything happened.
+  // Invalid options, arguments and values, detected before any effect.
   | 'INVALID_OPTIONS'
   | 'INVALID_ARGUMENT'
   | 'INVALID_CRITERIA'
@@ -31,18 +30,18 @@ export type ErrorCode =
   | 'NOT_REGISTERED'
   | 'NO_MATCH'
   | 'LIMIT_EXCEEDED'
-  // Calls: the three outcomes, and the handler's own failure.
+  // Calls: the three delivery outcomes, and an error thrown by the handler.
   | 'NOT_DELIVERED'
   | 'REJECTED'
   | 'UNKNOWN_OUTCOME'
   | 'HANDLER_FAILED'
-  // Answers of many agents that do not make one.
+  // The answers of several agents could not be combined into one.
   | 'UNDECIDED'
   // Agents that the mesh keeps running.
   | 'AGENT_FAILED'
   // Workflows.
   | 'WORKFLOW_FAILED'
-  // Agreement: no order could be had, or what was asked of the ordered state cannot be.
+  // Agreement: a command could not be ordered, or the replicated state rejected it.
   | 'NO_VALIDATORS'
   | 'NO_QUORUM'
   | 'VALIDATOR_FAILED'
@@ -66,12 +65,12 @@ export type ErrorCode =
   // The control socket of the command line.
   | 'CONTROL_UNAVAILABLE';
 
-/** Plain, loggable facts about a failure; each code documents its own keys where it is thrown. */
+/** Plain, loggable details of a failure. The keys depend on the code, and are documented where it is thrown. */
 export type ErrorData = Readonly<Record<string, unknown>>;
 
 /**
- * The one error class of the public interface. Branch on `code`; `data` holds the facts, `cause` the
- * underlying error where there is one.
+ * The only error class of the public interface. Branch on `code`. `data` holds the details, and `cause` holds the
+ * underlying error, if any.
  *
  * @example
  * try { await mesh.call('planner', { goal }) } catch (error) {
@@ -94,12 +93,12 @@ export class QuorateError extends Error {
   }
 }
 
-/** True for a `QuorateError`, and for one with that code when a code is given. */
+/** Reports whether `error` is a `QuorateError` and, if `code` is given, whether it has that code. */
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
   return error instanceof QuorateError && (code === undefined || error.code === code);
 }
 
-/** Returns what an error says; anything can be thrown. */
+/** Returns the message of any thrown value, even one that is not an `Error`. */
 export function messageOf(thrown: unknown): string {
   try {
     return String(thrown instanceof Error ? thrown.message : thrown);
@@ -110,12 +109,15 @@ export function messageOf(thrown: unknown): string {
 
 export const stopped = (): QuorateError => new QuorateError('STOPPED', 'This mesh has stopped; create another.');
 
-/** Returns what was thrown as an error. */
+/** Converts any thrown value to an `Error`. */
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(messageOf(thrown));
 }
 
-/** Returns how long to wait where a rate limit refused it, milliseconds: nothing was done, so no attempt is lost. */
+/**
+ * Returns the milliseconds to wait if a rate limit caused the error, and otherwise undefined. A rate-limited operation
+ * did not run, so it does not count as an attempt.
+ */
 export function limitedForMs(error: unknown): number | undefined {
   if (!isQuorateError(error)) return undefined;
   const { code, data } = error;

@@ -1,8 +1,9 @@
 /**
- * A lock that ends with its owner, also with a killed process or a terminated worker thread.
+ * A file lock that is released when its owner ends, even if the process is killed or the worker thread is terminated.
  *
- * It is an exclusive transaction, left open, on an empty SQLite database: SQLite uses the locks of the system. Process ids would not tell whether an owner still lives: they
- * are given again, and those of another container mean nothing here. Nothing else in this process may open the file, since closing it would free the lock (POSIX).
+ * The lock is an open exclusive transaction on an empty SQLite database, because SQLite uses the locks of the operating
+ * system. A process id would not show whether the owner is alive: ids are reused, and differ between containers.
+ * Nothing else in this process may open the file, because closing it would release the lock (POSIX).
  */
 import type * as Sqlite from 'node:sqlite';
 import { oldestNode } from './version.ts';
@@ -16,7 +17,7 @@ export interface FileLock {
 /** Keeps the databases from being garbage-collected, which would close them and free their locks. */
 const held = new Set<Sqlite.DatabaseSync>();
 
-/** Creates the file when it is missing, and locks it. Returns undefined when another has locked it. */
+/** Locks the file, creating it if necessary. Returns undefined if it is already locked. */
 export function lockFile(file: string): FileLock | undefined {
   let database: Sqlite.DatabaseSync | undefined;
   try {
@@ -39,7 +40,7 @@ export function lockFile(file: string): FileLock | undefined {
   };
 }
 
-/** Loads SQLite, without the warning of older versions of Node.js that it is experimental: a user can do nothing about it. */
+/** Loads SQLite and suppresses the "experimental" warning of older Node.js versions, which users cannot act on. */
 function sqlite(): typeof Sqlite {
   const { emitWarning } = process;
   process.emitWarning = () => undefined;

@@ -1,24 +1,24 @@
-/** Describes one check of a node: what it found, and what to do about a problem. */
+/** The result of one health check of a node, with advice if there is a problem. */
 export interface Finding {
-  /** What was looked at: `disk`, `agreement`, … There is at most one finding of `mesh.health()` for each. */
+  /** The name of the check, such as `disk` or `agreement`. `mesh.health()` has at most one finding per check. */
   readonly check: string;
   readonly level: 'ok' | 'warn' | 'fail';
   readonly found: string;
-  /** What to do; absent when all is well. */
+  /** What to do about the problem. Absent if the level is `ok`. */
   readonly advice?: string;
-  /** While this lasts, the node is not ready for work. */
+  /** Set if this problem makes the node not ready for work. */
   readonly unready?: true;
-  /** When it began, milliseconds since 1970; absent for what was looked at only now. */
+  /** When the condition began, in milliseconds since 1970. Absent for a one-time check. */
   readonly since?: number;
 }
 
-/** Whether a node lives and can work. */
+/** The liveness and readiness of a node. */
 export interface NodeHealth {
-  /** False once the node has stopped: it needs a new process. */
+  /** False once the node has stopped. The process must then be restarted. */
   readonly alive: boolean;
-  /** True when it can do all that it is there for. */
+  /** True if the node can perform all its functions. */
   readonly ready: boolean;
-  /** What is not well, the worst first. */
+  /** The current problems, most severe first. */
   readonly findings: readonly Finding[];
 }
 
@@ -38,7 +38,7 @@ export const fail = (check: string, found: string, advice: string): Finding => (
   advice,
 });
 
-/** A node of which this is true can not do its work. */
+/** Creates a failed finding that also marks the node as not ready. */
 export const unready = (check: string, found: string, advice: string): Finding => ({
   ...fail(check, found, advice),
   unready: true,

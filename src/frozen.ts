@@ -1,4 +1,4 @@
-/** Values that are handed out and stay what they are. Bytes and dates cannot be protected. */
+/** Makes values immutable before they are handed to the application. Byte arrays and dates cannot be protected. */
 
 const refuse = (): never => {
   throw new TypeError('This Map cannot be changed; make a new one of it.');
@@ -10,7 +10,7 @@ export function freezeMap<T extends ReadonlyMap<unknown, unknown>>(map: T): T {
   return Object.hasOwn(map, 'set') ? map : Object.defineProperties(map, closed);
 }
 
-/** Freezes the value and all it holds. */
+/** Freezes the value recursively. */
 export function freezeAll<T>(value: T): T {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || value instanceof Date) return value;
   if (value instanceof Map) {

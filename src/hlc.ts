@@ -1,19 +1,20 @@
 /**
  * Hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", OPODIS 2014), packed into one number.
  *
- * Intuition: a stamp is wall-clock milliseconds with a counter below them. Reading it never goes back and
- * never repeats, and after hearing a stamp every later reading is greater, so "happened before" implies
- * "has the smaller stamp", while stamps still look like wall time to people.
+ * Intuition: a timestamp is wall-clock milliseconds with a counter in the low bits. Readings never decrease or repeat.
+ * After a node observes a remote timestamp, all its later readings are greater. So "happened before" implies "has the
+ * smaller timestamp", and timestamps still resemble wall time.
  *
- * Invariants: readings strictly rise, unless the wall clock was set back by more than others would believe; no reading exceeds the greatest of the wall clock and what was
- * observed by more than the count of readings; a stamp from a clock too far ahead is refused, since
- * taking it over would carry one broken clock to the whole mesh.
+ * Invariants:
+ * - Readings strictly increase, unless the wall clock was set back by more than the skew that other nodes tolerate.
+ * - A reading exceeds the maximum of the wall clock and the observed timestamps by at most the number of readings.
+ * - A timestamp that is too far ahead is rejected. Adopting it would spread one faulty clock to the whole mesh.
  */
 
-/** Stamps per millisecond. With 11 bits the stamps stay safe integers until the year 2109. */
+/** Timestamps per millisecond. With 11 bits, timestamps remain safe integers until the year 2109. */
 const perMillisecond = 2048;
 
-/** Furthest a remote stamp may be ahead of the local wall clock. Guess: NTP-kept clocks are within 1 s. */
+/** How far a remote timestamp may be ahead of the local wall clock. An estimate: NTP keeps clocks within 1 s. */
 export const defaultMaxAheadMs = 60_000;
 
 export class HybridClock {
@@ -27,16 +28,16 @@ export class HybridClock {
     this.#maxAheadMs = maxAheadMs;
   }
 
-  /** A stamp greater than every one read or observed before. Compare stamps as numbers. */
+  /** Returns a timestamp greater than all that were read or observed before. Timestamps compare as numbers. */
   now(): number {
-    // The clock ran ahead and was corrected: others would refuse what goes on from there, until they have caught up.
+    // The wall clock ran ahead and was corrected. Other nodes would reject timestamps that continue from the old value.
     if (!this.#isNear(this.#last + 1)) this.#last = 0;
     // A counter that overflows carries into the milliseconds, which keeps the order.
     this.#last = Math.max(Math.floor(this.#wallNow()) * perMillisecond, this.#last + 1);
     return this.#last;
   }
 
-  /** Takes a remote stamp into account. False, and nothing taken over, when it isn't a valid stamp or is too far ahead. */
+  /** Advances the clock to a remote timestamp. Returns false, without effect, if it is invalid or too far ahead. */
   observe(remote: number): boolean {
     if (!Number.isSafeInteger(remote) || remote < 0) return false;
     if (!this.#isNear(remote)) return false;
@@ -49,10 +50,10 @@ export class HybridClock {
   }
 }
 
-/** The first stamp of a millisecond since 1970. */
+/** Returns the first timestamp of the given millisecond since 1970. */
 export const msToStamp = (ms: number): number => Math.floor(ms) * perMillisecond;
 
-/** The wall-clock part of a stamp, milliseconds since 1970. */
+/** Returns the wall-clock part of a timestamp, in milliseconds since 1970. */
 export function stampToMs(stamp: number): number {
   return Math.floor(stamp / perMillisecond);
 }

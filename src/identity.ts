@@ -1,4 +1,4 @@
-/** A node's Ed25519 key pair in memory, and the two things it does: name the node, and sign for it. */
+/** A node's Ed25519 key pair in memory. It determines the node id and signs on behalf of the node. */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { QuorateError } from './errors.ts';
 import { type NodeId, nodeIdFromPublicKey } from './node-id.ts';
@@ -29,11 +29,11 @@ export interface Identity {
   readonly publicKey: Uint8Array;
   /** Raw 32-byte private seed. Any process that has it can act as this node. */
   readonly seed: Uint8Array;
-  /** Ed25519 signature (64 bytes) over `bytes`; about 30 µs. */
+  /** Returns the 64-byte Ed25519 signature of `bytes`. Takes about 30 µs. */
   sign(bytes: Uint8Array): Uint8Array;
 }
 
-/** A fresh random identity, or the one of a 32-byte seed. Throws `KEY_INVALID` for a seed of another length. */
+/** Creates an identity from a 32-byte seed, or a random one. Throws `KEY_INVALID` for a seed of another length. */
 export function createIdentity(seed?: Uint8Array): Identity {
   if (seed !== undefined && seed.length !== 32) {
     throw new QuorateError('KEY_INVALID', `An Ed25519 seed has 32 bytes; this one has ${seed.length}.`, {
@@ -54,7 +54,7 @@ function privateKeyFromSeed(seed: Uint8Array): KeyObject {
   return createPrivateKey({ key: Buffer.concat([pkcs8Header, seed]), format: 'der', type: 'pkcs8' });
 }
 
-/** Both encodings end with the 32 bytes of the key itself. */
+/** Returns the raw key, which is the last 32 bytes in both encodings. */
 function rawKey(key: KeyObject, type: 'spki' | 'pkcs8'): Uint8Array {
   const der =
     type === 'spki' ? key.export({ format: 'der', type: 'spki' }) : key.export({ format: 'der', type: 'pkcs8' });

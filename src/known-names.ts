@@ -1,12 +1,15 @@
-/** What was misspelt: options and fields that mean nothing, and the name that was probably meant. */
+/** Detects unknown option names, and suggests the name that was probably intended. */
 import { QuorateError } from './errors.ts';
 
-/** Every option of a type, by name: one that the type gains and this lacks does not compile. */
+/** Lists every option of a type by name. A missing name is a compile error. */
 export type OptionNames<Options> = { readonly [Name in keyof Options]-?: true };
 
 /**
- * Throws `INVALID_ARGUMENT` for options that are not an object, or that `taker` does not know; `data.fields` names each. It checks only the names, so it is cheap enough for
- * `call`, `query` and `tryAcquire`. Elsewhere use `checkCall`, which calls this and then checks the values.
+ * Throws `INVALID_ARGUMENT` if `options` is not an object or has options that `taker` does not accept. `data.fields`
+ * lists each of them.
+ *
+ * This checks only the names, so it is cheap enough for `call`, `query` and `tryAcquire`. Elsewhere use `checkCall`,
+ * which calls this function and then validates the values.
  *
  * @example
  * refuseUnknown('lock', { leaseMS: 5_000 }, { leaseMs: true }); // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
@@ -21,7 +24,7 @@ export function refuseUnknown(taker: string, options: object | undefined, known:
       { fields: { options: 'must be an object' } },
     );
   }
-  // What is inherited nobody has written: an AbortController is as good as `{ signal }`.
+  // Inherited properties are ignored, so that an AbortController can be passed in place of `{ signal }`.
   for (const name in options) {
     if (known[name] !== true && Object.hasOwn(options, name)) throw unknownOptions(taker, options, known);
   }
@@ -37,13 +40,13 @@ function unknownOptions(taker: string, options: object, known: Readonly<Record<s
   });
 }
 
-/** ` (Did you mean 'bootstrap'?)`, or nothing where no name is near. */
+/** Returns a hint such as ` (Did you mean 'bootstrap'?)`, or an empty string if no known name is similar. */
 export function didYouMean(typed: string, known: readonly string[]): string {
   const meant = nearest(typed, known);
   return meant === undefined ? '' : ` (Did you mean '${meant}'?)`;
 }
 
-/** Longer ones are no typing mistakes, and would take long to compare. */
+/** Longer names are unlikely to be typos, and would be slow to compare. */
 const maxLength = 40;
 
 function nearest(typed: string, known: readonly string[]): string | undefined {
@@ -60,10 +63,10 @@ function nearest(typed: string, known: readonly string[]): string | undefined {
   return best;
 }
 
-/** `data-dir`, `data_dir` and `DataDir` are `dataDir`, spelt otherwise. */
+/** Normalizes a name, so that `data-dir`, `data_dir` and `DataDir` all match `dataDir`. */
 const plain = (name: string): string => name.replace(/[-_]/g, '').toLowerCase();
 
-/** Letters to add, drop, replace or swap with their neighbour (Damerau and Levenshtein). */
+/** Returns the Damerau–Levenshtein distance: the number of insertions, deletions, substitutions and adjacent swaps. */
 function distance(a: string, b: string): number {
   let before: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, j) => j);

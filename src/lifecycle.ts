@@ -1,7 +1,8 @@
 /**
- * The parts of a mesh that must be stopped when it ends or cannot start: the last one added is stopped first.
+ * Stops the parts of a mesh in reverse order when the mesh stops or fails to start.
  *
- * A part is added before it starts, so that one that fails halfway is stopped as well. Its `stop` must bear that.
+ * A part is added before it starts, so that it is also stopped if its start fails halfway. Its `stop` must handle that
+ * case.
  */
 export class Lifecycle {
   readonly #parts: { readonly name: string; readonly stop: () => Promise<void> | void }[] = [];
@@ -16,7 +17,7 @@ export class Lifecycle {
     this.#parts.push({ name, stop });
   }
 
-  /** Idempotent. A part that fails to stop is reported and does not keep the others from stopping. */
+  /** Stops all parts. Idempotent. If one part fails to stop, the error is reported and the others are still stopped. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stopAll();
     return this.#stopping;

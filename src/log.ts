@@ -1,5 +1,6 @@
 /**
- * What a node says in the log of its application: which part says it, with names of nodes that people can read, and what is said again and again only once a minute, with how often that was.
+ * Writes a node's messages to the application's logger. It adds the name of the part, and replaces node ids with
+ * readable names. A repeated message is logged only once a minute, with a count.
  */
 import type { Clock, Timer } from './clock.ts';
 import { messageOf } from './errors.ts';
@@ -14,10 +15,13 @@ export interface Logger {
 }
 
 export const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
-/** Less serious messages are left out. */
+/** The minimum severity to log. */
 export type LogLevel = (typeof logLevels)[number];
 
-/** `node`: starting, stopping, and what belongs to no other part. Tasks and workflows are of `coordination`. */
+/**
+ * The parts of a node that have their own log level. `node` covers starting, stopping and anything that belongs to no
+ * other part. Tasks and workflows belong to `coordination`.
+ */
 export const logParts = [
   'node',
   'network',
@@ -31,7 +35,7 @@ export const logParts = [
   'infrastructure',
 ] as const;
 export type LogPart = (typeof logParts)[number];
-/** One for all parts; or for each its own, and for those that are left out `rest`, by default `warn`. */
+/** One level for all parts, or a level per part. `rest` applies to the unlisted parts, and defaults to `warn`. */
 export type LogLevels = LogLevel | { readonly [Part in LogPart | 'rest']?: LogLevel | undefined };
 
 export interface LogOptions {
@@ -41,16 +45,16 @@ export interface LogOptions {
   readonly nameOf: (node: string) => string;
 }
 
-/** What was said already is counted for so long, milliseconds. */
+/** How long repeats of a message are counted instead of logged, in milliseconds. */
 const quietMs = 60_000;
-/** Different messages that are remembered. */
+/** Maximum number of distinct messages that are tracked. */
 const maxKnown = 256;
 
 type Level = keyof Logger;
 
 export class Log {
   readonly #options: LogOptions;
-  /** How often each message has come since it was said, and when that is told. */
+  /** For each recent message: how often it was repeated, and the timer that logs this count. */
   readonly #known = new Map<string, { count: number; say(): void; readonly timer: Timer }>();
 
   constructor(options: LogOptions) {
@@ -69,14 +73,14 @@ export class Log {
     return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
   }
 
-  /** For errors that no caller waits for. */
+  /** Returns a function that logs errors of background work, which has no caller to receive them. */
   errorsOf(part: string): (error: unknown, where: string) => void {
     const logger = this.of(part);
     return (error, where) =>
       logger.error(`${where}: ${messageOf(error)}`, { stack: error instanceof Error ? error.stack : undefined });
   }
 
-  /** Says how often the last ones have come. */
+  /** Logs the pending repeat counts and cancels their timers. */
   stop(): void {
     for (const { count, say, timer } of this.#known.values()) {
       timer.cancel();
@@ -104,14 +108,14 @@ export class Log {
       count: 0,
       say: () => say(counted.count),
       timer: this.#options.clock.after(quietMs, () => {
-        // One that goes on is counted on.
+        // If the message was repeated, keep counting for another period.
         if (this.#tell(key)) this.#count(key, say);
       }),
     };
     this.#known.set(key, counted);
   }
 
-  /** False when it did not come again. */
+  /** Logs the repeat count of a message and stops tracking it. Returns false if it was not repeated. */
   #tell(key: string): boolean {
     const known = this.#known.get(key);
     this.#known.delete(key);
@@ -121,7 +125,7 @@ export class Log {
     return true;
   }
 
-  /** Ids of nodes become names, down to this depth. The end of an id finds the node, too. */
+  /** Replaces node ids with names, down to `depth` levels. It appends the end of the id, which commands also accept. */
   #named(value: unknown, depth: number): unknown {
     if (typeof value === 'string' && value.startsWith('12D3KooW') && isNodeId(value)) {
       const [name, end] = [this.#options.nameOf(value), endOfId(value)];

@@ -1,24 +1,25 @@
 /**
- * Finds maps that are made to be slow. V8 hashes texts with a secret seed, but numbers and big integers without one: the sender of a Map chooses where its
- * keys lie in the hash table, and with all of them in one place each costs a walk past all others. So 40,000 keys, half a megabyte, kept a process busy for
- * half a minute.
+ * Detects hash-flooding attacks on Maps. V8 hashes strings with a secret seed, but numbers and bigints without one. The
+ * sender of a Map can therefore put all keys in one bucket, so that each insertion scans all earlier keys. In this way
+ * 40,000 keys (half a megabyte) kept a process busy for half a minute.
  *
- * The hashes are computed here as V8 does (`ComputeUnseededHash` and `ComputeLongHash` in its utils.h) before the Map is made. Honest keys, whatever their
- * pattern, share their place with one other on average. The answer depends on the keys alone: validators must agree on what is a command.
+ * This file computes V8's hashes (`ComputeUnseededHash` and `ComputeLongHash` in its utils.h) before the Map is built.
+ * Ordinary keys of any pattern share their bucket with one other key on average. The result depends only on the keys,
+ * because all validators must agree on whether a command is valid.
  */
-/** Fewer keys than this cost little wherever they lie. */
+/** Fewer keys than this are cheap even if they all collide. */
 const fewKeys = 64;
-/** Keys that one may have to be compared with, on average. */
+/** Maximum average number of comparisons per key. */
 const maxShared = 8;
 
 const double = new Float64Array(1);
 const halves = new Uint32Array(double.buffer);
 const [low, high] = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1 ? [0, 1] : [1, 0];
 
-/** True when a Map with these keys would cost far more than one with ordinary keys. */
+/** Reports whether a Map with these keys would be far slower than one with ordinary keys. */
 export function collide(keys: readonly unknown[]): boolean {
   if (keys.length < fewKeys) return false;
-  // A power of two no larger than the number of places that the Map will have.
+  // A power of two no larger than the number of buckets that the Map will have.
   const places = 2 ** (31 - Math.clz32(keys.length >>> 1));
   const taken = new Uint32Array(places);
   let compared = 0;
@@ -31,12 +32,15 @@ export function collide(keys: readonly unknown[]): boolean {
   return compared > maxShared * keys.length;
 }
 
-/** Of a Map that lives on, so many keys may have hashes that end alike in 12 bits: of a million ordinary ones a quarter of that do. */
+/**
+ * Maximum number of keys in a long-lived Map whose hashes share their last 12 bits. A million ordinary keys reach a
+ * quarter of this.
+ */
 const maxAlike = 1_000;
 
 /**
- * True when a Map that lives on has too many keys that were made to collide. Less exact than `collide`, and never made true by taking keys away: the node that put keys there
- * cannot keep others from deleting.
+ * Reports whether a long-lived Map has too many colliding keys. This is less exact than `collide`, but removing keys
+ * never makes it true. So a node that inserted colliding keys cannot prevent others from deleting.
  */
 export function isCrowded(keys: Iterable<unknown>): boolean {
   const alike = new Uint16Array(4_096);
@@ -89,6 +93,6 @@ function hashOfLong(upper: number, lower: number): number {
   sum = l + ((l << 6) >>> 0);
   h = (h + ((h << 6) | (l >>> 26)) + (sum > 0xffff_ffff ? 1 : 0)) >>> 0;
   l = sum >>> 0;
-  // hash ^= hash >>> 22, of which the lower half counts
+  // hash ^= hash >>> 22, of which only the lower half is needed
   return l ^ ((h << 10) | (l >>> 22));
 }

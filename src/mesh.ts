@@ -1,6 +1,6 @@
 /**
- * The composition root: `createMesh` validates the options once, builds the parts of the chosen mode in order, and
- * stops them in reverse. Everything it returns is an interface of `protocols/`.
+ * The composition root. `createMesh` validates the options once, builds the parts for the chosen mode in order, and
+ * stops them in reverse order. It exposes only the interfaces defined in `protocols/`.
  */
 import { type Clock, type Rng, realClock, realRng } from './clock.ts';
 import { assemble } from './composition/assemble.ts';
@@ -43,13 +43,14 @@ import { untilAborted } from './waiting.ts';
 
 export type { MeshEvents } from './composition/parts.ts';
 
-/** A node of a mesh, running from `createMesh` until `stop`. The process does not end by itself while it runs. */
+/** A node of a mesh. It runs from `createMesh` until `stop`, and keeps the process alive during that time. */
 export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDisposable {
   readonly id: NodeId;
   readonly registry: Registry<Custom>;
   readonly membership: Membership;
   /**
-   * Decides what must have one answer in the whole mesh: locks, elections, barriers, votes, auctions, shared numbers and maps, and your own state machines.
+   * Operations on which the whole mesh must agree: locks, elections, barriers, votes, auctions, shared counters and
+   * maps, and your own state machines.
    *
    * @example
    * await using lock = await mesh.coordination.lock('reports/today');
@@ -64,7 +65,7 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    */
   readonly agents: Agents;
   /**
-   * Multi-step jobs that continue in another process when theirs ends.
+   * Multi-step jobs that continue in another process if the process that runs them ends.
    *
    * @example
    * const release = mesh.workflows.define('release', async (flow, tag: string) => flow.step('build', () => build(tag)));
@@ -72,7 +73,7 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    */
   readonly workflows: Workflows;
   /**
-   * Keeps messages on disk until there is a link to the rest of the mesh, and then sends them.
+   * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
    *
    * @example
    * await mesh.outbox.cast('head-office', { sold: 3 });
@@ -86,7 +87,7 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    */
   readonly variables: Variables;
   /**
-   * Circuit breakers, rate limits and monitors, over the whole mesh or this node.
+   * Circuit breakers, rate limits and monitors, for the whole mesh or for this node only.
    *
    * @example
    * mesh.infrastructure.circuitBreaker({ agent: 'inference', failureThreshold: 5, fallbackAgents: ['backup'] });
@@ -101,41 +102,58 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    */
   ref<Api>(target: AgentId | Criteria): AgentRef<Api>;
   /**
-   * Sets limits for one agent of this process. With `concurrency: 1`, it handles one message at a time. May be called before the agent is
-   * registered; ends with its registration. Throws `INVALID_ARGUMENT`.
+   * Sets limits for one agent of this process. With `concurrency: 1`, the agent handles one message at a time. You may
+   * call this before the agent is registered. The limits are removed when its registration ends. Throws
+   * `INVALID_ARGUMENT`.
    */
   setAgentLimits(agent: AgentId, limits: AgentLimits): void;
   /** Returns a snapshot of this node. Its cost grows with the number of members and feeds. */
   status(): MeshStatus;
   /**
-   * Returns whether this node is alive and ready for work; if not, also why, and what to do. After the first call the node checks itself once a second, and the event `health` reports what it finds.
+   * Returns whether this node is alive and ready for work, with the reason and advice for each problem. After the first
+   * call, the node checks itself once a second and reports its findings through the `health` event.
    *
    * @example
    * app.get('/readyz', (_, response) => response.sendStatus(mesh.health().ready ? 200 : 503));
    */
   health(): NodeHealth;
-  /** Calls `listener` for each event of that type, until you call the returned function. Throws `INVALID_ARGUMENT` for an unknown type. */
+  /**
+   * Calls `listener` for each event of that type, until you call the returned function. Throws `INVALID_ARGUMENT` for
+   * an unknown type.
+   */
   on<K extends keyof MeshEvents>(type: K, listener: (event: MeshEvents[K]) => void): () => void;
   /**
-   * Moves the agents of `mesh.agents` from this node to others, with their state, as `stop` does. Calls wait during the move, and none is
-   * lost. Resolves when the agents are running there. An agent that no other node can run waits until one can.
+   * Moves the agents of `mesh.agents` and their state from this node to other nodes, as `stop` does. Calls wait during
+   * the move, and none is lost. Resolves when the agents are running on their new nodes. An agent that no other node
+   * can run waits until one can.
    */
   drain(): Promise<void>;
   /**
-   * Leaves the mesh: lets tasks and steps of workflows end (5 s at most), refuses new calls, lets running ones end (5 s at most), says goodbye, closes everything in the
-   * reverse order of its start. Idempotent; resolves when all is closed.
+   * Leaves the mesh. The node first waits up to 5 s for running tasks and workflow steps. It then rejects new calls,
+   * and waits up to 5 s for running calls. Finally it notifies the other members and closes its parts in reverse order.
+   *
+   * Idempotent. Resolves when everything is closed.
    */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a node: alone (`mode: 'local'`, the default), as a member of a mesh (`'cluster'`), or as a member that also works alone (`'hybrid'`).
+ * Starts a node: standalone (`mode: 'local'`, the default), as a member of a mesh (`'cluster'`), or as a member that
+ * also works offline (`'hybrid'`).
  *
- * Resolves when agents can be registered and called; in a cluster, when it has joined by one of the bootstrap peers, or
- * after `membership.joinTimeoutMs` without any (it keeps trying, and the event `joinFailed` reports each failure).
- * Throws `INVALID_OPTIONS` with every wrong field, `PORT_IN_USE`, `DATA_DIR_LOCKED`, `DATA_DIR_UNUSABLE`, `KEY_INVALID`;
- * and when the bootstrap peers all refuse this node, the reason: `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`,
- * `NOT_ALLOWED`, `IDENTITY_IN_USE`. Rejects with the reason of `signal` when that aborts first. After a failed start nothing is left of the node.
+ * Resolves when agents can be registered and called. In a cluster, that is when the node has joined through a bootstrap
+ * peer, or when `membership.joinTimeoutMs` has passed. After a timeout the node keeps trying, and the `joinFailed`
+ * event reports each failure.
+ *
+ * Rejects with:
+ * - `INVALID_OPTIONS`, which lists every invalid field.
+ * - `PORT_IN_USE`, `DATA_DIR_LOCKED`, `DATA_DIR_UNUSABLE` or `KEY_INVALID`.
+ * - `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`, `NOT_ALLOWED` or `IDENTITY_IN_USE`, if all bootstrap peers
+ *   reject this node.
+ * - `WRONG_VERSION`, if this version of Node.js is too old.
+ * - The reason of `signal`, if it aborts first.
+ *
+ * A failed start releases all resources of the node.
  *
  * @example
  * await using mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/127.0.0.1/tcp/4700'] });
@@ -148,7 +166,7 @@ export async function createMesh<Custom = Record<string, Value>>(
   return startNode(resolveOptions(options));
 }
 
-/** Where a node runs instead of on this machine, for simulations. */
+/** The environment in which a node runs. Simulations supply their own in place of the real machine. */
 export interface Ground {
   readonly clock: Clock;
   readonly rng: Rng;
@@ -157,7 +175,7 @@ export interface Ground {
   assemble<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>>;
 }
 
-/** Starts a node with options that `resolveOptions` gave. */
+/** Starts a node with options returned by `resolveOptions`. */
 export async function startNode<Custom>(options: ResolvedOptions<Custom>, ground?: Ground): Promise<Mesh<Custom>> {
   const mesh = new Node(options, ground);
   await mesh.start();
@@ -165,8 +183,8 @@ export async function startNode<Custom>(options: ResolvedOptions<Custom>, ground
 }
 
 /**
- * Keeps the process from ending until the returned function is called. Timers of `Clock` do not, and a mesh of one process has no socket:
- * a program that awaits a call, a lock or a change would end before the deadline.
+ * Keeps the process alive until the returned function is called. `Clock` timers do not do that, and a single-process
+ * mesh has no socket. Without this, a program that awaits a call, a lock or a change would exit early.
  */
 function holdProcess(): () => void {
   const timer = setInterval(() => undefined, 0x7fff_ffff);
@@ -199,7 +217,7 @@ class Node<Custom> implements Mesh<Custom> {
     this.#onError = this.#log.errorsOf('node');
     this.#events = new Emitter((error, type) => this.#onError(error, `listener of '${type}'`));
     this.#supervisor = new Supervisor(ground.clock, (part, error, failures) => {
-      // Told when it begins, and then ever more rarely.
+      // Log the first failure, and later ones exponentially less often.
       if (Number.isInteger(Math.log2(failures))) this.#onError(error, `${part}, failure ${failures}`);
     });
     this.#lifecycle = new Lifecycle((part, error) => this.#onError(error, `stopping ${part}`));
@@ -232,7 +250,7 @@ class Node<Custom> implements Mesh<Custom> {
         );
       signal?.throwIfAborted();
     } catch (error) {
-      await this.#lifecycle.stop(); // The data directory, say, must not stay locked.
+      await this.#lifecycle.stop(); // Releases resources such as the lock on the data directory.
       this.#log.stop();
       throw error;
     }
@@ -242,7 +260,7 @@ class Node<Custom> implements Mesh<Custom> {
     }
   }
 
-  /** Has other members decide in the place of this node. */
+  /** Hands this node's role as a validator over to other members. */
   async giveUpSeat(): Promise<void> {
     await this.#running.giveUpSeat?.();
   }
@@ -413,7 +431,7 @@ class Node<Custom> implements Mesh<Custom> {
     if (this.#failure !== undefined) return;
     this.#failure = error;
     this.#log.of('node').error(error.message, { code: error.code });
-    // Before the start has ended, `start` itself stops and throws; no other code may hold this node yet.
+    // During startup, `start` stops the node and throws the error itself. No other code has the node yet.
     if (this.#parts !== undefined) void this.stop();
   }
 
@@ -430,7 +448,7 @@ const thisMachine: Ground = {
   async assemble(assembly) {
     const { mode, signal } = assembly.options;
     if (mode === 'local') return assemble(assembly, localPlatform(assembly));
-    // Loaded only when wanted: a mesh of one process needs no libp2p.
+    // Loaded lazily, because a single-process mesh does not need libp2p.
     const { assembleOnSite } = await untilAborted(import('./composition/on-site.ts'), signal);
     return assembleOnSite(assembly, async (options) => {
       const node = new Node(options);

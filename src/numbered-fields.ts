@@ -1,6 +1,7 @@
 /**
- * Objects whose fields are named by numbers, as `{ 1023: null }`. The engine keeps such fields like those of an array, with room for 1,500 of them here: seven bytes
- * from a peer would take twelve thousand. Once an object had a field far beyond all others, it has room only for those that are there, until they are dense.
+ * Limits the memory of objects with numeric keys, such as `{ 1023: null }`. V8 stores such fields like array elements,
+ * and here allocates 1,500 slots: seven bytes from a peer would occupy twelve thousand. Once an object has had a very
+ * large index, V8 stores its elements sparsely until they become dense.
  */
 const lastArrayIndex = 2 ** 32 - 2;
 
@@ -9,7 +10,7 @@ export function isNumbered(name: string): boolean {
   return code >= 0x30 && code <= 0x39;
 }
 
-/** Makes an object without numbered fields take memory only for those that it gets. */
+/** Switches an object that has no numeric keys yet to sparse storage for them. */
 export function makeSparse(record: Record<string, unknown>): Record<string, unknown> {
   record[lastArrayIndex] = null;
   Reflect.deleteProperty(record, lastArrayIndex);
@@ -17,12 +18,13 @@ export function makeSparse(record: Record<string, unknown>): Record<string, unkn
 }
 
 /**
- * Makes an empty object that keeps its names to itself. Ordinary ones share them with all others that get the same names in the same order: for many that
- * differ, this takes the engine two to three times as long, and more memory than the objects.
+ * Creates an empty object in V8's dictionary mode. Ordinary objects share a hidden class with all objects that have the
+ * same keys in the same order. With many distinct keys, that is two to three times slower and takes more memory than
+ * the objects themselves.
  */
 export function emptyDictionary<T>(): Record<string, T> {
   const record = { first: null, second: null };
-  // An object that lost a field other than its last shares no more.
+  // Deleting a field other than the last one switches an object to dictionary mode.
   Reflect.deleteProperty(record, 'first');
   Reflect.deleteProperty(record, 'second');
   return record as unknown as Record<string, T>;
@@ -30,7 +32,7 @@ export function emptyDictionary<T>(): Record<string, T> {
 
 /** Copies the own fields of an object. */
 export function copyFields(value: object): Record<string, unknown> {
-  // Numbered fields come first, whatever the order in which they were made.
+  // Numeric keys are always enumerated first, so checking the first key is enough.
   for (const name in value) return isNumbered(name) ? copyNumbered(value) : { ...value };
   return {};
 }

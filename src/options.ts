@@ -1,6 +1,6 @@
 /**
- * The options of `createMesh`: plain data, validated once, defaults in one place. What is validated here
- * is taken for granted everywhere else.
+ * The options of `createMesh`. They are validated once, here, and all defaults are in this file. Other code assumes
+ * that they are valid.
  */
 import { multiaddr } from '@multiformats/multiaddr';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
@@ -15,168 +15,223 @@ import { printable } from './printable.ts';
 import type { Value } from './value.ts';
 
 /**
- * What `createMesh` takes. Everything has a default: `createMesh()` is a mesh of one process.
+ * The options of `createMesh`. All are optional: `createMesh()` starts a single-process mesh.
  *
  * @example
  * const mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/10.0.0.1/tcp/4700'], dataDir: './node' });
  */
 export interface MeshOptions<Custom = Record<string, Value>> {
   /**
-   * `local`: one process, no network. `cluster`: a member of a mesh. `hybrid`: a member that also works alone, such as a robot, a shop or a laptop: it starts at once, decides itself what belongs
-   * to its zone (`scope: 'zone'`), and joins the others whenever it reaches them. Nothing else in the application changes. Default `local`.
+   * How the node runs. Application code is the same in all modes. Default `local`.
+   * - `local`: one process, no network.
+   * - `cluster`: a member of a mesh.
+   * - `hybrid`: a member that also works offline, such as a robot, a shop or a laptop. It starts immediately and
+   *   coordinates its own zone (`scope: 'zone'`) locally. It joins the other members whenever they are reachable.
    */
   readonly mode?: 'local' | 'cluster' | 'hybrid';
-  /** Meshes of different names never merge. 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Default `default`. */
+  /**
+   * The name of the mesh. Meshes with different names never merge. 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Default
+   * `default`.
+   */
   readonly mesh?: string;
   /**
-   * The name of this node in errors, logs and commands. 1 to 64 characters of `a-z A-Z 0-9 . _ -`; need not be unique, and nothing but people reads it. Default: the short name
-   * of the host and a number, `laptop-2`; with a data directory the same at each start.
+   * The name of this node in errors, logs and commands: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. It is only for
+   * display and need not be unique. Default: the short host name and a number, such as `laptop-2`. With a data
+   * directory, the default is the same at each start.
    */
   readonly name?: string;
-  /** Where this node is, e.g. `eu-west-1a`; agents inherit it. Default `default`; in `hybrid` mode the name of the host. */
+  /**
+   * The location of this node, such as `eu-west-1a`. Its agents inherit it. Default `default`, or the host name in
+   * `hybrid` mode.
+   */
   readonly zone?: string;
   /**
-   * Which agents, variables and limits of others this node keeps a copy of. `all`: everybody's. `zone`: those of its zone, and what it asks for, so that a large mesh costs a small
-   * device nothing; needs `mode: 'hybrid'`. See "A small device in a large mesh" in docs/offline.md for what it cannot do. Default `all`.
+   * Which agents, variables and limits of other nodes this node replicates. Default `all`.
+   * - `all`: those of every node.
+   * - `zone`: only those of its own zone, and those that it requests. This lets a small device join a large mesh. It
+   *   needs `mode: 'hybrid'`. For its limitations, see "A small device in a large mesh" in docs/offline.md.
    */
   readonly replicate?: 'all' | 'zone';
-  /** What this node is for; shown to all members. Default none. */
+  /** Labels that describe the purpose of this node. All members can see them. Default none. */
   readonly roles?: readonly string[];
-  /** Free resources of this node by name, shown to all members, e.g. `{ cpu: 8, memoryMB: 4096 }`. Default none. */
+  /** The free resources of this node, such as `{ cpu: 8, memoryMB: 4096 }`. All members can see them. Default none. */
   readonly capacity?: Readonly<Record<string, number>>;
   /**
-   * Keeps `capacity.cpu` (free share of this machine's processors, 0 to 1) and `capacity.memoryMB` (free memory) of this node fresh by measurement: announced when they have
-   * changed by a tenth, at most every 5 s. Default false.
+   * Measures `capacity.cpu` (the idle fraction of this machine's processors, 0 to 1) and `capacity.memoryMB` (free
+   * memory) continuously. The node publishes them when they change by a tenth, at most every 5 s. Default false.
    */
   readonly measureCapacity?: boolean;
   /**
-   * Directory for the node key (0600) and epoch; created when missing, locked while the mesh runs.
-   * Default: a directory that `discover` chooses. With `discover: false` and no `dataDir`, the node has a new identity at each start.
+   * The directory for the node's key (mode 0600) and epoch. It is created if missing, and locked while the node runs.
+   * Default: a directory that `discover` chooses. With `discover: false` and no `dataDir`, the node has a new identity
+   * at each start.
    */
   readonly dataDir?: string;
   /**
-   * Multiaddrs to listen on. Default `['/ip4/127.0.0.1/tcp/0']`: a free port on loopback, reachable from
-   * this machine only, so that nothing is exposed by accident. `['/ip4/0.0.0.0/tcp/4700']` for a network. An address that ends in `/ws` takes WebSockets.
+   * Multiaddrs to listen on. Use `['/ip4/0.0.0.0/tcp/4700']` to accept connections from a network. An address that ends
+   * in `/ws` accepts WebSockets. Default `['/ip4/127.0.0.1/tcp/0']`: a free port on loopback, so that nothing is
+   * exposed by accident.
    */
   readonly listen?: readonly string[];
-  /** Multiaddrs to tell others instead of the ones listened on, e.g. behind a NAT. */
+  /** Multiaddrs to advertise in place of the listen addresses, for example behind a NAT. */
   readonly announce?: readonly string[];
   /**
-   * Relays connections to members that cannot be dialled: those behind a NAT or in a browser. The two ends encrypt them, so this node cannot read them.
-   * Default true.
+   * Relays connections to members that cannot be dialled, such as those behind a NAT or in a browser. Relayed
+   * connections are encrypted end to end, so this node cannot read them. Default true.
    */
   readonly relay?: boolean;
-  /** Multiaddrs of members through which to join; any one is enough. Unreachable ones are tried again for as long as the mesh runs. */
+  /**
+   * Multiaddrs of members through which to join. One reachable member is enough. Unreachable addresses are retried for
+   * as long as the node runs.
+   */
   readonly bootstrap?: readonly string[];
   /**
-   * Finds the mesh on this machine. Nodes with the same user and `mesh`, and without `bootstrap`, join each other. They keep their
-   * identities in the user's state directory (`QUORATE_STATE_DIR`) unless `dataDir` is set. One of them is a validator, whose log outlives
-   * them all. Default true. If false, the node joins only through `bootstrap`, does not become a validator automatically, and stores
-   * nothing unless it has a `dataDir`.
+   * Finds the other nodes of the mesh on this machine. Nodes with the same user and `mesh`, and without `bootstrap`,
+   * join each other. They keep their identities in the user's state directory (`QUORATE_STATE_DIR`) unless `dataDir` is
+   * set. One of them runs a validator, whose log persists after they all stop. Default true.
+   *
+   * If false, the node joins only through `bootstrap` and does not become a validator automatically. It stores nothing
+   * unless it has a `dataDir`.
    */
   readonly discover?: boolean;
   /** Pre-shared key, 64 hex digits (`quorate keygen --network`). Only nodes with the same key can connect. */
   readonly networkKey?: string;
-  /** Node ids that may be members; others are refused. Default: anyone who can connect. */
+  /** The ids of the nodes that may be members. Other nodes are rejected. Default: any node that can connect. */
   readonly allow?: readonly NodeId[];
-  /** Checks the `custom` metadata of every agent registered here (any Standard Schema: valibot, zod, arktype …). */
+  /**
+   * Validates the `custom` metadata of every agent registered on this node. Accepts any Standard Schema, such as one
+   * from valibot, zod or arktype.
+   */
   readonly metadata?: StandardSchemaV1<unknown, Custom>;
   readonly calls?: {
     /**
-     * The deadline of a call in milliseconds, if neither the call nor the agent sets one. Default 60,000, which suits language models. Calls
-     * to a dead node still fail within seconds.
+     * The timeout of a call in milliseconds, if neither the call nor the agent sets one. Default 60,000, which suits
+     * language models. Calls to a dead node still fail within seconds.
      */
     readonly timeoutMs?: number;
-    /** Share of calls that may be retries. Default 0.1: enough for a lost node, too little for a retry storm. */
+    /** The fraction of calls that may be retries. Default 0.1, which covers a lost node but prevents retry storms. */
     readonly retryBudget?: number;
-    /** Handlers of one agent running at once. Default 64. */
+    /** Maximum number of calls that one agent handles concurrently. Default 64. */
     readonly concurrency?: number;
-    /** Calls waiting for one agent; one more is refused. Default 1,024. */
+    /** Maximum number of calls queued for one agent. Further calls are rejected. Default 1,024. */
     readonly mailboxSize?: number;
-    /** Largest message or reply, encoded, bytes. Default 4 MiB. */
+    /** Maximum encoded size of a message or reply, in bytes. Default 4 MiB. */
     readonly maxMessageBytes?: number;
   };
   readonly membership?: {
-    /** How many members may lie about others; `liars + 1` observers must agree that one is unreachable. Default 1. */
+    /**
+     * How many members may falsely report others as unreachable. A member counts as unreachable only when `liars + 1`
+     * observers agree. Default 1.
+     */
     readonly liars?: number;
-    /** From `unreachable` to `removed`, milliseconds. Default 30,000, which is longer than most restarts. */
+    /**
+     * How long a member stays `unreachable` before it is `removed`, in milliseconds. Default 30,000, which is longer
+     * than most restarts.
+     */
     readonly removeAfterMs?: number;
-    /** How long `createMesh` waits for the first bootstrap peer before it goes on alone, milliseconds. Default 10,000; in `hybrid` mode 0. */
+    /**
+     * How long `createMesh` waits for a bootstrap peer before it continues alone, in milliseconds. Default 10,000, or 0
+     * in `hybrid` mode.
+     */
     readonly joinTimeoutMs?: number;
   };
   readonly registry?: {
-    /** Agents one node may have. Default 10,000. */
+    /** Maximum number of agents per node. Default 10,000. */
     readonly maxAgentsPerNode?: number;
-    /** Nodes that this one knows at a time, itself included. Those that are gone make room for newcomers; the same on all nodes. Default 1,024. */
+    /**
+     * Maximum number of nodes that this node tracks, including itself. Departed nodes are evicted to make room for new
+     * ones. Use the same value on all nodes. Default 1,024.
+     */
     readonly maxNodes?: number;
   };
   readonly coordination?: CoordinationOptions;
-  /** Receives warnings and errors that no event reports. Default: nothing below `warn`, `warn` and `error` to stderr. */
+  /** Receives the warnings and errors that no event reports. Default: writes `warn` and `error` messages to stderr. */
   readonly logger?: Logger;
   /**
-   * What is logged, for all parts of the node or for each: `{ membership: 'debug', rest: 'warn' }`. Default: all that `logger` takes. `part` of the data says which part it was.
+   * The minimum level to log, for the whole node or per part: `{ membership: 'debug', rest: 'warn' }`. The `part` field
+   * in the data of each message names its source. Default: `logger` receives all levels.
    */
   readonly logLevel?: LogLevels;
   /**
-   * Where traces and metrics go: pass the `api` of `import * as api from '@opentelemetry/api'`. Default: this process's copy, if it started
-   * an OpenTelemetry SDK before the mesh. `false` turns telemetry off.
+   * Where traces and metrics go. Pass the `api` of `import * as api from '@opentelemetry/api'`, or `false` to turn
+   * telemetry off. Default: this process's copy of that package, if an OpenTelemetry SDK was started before the mesh.
    */
   readonly telemetry?: OpenTelemetryApi | false;
   /**
-   * Cancels the start: `createMesh` rejects with the signal's reason, and nothing of the node is left. Has no effect on a mesh that has started; `stop` ends that.
+   * Cancels the start: `createMesh` rejects with the signal's reason and releases all resources. It has no effect once
+   * the mesh has started. Use `stop` then.
    */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Says which nodes decide about locks, elections, votes and exclusive names. By default each machine offers a validator (`promoteUpTo`), and the other nodes ask these.
+ * Configures the validators: the nodes that decide on locks, elections, votes and exclusive names. By default each
+ * machine offers one validator (see `promoteUpTo`), and the other nodes send their requests to the validators.
  */
 export interface CoordinationOptions {
   /**
-   * Founds the group of this mesh: the node ids of its first validators, the same list at each of them (`ensureNodeKey` gives the id of a data directory).
-   * `'self'` stands for this node. On a node that is not among them it pins the founders, so that no peer can name others.
+   * The node ids of the initial validators, which found the group of this mesh. Give the same list to each of them.
+   * `'self'` stands for this node, and `ensureNodeKey` returns the id for a data directory.
+   *
+   * On a node that is not in the list, this option pins the founders, so that a peer cannot substitute others.
    */
   readonly validators?: readonly (NodeId | 'self')[];
   /**
-   * How many validators may lie; at least 3f + 1 are needed. 0 means that they may only crash, and a majority decides (what others call Raft).
-   * Default: as many as the group can tolerate, ⌊(n − 1) / 3⌋.
+   * How many malicious validators the group tolerates. The group needs at least 3f + 1 validators. With 0, it tolerates
+   * only crashes and a majority decides, as in Raft. Default: the maximum for the group's size, ⌊(n − 1) / 3⌋.
    */
   readonly f?: number;
-  /** The only group to accept from peers: its id, 64 hex digits (`quorate validators`). Default: the one the peers name. */
+  /**
+   * The id of the only validator group to accept from peers: 64 hex digits (see `quorate validators`). Default: the
+   * group that the peers report.
+   */
   readonly group?: string;
   /**
-   * Whether a validator here keeps what it promised on disk, synced before it is sent. Default true, which needs a directory: `dataDir`, or the one that `discover` chooses. False: only in memory; a restarted process must
-   * not come back as the same validator, and is refused as one.
+   * Whether a validator on this node syncs its votes to disk before it sends them. Default true, which needs a
+   * directory: `dataDir`, or the one that `discover` chooses.
+   *
+   * If false, the votes are kept only in memory. A restarted process is then rejected if it returns as the same
+   * validator.
    */
   readonly durable?: boolean;
-  /** The default deadline of an operation, in milliseconds. Default 10,000. */
+  /** The default timeout of an operation, in milliseconds. Default 10,000. */
   readonly timeoutMs?: number;
   /**
-   * `'vote'`: each validator's operator votes for a change of validators (`coordination.validators.add`). `'trust'`: this validator agrees to every change that another one has voted for. Use it only where one owner runs all validators. Default `'vote'`; `'trust'` if the validators are chosen automatically.
+   * How this validator approves changes to the set of validators. Default `'vote'`, or `'trust'` if the validators are
+   * chosen automatically.
+   * - `'vote'`: the operator of each validator votes for the change (`coordination.validators.add`).
+   * - `'trust'`: this validator approves every change that another validator has voted for. Use it only if one owner
+   *   runs all validators.
    */
   readonly changes?: 'vote' | 'trust';
   /**
-   * Members with the role `validator` that have run for a while become validators automatically, up to this number, and replace validators
-   * that are gone for good. Needs `changes: 'trust'` on all validators, and members that trust each other. Default: 0 (off) if you name the
-   * validators; otherwise 4, one per machine. With 1, only the machine that founded the mesh decides.
+   * The number of validators up to which members are promoted automatically. Candidates are members with the role
+   * `validator` that have run for a while. They also replace validators that are permanently gone. Needs
+   * `changes: 'trust'` on all validators, and members that trust each other.
+   *
+   * Default: 0 (off) if you list the validators, and otherwise 4, one per machine. With 1, only the machine that
+   * founded the mesh decides.
    */
   readonly promoteUpTo?: number;
   /**
-   * In `hybrid` mode, where a zone has several devices: the node ids of its validators, the same list at each of them. A majority decides. `'self'` stands for this node. Default: the first
-   * device of the zone decides, and shares that with up to two other long-running devices.
+   * The node ids of the zone's validators, for a zone with several devices in `hybrid` mode. Give the same list to each
+   * of them. A majority decides. `'self'` stands for this node. Default: the zone's first device is its validator, and
+   * up to two other long-running devices are added.
    */
   readonly zoneValidators?: readonly (NodeId | 'self')[];
-  /** The state machines of the application; the same on every validator (`defineStateMachine`). Default none. */
+  /**
+   * The application's state machines (see `defineStateMachine`). Give the same list to every validator. Default none.
+   */
   readonly machines?: readonly DefinedStateMachine[];
 }
 
-/** What `defineStateMachine` gives, as far as the options care. */
+/** The fields of a `defineStateMachine` result that the options need. */
 export interface DefinedStateMachine {
   readonly name: string;
   readonly version: number;
 }
 
-/** The package `@opentelemetry/api`, in version 1. */
+/** The module `@opentelemetry/api`, version 1. */
 export interface OpenTelemetryApi {
   readonly trace: object;
   readonly metrics: object;
@@ -187,7 +242,7 @@ export interface OpenTelemetryApi {
 export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly mode: 'local' | 'cluster' | 'hybrid';
   readonly mesh: string;
-  /** Undefined: `defaultNodeName` makes one when the id is known. */
+  /** If undefined, `defaultNodeName` provides a name once the id is known. */
   readonly name: string | undefined;
   readonly zone: string;
   readonly replicate: 'all' | 'zone';
@@ -227,20 +282,20 @@ export interface ResolvedCoordination {
 
 const silent = (): void => undefined;
 const toStderr = (level: string) => (message: string, data?: Readonly<Record<string, unknown>>) => {
-  // A process must outlive the reader of its log: without a listener, a closed pipe would end it.
+  // Without an error listener, a closed stderr pipe would end the process.
   if (!process.stderr.listeners('error').includes(silent)) process.stderr.on('error', silent);
   const { part, ...rest } = data ?? {};
   const who = part === undefined || part === 'node' ? 'quorate' : `quorate ${part}`;
   const more = Object.values(rest).every((value) => value === undefined) ? '' : ` ${JSON.stringify(rest, legible)}`;
   process.stderr.write(`${who} ${level}: ${printable(message)}${more}\n`);
 };
-/** What JSON would show as `{}`, or refuse. */
+/** Converts values that JSON would print as `{}` (errors) or throw on (bigints). */
 const legible = (_key: string, value: unknown): unknown =>
   value instanceof Error ? value.message : typeof value === 'bigint' ? String(value) : value;
 export const defaultLogger: Logger = { debug: silent, info: silent, warn: toStderr('warn'), error: toStderr('error') };
 const fullLogger: Logger = { ...defaultLogger, debug: toStderr('debug'), info: toStderr('info') };
 
-/** A logger may fail, from where that would end the process. */
+/** Wraps a logger so that its errors cannot end the process. */
 function unfailing(logger: Logger): Logger {
   const guarded =
     (level: keyof Logger): Logger['debug'] =>
@@ -255,7 +310,7 @@ function isMultiaddr(text: string): boolean {
   try {
     return multiaddr(text).getComponents().length > 0;
   } catch {
-    return false; // The parser throws for text that is not a valid multiaddr, and that is the answer here.
+    return false; // The parser throws for text that is not a valid multiaddr.
   }
 }
 
@@ -406,7 +461,7 @@ const schema = v.object({
   signal: v.optional(v.instance(AbortSignal, 'must be an AbortSignal')),
 });
 
-/** Options that have no effect in a mesh of one process. A caller who gives one expects other nodes. */
+/** Options that have no effect in a single-process mesh. They are rejected there, because the caller expects peers. */
 const ofClusters = [
   ...['dataDir', 'listen', 'announce', 'relay', 'bootstrap', 'networkKey', 'allow', 'membership', 'registry.maxNodes'],
   ...['validators', 'f', 'group', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(
@@ -414,7 +469,10 @@ const ofClusters = [
   ),
 ];
 
-/** Throws one `INVALID_OPTIONS` whose `data.fields` maps every wrong field to what is wrong with it. */
+/**
+ * Validates the options and applies the defaults. Throws one `INVALID_OPTIONS` error whose `data.fields` maps every
+ * invalid field to its problem.
+ */
 export function resolveOptions<Custom>(options: MeshOptions<Custom>): ResolvedOptions<Custom> {
   const parsed = v.safeParse(schema, options, { message: problemOf });
   const fields = { ...problemsIn(parsed.issues), ...unknownIn(options, schema.entries, 'createMesh') };

@@ -1,24 +1,35 @@
 /**
- * Patterns of paths, and whether two of them have a path in common. Names such as `port:3000` are paths of one segment.
+ * Parses path patterns and tests whether two of them can match the same path. A name such as `port:3000` is a path of
+ * one segment.
  *
- * `*` stands for any characters of a segment, `?` for one, `**` as a whole segment for any number of segments, also none, and `{a,b}` for `a` or `b`. A path without
- * wildcards, or with a slash at its end, stands for all that is in it, too. Nothing else is special: brackets and braces without a comma are in names of real files.
+ * - `*` matches any characters within a segment, and `?` matches one character.
+ * - `**` as a whole segment matches zero or more segments.
+ * - `{a,b}` matches `a` or `b`.
+ * - A path without wildcards, or with a trailing slash, also matches everything below it.
+ *
+ * Nothing else is special, because real file names contain brackets, and braces without a comma.
  */
 
-/** Patterns of one call, once braces are replaced by what they stand for. */
+/** Maximum number of patterns in one call, after brace expansion. */
 export const maxPatterns = 64;
 
 /** A pattern without braces. */
 export interface Pattern {
   readonly segments: readonly string[];
-  /** The segments before the first wildcard, each with a slash: only patterns that begin alike have a path in common. */
+  /**
+   * The segments before the first wildcard, each followed by a slash. Two patterns can overlap only if one head is a
+   * prefix of the other.
+   */
   readonly head: string;
   readonly isPath: boolean;
-  /** What it costs to compare it with others, at most: above the length of what follows its head. */
+  /** An upper bound on the cost of comparing this pattern. It grows with the length of the part after the head. */
   readonly size: number;
 }
 
-/** Returns undefined where there are more than `most` patterns, or one has no segment or leads out of its folder (`..`). */
+/**
+ * Expands braces and parses the patterns. Returns undefined if there are more than `most` patterns, or if one is empty
+ * or contains a `..` segment.
+ */
 export function parsePatterns(texts: readonly string[], most = maxPatterns): readonly Pattern[] | undefined {
   const open = [...texts];
   const patterns: Pattern[] = [];
@@ -33,7 +44,7 @@ export function parsePatterns(texts: readonly string[], most = maxPatterns): rea
   return patterns;
 }
 
-/** True when some path fits a pattern of each list. */
+/** Reports whether some path matches a pattern in each list. */
 export const overlap = (some: readonly Pattern[], others: readonly Pattern[]): boolean =>
   some.some((one) => others.some((other) => haveCommonPath(one, other)));
 
@@ -55,8 +66,11 @@ function haveCommonText(one: string, other: string): boolean {
 type Meets = (one: string, other: string) => boolean;
 
 /**
- * True when some sequence fits both lists, in which `any` stands for any number of items, and `meets` tells whether some item fits two others. Where both lists have an
- * `any`, only what comes before the first and after the last one of either counts: all between fits into one sequence, one after the other.
+ * Reports whether some sequence matches both lists. `any` matches any number of items, and `meets` reports whether two
+ * items can match the same item.
+ *
+ * If both lists contain `any`, only their fixed prefixes and suffixes matter. The middle parts can always be
+ * concatenated into one sequence that matches both.
  */
 function haveCommon(one: readonly string[], other: readonly string[], any: string, meets: Meets): boolean {
   const shorter = Math.min(one.length, other.length);
@@ -74,7 +88,10 @@ function haveCommon(one: readonly string[], other: readonly string[], any: strin
   return others.includes(any) || isIn(others, some, any, meets);
 }
 
-/** True when a list without `any` fits a pattern that has one at both ends, or the list is empty. The first place for each run of items leaves most room for the next. */
+/**
+ * Reports whether a list without `any` matches a pattern. Either the pattern begins and ends with `any`, or the list is
+ * empty. Each run of items is matched at its earliest position, which leaves the most room for the next.
+ */
 function isIn(list: readonly string[], pattern: readonly string[], any: string, meets: Meets): boolean {
   let from = 0;
   for (let at = 0; at < pattern.length; at++) {
@@ -103,7 +120,7 @@ function parsePattern(text: string): Pattern | undefined {
   return { segments, head, isPath, size: isPath ? 1 : 1 + segments.slice(wild).join('/').length };
 }
 
-/** Returns the text once for each choice of its first braces that have one; none if it has no such braces. */
+/** Expands the first brace group that has alternatives. Returns an empty list if there is none. */
 function alternativesOf(text: string): string[] {
   const open: number[][] = [];
   for (let at = 0; at < text.length; at++) {

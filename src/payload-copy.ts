@@ -1,14 +1,15 @@
 /**
- * What a receiver in the same process gets: what it would get had the message travelled, so that neither side can change what the other has.
+ * Copies a message for a receiver in the same process. The copy equals what the network would deliver, and neither side
+ * can modify the other's value.
  *
- * It costs about as much as making the object did. Two things are let pass that could not travel, since looking for them costs more than the copy: text with half a surrogate pair, and
- * fields named `__proto__`.
+ * Copying costs about as much as building the object. It allows two things that the network codec rejects, because
+ * detecting them would cost more than the copy: lone surrogates in text, and fields named `__proto__`.
  */
 import { copyFields as copyOwnFields } from './numbered-fields.ts';
 import { fieldsOf, refuseColliding, tooDeep, unsupported } from './payload-writer.ts';
 import { maxDepth } from './value.ts';
 
-/** Throws `UNSUPPORTED_VALUE`. */
+/** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`. */
 export function copyPayload(value: unknown): unknown {
   return copy(value, 1);
 }

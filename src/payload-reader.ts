@@ -1,46 +1,48 @@
 /**
- * Reads what `PayloadWriter` writes, from peers that may be hostile. Total: any bytes give a value or throw `MalformedFrame`, which the boundary
- * catches. Time and memory are linear in the length of the frame whatever it holds: declared lengths are checked against what is there before
- * anything is allocated, nesting is capped, and maps whose keys collide are refused (`map-keys.ts`).
+ * Decodes the output of `PayloadWriter`, received from peers that may be malicious. Any input either yields a value or
+ * throws `MalformedFrame`, which the boundary catches.
  *
- * What is read is exact: text that is not UTF-8 and a key that comes twice are refused rather than mended, so that no two readers take one encoding for
- * different values.
+ * Time and memory are linear in the length of the frame. Declared lengths are checked before allocating, nesting is
+ * limited, and maps with colliding keys are rejected (`map-keys.ts`).
+ *
+ * Invalid UTF-8 and duplicate keys are rejected rather than repaired, so that all readers decode the same bytes to the
+ * same value.
  */
 import { isUtf8 } from 'node:buffer';
 import { collide } from './map-keys.ts';
 import { emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
 import { maxDepth, type Value } from './value.ts';
 
-/** The bytes are not what the protocol allows; the channel they came on is to be aborted. */
+/** The bytes violate the protocol. The channel on which they arrived must be aborted. */
 export class MalformedFrame extends Error {
   override readonly name = 'MalformedFrame';
 }
 
-/** Arrays, maps, strings and so on in one message; a 4 MiB message of ordinary records has fewer. */
+/** Maximum number of values (arrays, maps, strings and so on) per message. 4 MiB of ordinary records have fewer. */
 export const maxItems = 500_000;
-/** A byte string of fewer bytes counts for several items: it is an object all the same, and takes as long to make as many numbers. */
+/** A byte string shorter than `below` counts as `items` items, because allocating it is much slower than a number. */
 export const shortBytes = { below: 16, items: 4 } as const;
 
-/** What they take in memory beside their content, measured with V8. Bytes. */
+/** Memory overhead per value in bytes, measured with V8. */
 const sizeOf = { item: 24, record: 40, map: 170, bytes: 210 } as const;
 
 const shortKey = 32;
 const keyCacheSize = 1024;
-/** Field names that are new in one message, beyond which its objects are made so that they share nothing. */
+/** After this many new field names in one message, its objects are created in dictionary mode (`emptyDictionary`). */
 const manyNames = 1_000;
-/** What stands for bytes that are not UTF-8, unless it was written itself. */
+/** The replacement character. Decoding produces it for invalid UTF-8, but valid text may also contain it. */
 const replacement = '\ufffd';
 
 /**
- * Field names, agent ids and methods repeat in message after message. A small direct-mapped cache spares
- * making and interning the string anew; it holds at most 1,024 strings of 32 bytes.
+ * A small direct-mapped cache of field names, agent ids and methods, which repeat across messages. It avoids creating
+ * and interning the same string again. It holds at most 1,024 strings of up to 32 bytes.
  */
 class KeyCache {
   readonly #keys = new Array<string>(keyCacheSize).fill('');
-  /** Names of the message being read that were not here, up to `manyNames`. */
+  /** The names in the current message that missed the cache, up to `manyNames`. */
   readonly #fresh = new Set<string>();
 
-  /** A message begins. */
+  /** Resets the per-message state. */
   begin(): void {
     if (this.#fresh.size > 0) this.#fresh.clear();
   }
@@ -53,7 +55,7 @@ class KeyCache {
     if (!this.areMany && !isNumbered(name)) this.#fresh.add(name);
   }
 
-  /** Undefined for text that is not ASCII. */
+  /** Returns the string at that position, or undefined if it is not ASCII. */
   read(bytes: Buffer, at: number, length: number): string | undefined {
     let hash = length;
     for (let index = 0; index < length; index++) {
@@ -86,14 +88,14 @@ export class PayloadReader {
   #heavyBytes = 0;
   #trusted = false;
 
-  /** Begins with a frame; the reader is used for one frame at a time. `trusted`: its maps may have keys that collide. */
+  /** Starts reading a frame. A reader handles one frame at a time. If `trusted`, maps may have colliding keys. */
   begin(frame: Uint8Array, items: number = maxItems, trusted = false): void {
     this.#trusted = trusted;
     names.begin();
     this.#bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength);
     this.#at = 0;
     this.#end = frame.byteLength;
-    // Each takes a byte at least, or counts for several.
+    // Each item takes at least one byte, and counts as at most `shortBytes.items` items.
     this.#items = Math.min(items, shortBytes.items * frame.byteLength);
     this.#mostItems = this.#items;
     this.#heavyBytes = 0;
@@ -103,7 +105,7 @@ export class PayloadReader {
     return this.#end - this.#at;
   }
 
-  /** About what the frame read has become in memory. A byte can ask for a byte string, which is an object of two hundred. */
+  /** The estimated memory of the decoded frame. One input byte can produce a byte string of about 200 bytes. */
   get memoryBytes(): number {
     return this.#end + (this.#mostItems - this.#items) * sizeOf.item + this.#heavyBytes;
   }
@@ -146,14 +148,14 @@ export class PayloadReader {
     return high * 0x1_0000_0000 + low;
   }
 
-  /** UTF-8 with a two-byte length, at most `limit` bytes. */
+  /** Reads UTF-8 text of at most `limit` bytes, with a two-byte length prefix. */
   text(limit: number): string {
     const length = this.u16();
     if (length > limit) throw new MalformedFrame(`A name has ${length} bytes; ${limit} are allowed.`);
     return this.#name(length);
   }
 
-  /** Text that repeats from message to message. */
+  /** Reads text that is likely to repeat across messages. */
   #name(length: number): string {
     this.#need(length);
     const known = length <= shortKey ? names.read(this.#bytes, this.#at, length) : undefined;
@@ -176,7 +178,7 @@ export class PayloadReader {
     return text;
   }
 
-  /** The one CBOR item that fills the rest of the frame. */
+  /** Reads one CBOR item, which must fill the rest of the frame. */
   value(): Value {
     const value = this.#item(0);
     if (this.#at !== this.#end) throw new MalformedFrame('There are bytes after the payload.');
@@ -207,7 +209,7 @@ export class PayloadReader {
         this.#heavyBytes += sizeOf.bytes;
         if (bytes.length < shortBytes.below) {
           this.#items -= shortBytes.items - 1;
-          // It takes no more for counting as several.
+          // The extra items count toward the item limit, but not toward the memory estimate.
           this.#heavyBytes -= sizeOf.item * (shortBytes.items - 1);
         }
         return bytes;
@@ -230,7 +232,7 @@ export class PayloadReader {
     this.#need(length);
     const at = this.#at;
     this.#at = at + length;
-    // A copy, so that a kept field does not keep the whole frame, and a writer does not change it.
+    // Copy the bytes, so that the field does not retain the whole frame or change when the buffer is reused.
     return new Uint8Array(this.#bytes.subarray(at, at + length));
   }
 
@@ -272,7 +274,7 @@ export class PayloadReader {
       const key = this.#name(this.#argument(initial & 31));
       if (key === '__proto__') throw new MalformedFrame('A field is named __proto__.');
       if (isNumbered(key)) {
-        // The first of them; it may come after others.
+        // The first numeric key may follow non-numeric keys.
         if (!numbered) makeSparse(record);
         numbered = true;
       } else if (index === 0 && names.areMany) record = emptyDictionary();
@@ -350,7 +352,7 @@ export class PayloadReader {
 
 const tooMany = (): MalformedFrame => new MalformedFrame(`A message has more than ${maxItems} items.`);
 
-/** IEEE 754 binary16, which small fractions are written in. */
+/** Decodes an IEEE 754 binary16 number. */
 function halfFloat(bits: number): number {
   const exponent = (bits >> 10) & 0x1f;
   const fraction = bits & 0x3ff;
@@ -361,8 +363,8 @@ function halfFloat(bits: number): number {
 }
 
 /**
- * Tag 1 holds seconds as a double. Times 1,000 that is not always the millisecond it came from, so the one
- * is taken whose seconds are exactly these. It matters for years far from ours, which may travel as well.
+ * Converts tag 1 (seconds as a double) to a Date. Multiplying by 1,000 can be off by one millisecond for dates in the
+ * far past or future. So this picks the millisecond that converts back to exactly these seconds.
  */
 function dateOfSeconds(seconds: number): Date {
   const near = Math.round(seconds * 1000);

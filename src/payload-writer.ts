@@ -1,18 +1,18 @@
 /**
- * Writes values as CBOR (RFC 8949), and the fixed-width fields of frames before them, into one buffer that is used again and again.
+ * Encodes values as CBOR (RFC 8949), preceded by the fixed-width fields of a frame, into a reusable buffer.
  *
- * Every value has one encoding, but for the order of keys: that of the object, which costs nothing, or sorted (section 4.2.1), so that equal values
- * give equal bytes. Date is tag 1, bigint tags 2 and 3, Map tag 259. `PayloadReader` gives back exactly what is written here; what would come
- * back as something else is refused.
+ * Every value has one encoding, except for the order of keys. Keys are either in insertion order, which is faster, or
+ * sorted (section 4.2.1), so that equal values give equal bytes. Date is tag 1, bigint tags 2 and 3, Map tag 259.
+ * Values that `PayloadReader` would not restore exactly are rejected.
  */
 import { QuorateError } from './errors.ts';
 import { collide } from './map-keys.ts';
 import { maxItems, shortBytes } from './payload-reader.ts';
 import { maxDepth } from './value.ts';
 
-/** A buffer that grew beyond this for one large message is let go afterwards. */
+/** A buffer that grew beyond this size for one large message is released afterwards. */
 const keptBytes = 256 * 1024;
-/** Up to here a loop over the characters is faster than a call into the runtime. */
+/** Up to this length, a loop over the characters is faster than a call into the runtime. */
 const shortString = 40;
 
 const objectPrototype = Object.prototype;
@@ -27,8 +27,8 @@ export class PayloadWriter {
   #trusted = false;
 
   /**
-   * Starts a new frame, which may have `limit` bytes; forgets an unfinished one. `sorted`: equal values give equal bytes. `trusted`: its readers trust it, so that Maps
-   * may have keys that collide.
+   * Starts a new frame of at most `limit` bytes, and discards any unfinished one. If `sorted`, equal values give equal
+   * bytes. If `trusted`, Maps may have colliding keys, and the reader must also be in trusted mode.
    */
   begin(limit: number, sorted = false, trusted = false): void {
     this.#trusted = trusted;
@@ -42,9 +42,9 @@ export class PayloadWriter {
     return this.#at;
   }
 
-  /** A copy of the frame. */
+  /** Returns a copy of the frame. */
   finish(): Uint8Array {
-    // What is sorted will be kept: in memory of its own, not as a small part of a pool.
+    // Sorted frames are long-lived, so they get their own memory instead of a slice that retains a pool.
     const frame = this.#sorted ? new Uint8Array(this.#at) : Buffer.allocUnsafe(this.#at);
     frame.set(this.#bytes.subarray(0, this.#at));
     if (this.#bytes.length > keptBytes) this.#bytes = Buffer.allocUnsafeSlow(16 * 1024);
@@ -54,7 +54,7 @@ export class PayloadWriter {
   #room(bytes: number): void {
     const needed = this.#at + bytes;
     if (needed <= this.#bytes.length) return;
-    // A string reserves three bytes a character, hence the factor: the exact length is checked at the end.
+    // A string reserves three bytes per character, hence the factor. The exact length is checked at the end.
     if (needed > this.#limit * 3 + 1024) this.#tooLarge(needed);
     const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.#at));
@@ -90,13 +90,13 @@ export class PayloadWriter {
     bytes[this.#at++] = value;
   }
 
-  /** A whole number up to 2^53 in 8 bytes. */
+  /** Writes an integer up to 2^53 as 8 bytes. */
   u64(value: number): void {
     this.u32(Math.floor(value / 0x1_0000_0000));
     this.u32(value >>> 0);
   }
 
-  /** UTF-8 with a two-byte length before it. */
+  /** Writes UTF-8 text with a two-byte length prefix. */
   text(value: string): void {
     const start = this.#at;
     this.#room(2 + value.length * 3);
@@ -107,11 +107,11 @@ export class PayloadWriter {
     this.#bytes[start + 1] = length;
   }
 
-  /** One CBOR item. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`; the frame is then to be dropped. */
+  /** Writes one CBOR item. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`, after which the frame is unusable. */
   value(value: unknown): void {
     this.#item(value, 0);
     if (this.#at > this.#limit) this.#tooLarge(this.#at);
-    // What is kept may have any number.
+    // The item limit applies only to messages, not to stored values.
     const isMessage = !this.#sorted && !this.#trusted;
     if (isMessage && this.#items > maxItems) this.#tooMany();
   }
@@ -124,7 +124,7 @@ export class PayloadWriter {
     );
   }
 
-  /** Writes the characters at the cursor, where room is already made; answers the number of bytes. */
+  /** Writes the text at the cursor and returns the number of bytes. The caller must have reserved the space. */
   #utf8(value: string): number {
     const bytes = this.#bytes;
     const start = this.#at;
@@ -170,7 +170,7 @@ export class PayloadWriter {
   #string(value: string): void {
     const length = value.length;
     this.#room(9 + length * 3);
-    // The head is as long as it is for text of one byte a character; where that was wrong the text is written again.
+    // Size the head for one byte per character. If the real head is longer, write the text again.
     const start = this.#at;
     const width = length < 24 ? 1 : length < 0x100 ? 2 : length < 0x1_0000 ? 3 : 5;
     this.#at = start + width;
@@ -283,7 +283,7 @@ export class PayloadWriter {
     } else this.#record(fieldsOf(value), depth);
   }
 
-  /** Keys of any type have an order as the bytes they are written as. */
+  /** Writes the entries sorted by the encoded bytes of their keys, which works for keys of any type. */
   #sortedEntries(map: ReadonlyMap<unknown, unknown>, depth: number): void {
     const entries = [...map].map(([key, entry]) => {
       const start = this.#at;
@@ -318,7 +318,10 @@ export class PayloadWriter {
   }
 }
 
-/** In the order of the bytes they are written as: the shorter first. Most objects have few keys, and many have them in order. */
+/**
+ * Sorts keys by their encoded bytes, shorter keys first. Uses insertion sort for short lists, which are common and
+ * often already sorted.
+ */
 function sortKeys(keys: string[]): void {
   const order = keys.every(isAscii) ? byAscii : byUtf8;
   if (keys.length > 16) {
@@ -345,7 +348,7 @@ function byUtf8(a: string, b: string): number {
   return first.length - second.length || Buffer.compare(first, second);
 }
 
-/** The 16 bits that hold this number exactly, or −1. It is one that 32 bits hold, or NaN. */
+/** Returns the exact binary16 encoding of a number, or −1 if there is none. The number must be a float32 or NaN. */
 function halfOf(value: number): number {
   if (Number.isNaN(value)) return 0x7e00;
   floats.setFloat32(0, value);
@@ -362,7 +365,7 @@ function halfOf(value: number): number {
   return Number.isInteger(steps) ? sign | steps : -1;
 }
 
-/** An object of a class as the plain one that it is read as. */
+/** Returns a class instance for encoding as a plain object. Throws for built-in types that would lose their data. */
 export function fieldsOf(value: object): Record<string, unknown> {
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
     throw unsupported(`a ${value.constructor.name}; wrap its memory in a Uint8Array`);

@@ -1,12 +1,15 @@
 /**
- * Values as bytes where speed matters and nobody signs or compares what is encoded anew: messages, commands
- * and their results. For bytes that must be equal whenever the values are, and for what is stored, see `codec.ts`.
+ * The fast encoding, for messages, commands and their results. Use it only where no code re-encodes a value in order to
+ * sign or compare it. For stored values and canonical bytes, see `codec.ts`.
  */
 import { decoded, type decodeValue, encoded } from './codec.ts';
 import { maxItems } from './payload-reader.ts';
 
-/** Throws `UNSUPPORTED_VALUE`, and `PAYLOAD_TOO_LARGE` beyond `limit` bytes. Equal values built alike give equal bytes. */
+/**
+ * Encodes a value. Equal values with the same key order give equal bytes. Throws `UNSUPPORTED_VALUE`, or
+ * `PAYLOAD_TOO_LARGE` if the result exceeds `limit` bytes.
+ */
 export const encodePayload = (value: unknown, limit: number): Uint8Array => encoded(value, limit, false);
 
-/** The one value that `bytes` hold, or undefined wrapped as a failure: bytes from outside never throw. */
+/** Decodes `bytes`, or returns the reason why they are invalid. Never throws for invalid input. */
 export const decodePayload = (bytes: Uint8Array): ReturnType<typeof decodeValue> => decoded(bytes, maxItems);

@@ -1,14 +1,14 @@
-/** Text of others, fit for a terminal and a log. Left as it is, it could clear the screen, hide what follows, or set the clipboard. */
+/** Escapes untrusted text for terminals and logs. Raw text could clear the screen, hide output or set the clipboard. */
 
-/** Control characters, marks that turn the direction of text or cannot be seen, and halves of characters. */
+/** Control characters, invisible and bidirectional format characters, lone surrogates and line separators. */
 const steering = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-/** One line: what would steer a terminal, line breaks too, is shown as `\u{…}`. */
+/** Returns the text as one line, with control characters and line breaks escaped as `\u{…}`. */
 export function printable(text: string): string {
   return text.replace(steering, escaped);
 }
 
-/** As `printable`, but line breaks and tabs stay. */
+/** Escapes like `printable`, but keeps line breaks and tabs. */
 export function printableLines(text: string): string {
   const lines = text.replaceAll('\r\n', '\n');
   return lines.replace(steering, (found) => (found === '\n' || found === '\t' ? found : escaped(found)));

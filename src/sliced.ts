@@ -1,10 +1,10 @@
 /**
- * Long work that pauses now and then, so that its caller can let the event loop turn in between. It must not depend on anything that
- * may change meanwhile.
+ * A long computation that yields regularly, so that its caller can let the event loop run. It must not depend on state
+ * that can change while it is suspended.
  */
 export type Sliced<T> = Generator<undefined, T, undefined>;
 
-/** Runs the work without a pause. */
+/** Runs the computation to completion synchronously. */
 export function atOnce<T>(work: Sliced<T>): T {
   let step = work.next();
   while (step.done !== true) step = work.next();

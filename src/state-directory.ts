@@ -1,13 +1,16 @@
-/** Where programs of one user keep what outlives them. */
+/** Locates the per-user directory for state that persists across processes. */
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 
-/** Returns the directory for state of a node that is a machine by itself. */
+/** Returns a state directory inside `dataDir`, for a node that does not share state with others on its machine. */
 export const siteIn = (dataDir: string): string => join(resolve(dataDir), 'site');
 
 /**
- * Returns `QUORATE_STATE_DIR`, or `quorate` in the user's directory for state. A user without a home has one in `dataDir`. Undefined when the variable is empty, or there is
- * neither: then nodes do not find each other, and keep nothing.
+ * Returns `QUORATE_STATE_DIR`, or else `quorate` in the user's state directory. For a user without a home directory, it
+ * returns a directory inside `dataDir`.
+ *
+ * Returns undefined if the variable is empty, or if there is no home directory and no `dataDir`. Nodes then do not
+ * discover each other, and store nothing.
  */
 export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessEnv = process.env): string | undefined {
   const own = env['QUORATE_STATE_DIR'];
@@ -19,7 +22,10 @@ export function stateDirectory(dataDir: string | undefined, env: NodeJS.ProcessE
   return dataDir === undefined ? undefined : siteIn(dataDir);
 }
 
-/** Empty for a user id without an entry, as in a container, and where `HOME` is empty. */
+/**
+ * Returns the home directory. The result is empty if `HOME` is empty or the user id has no passwd entry, as in some
+ * containers.
+ */
 function homeDirectory(): string {
   try {
     return homedir();

@@ -1,8 +1,11 @@
 import { isIPv6 } from 'node:net';
 
-/** Whose connections are counted together: those of an IPv4 address, and of an IPv6 network, since one customer has all 2^64 hosts in it. */
+/**
+ * Returns the key under which connections are counted: the IPv4 address, or the IPv6 /64 network. One customer usually
+ * controls all 2^64 addresses of such a network.
+ */
 export function subnetOf(address: string): string {
-  // So a socket that takes both kinds writes an IPv4 address.
+  // A dual-stack socket reports IPv4 addresses with this prefix.
   const host = address.replace(/^::ffff:(?=\d+\.)/i, '');
   if (!isIPv6(host)) return host;
   const [head = [], tail = []] = host.split('::').map((part) => part.split(':').filter((group) => group !== ''));

@@ -1,8 +1,10 @@
 /**
- * Keeps the parts of a node apart. What a part does by itself, it does when a timer fires. When that fails, the process and the other parts go on. The part does it again after a
- * pause, which doubles with each failure.
+ * Isolates failures in the background work of a node's parts. All background work starts from a timer. If a timer
+ * callback fails, the process and the other parts continue. The callback is retried after a delay that doubles with
+ * each failure.
  *
- * Each part gets a clock of its own for this. Work that a timer has begun and that goes on for longer is watched as well, where the timer's function returns its promise.
+ * Each part gets its own clock for this purpose. Asynchronous work is also supervised if the callback returns its
+ * promise.
  */
 import type { Clock, Timer } from './clock.ts';
 import { isThenable } from './emitter.ts';
@@ -11,25 +13,28 @@ import { messageOf } from './errors.ts';
 /** A part of a node that is failing. */
 export interface FailingPart {
   readonly part: string;
-  /** Since `since`. */
+  /** The number of failures since `since`. */
   readonly failures: number;
-  /** What went wrong last. */
+  /** The message of the latest error. */
   readonly error: string;
-  /** Milliseconds since 1970. */
+  /** The time of the first failure, in milliseconds since 1970. */
   readonly since: number;
 }
 
-/** Milliseconds. A part that fails without end costs next to nothing then. */
+/** Bounds of the retry delay, in milliseconds. At the maximum, a part that always fails costs almost nothing. */
 const firstPauseMs = 100;
 const longestPauseMs = 60_000;
-/** A part that has not failed for so long is well. Longer than the pause, or one would be well between two failures. */
+/**
+ * A part counts as healthy after this long without a failure. This exceeds the longest retry delay, so that a part does
+ * not appear healthy between two failures.
+ */
 const quietMs = 2 * longestPauseMs;
 
 interface Failing {
   failures: number;
   error: string;
   readonly since: number;
-  /** Of the last one, on the monotonic clock. */
+  /** The time of the latest failure, on the monotonic clock. */
   at: number;
 }
 
@@ -44,7 +49,7 @@ export class Supervisor {
     this.#onFailure = onFailure;
   }
 
-  /** The parts that have failed lately. */
+  /** Returns the parts that have failed recently. */
   failing(): readonly FailingPart[] {
     const now = this.#clock.now();
     return [...this.#failing].flatMap(([part, { at, ...failing }]) =>
@@ -52,19 +57,19 @@ export class Supervisor {
     );
   }
 
-  /** From now on nothing is done again. */
+  /** Disables further retries. */
   stop(): void {
     this.#hasStopped = true;
   }
 
   clockOf(part: string): Clock {
     const clock = this.#clock;
-    /** Timers that the part has set. */
+    /** The number of timers that the part has set. */
     let set = 0;
     const after = (delayMs: number, fire: () => unknown): Timer => {
       set += 1;
       let isCancelled = false;
-      /** A part that has set its next timer before it failed goes on by itself. */
+      /** No retry is needed if the callback set another timer before it failed. */
       const onFailure = (error: unknown, hasNext: boolean): void => {
         const pauseMs = this.#note(part, error);
         if (!hasNext && !isCancelled && !this.#hasStopped) timer = clock.after(pauseMs, run);
@@ -79,7 +84,7 @@ export class Supervisor {
           failure = { error };
         }
         const hasNext = set !== before;
-        isCancelled = false; // Many a function first cancels the timer that runs it.
+        isCancelled = false; // Many callbacks begin by cancelling their own timer.
         if (failure !== undefined) onFailure(failure.error, hasNext);
         else if (isThenable(work)) work.then(undefined, (error) => onFailure(error, hasNext));
       };
@@ -94,7 +99,7 @@ export class Supervisor {
     return { now: () => clock.now(), wallNow: () => clock.wallNow(), after };
   }
 
-  /** Returns how long to wait before it is tried again. */
+  /** Records a failure and returns the delay before the retry. */
   #note(part: string, error: unknown): number {
     const now = this.#clock.now();
     const known = this.#failing.get(part);

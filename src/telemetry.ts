@@ -1,39 +1,39 @@
 /**
- * What a node tells of its own work: pieces of it, which belong together across nodes, and how long each took. The parts of a node know only this interface, and get none while
- * nobody listens: then telling costs one comparison.
+ * The interface through which the parts of a node report spans and their durations. A trace links spans across nodes.
+ * If telemetry is off, the parts receive undefined, and the overhead is one comparison.
  */
 
-/** W3C trace context: which piece of work this one belongs to. */
+/** A W3C trace context, which identifies the parent span. */
 export interface TraceContext {
   readonly traceparent: string;
   readonly tracestate?: string;
 }
 
 export interface Work {
-  /** Few different ones: tools group by it. */
+  /** The span name. Keep its cardinality low, because tools group by it. */
   readonly name: string;
   readonly kind: 'client' | 'server' | 'producer' | 'consumer' | 'internal';
-  /** What it belongs to. Default: for `client` and `producer` the work that runs now; the others begin something new. */
+  /** The parent span. Default: the active span for `client` and `producer`, and a new trace for the other kinds. */
   readonly parent?: TraceContext | undefined;
-  /** The same where it cannot be told what runs now. */
+  /** The parent span to use if the active span cannot be determined. */
   readonly scope?: TraceContext | undefined;
-  /** The agent that is asked to do it. */
+  /** The agent that is asked to do the work. */
   readonly agent?: { readonly id: string; readonly kind: string | undefined } | undefined;
-  /** Of this one only. */
+  /** Attributes of this span only. */
   readonly details: Facts;
-  /** The histogram that its duration goes to, with few different values each. */
+  /** The histogram that records the duration. Keep the cardinality of its labels low. */
   readonly duration?: { readonly metric: string; readonly labels: Facts };
 }
 
 export type Facts = Readonly<Record<string, string | number | undefined>>;
 
-/** Work that has begun. */
+/** A span that has started. */
 export interface Activity {
-  /** For what belongs to it and is done elsewhere. */
+  /** The context to pass to related work on other nodes. */
   readonly trace: TraceContext | undefined;
-  /** Runs a part of it: what that begins belongs to it. */
+  /** Runs `part` with this span active, so that spans started inside become its children. */
   within<T>(part: () => T): T;
-  /** Only the first call counts. `error`: it has failed. */
+  /** Ends the span, as failed if `error` is given. Only the first call has an effect. */
   end(error?: unknown): void;
 }
 
@@ -41,7 +41,7 @@ export interface Telemetry {
   begin(work: Work): Activity;
 }
 
-/** Tells of what `run` does until its promise is settled. `run` gets the trace to hand on. */
+/** Records a span that lasts until the promise of `run` settles. `run` receives the trace context to propagate. */
 export async function during<T>(
   telemetry: Telemetry | undefined,
   work: () => Work,

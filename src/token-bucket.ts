@@ -1,14 +1,14 @@
 /**
  * One token bucket, whose rate may change while it runs.
  *
- * Intuition: tokens drop in at `rate` per second up to `capacity`, and each request takes some out. A share of a limit can
- * be so small that its bucket holds less than one token. So a request for more than the bucket can hold passes when the bucket
- * is full, and leaves a debt that later tokens pay.
+ * Intuition: tokens are added at `rate` per second up to `capacity`, and each request removes some. A node's share of a
+ * limit can be so small that its bucket holds less than one token. So a request larger than the capacity is admitted
+ * when the bucket is full, and leaves a debt that later tokens repay.
  *
- * Invariants: between any two moments at most `rate × time + max(capacity, the largest single take)` passes. Where rate and
- * capacity change meanwhile, it is what came in at the rates in force, plus the largest capacity and the largest take. A bucket
- * without rate admits nothing; time that goes back adds nothing. (Turner 1986, as the leaky bucket; with debts it is the virtual
- * scheduling of ITU-T I.371, annex A.)
+ * Invariants: in any interval, at most `rate × time + max(capacity, the largest single take)` tokens are admitted. If
+ * rate and capacity change, the bound is the tokens added at the rates in force, plus the largest capacity and the
+ * largest take. A bucket with rate 0 admits nothing. A clock that goes backward adds no tokens. (Turner 1986, as the
+ * leaky bucket. With debts it is the virtual scheduling of ITU-T I.371, annex A.)
  */
 
 export interface BucketState {
@@ -16,7 +16,7 @@ export interface BucketState {
   readonly rate: number;
   readonly capacity: number;
   readonly tokens: number;
-  /** When it held so many, milliseconds. */
+  /** The time at which the bucket held `tokens`, in milliseconds. */
   readonly now: number;
 }
 
@@ -33,12 +33,12 @@ export class TokenBucket {
     this.#at = now;
   }
 
-  /** Of the last moment it was told of; a bucket made of it goes on alike. */
+  /** The state at the latest time passed in. A bucket constructed from it behaves identically. */
   get state(): BucketState {
     return { rate: this.#rate, capacity: this.#capacity, tokens: this.#tokens, now: this.#at };
   }
 
-  /** True, and the tokens are taken; or false, and nothing has changed. */
+  /** Takes the tokens and returns true if they are available. Otherwise returns false and takes none. */
   take(tokens: number, now: number): boolean {
     this.#fill(now);
     if (this.#rate <= 0 || this.#tokens < Math.min(tokens, this.#capacity) - tolerance) return false;
@@ -46,18 +46,21 @@ export class TokenBucket {
     return true;
   }
 
-  /** Takes the tokens even when they are not there, which leaves a debt. */
+  /** Takes the tokens even if they are not available, which leaves a debt. */
   spend(tokens: number, now: number): void {
     this.#fill(now);
     this.#tokens = Math.min(this.#capacity, this.#tokens - tokens);
   }
 
-  /** Puts back what was taken and not used. */
+  /** Returns unused tokens to the bucket. */
   refund(tokens: number, now: number): void {
     this.spend(-tokens, now);
   }
 
-  /** Milliseconds until `tokens` could be taken after all that waits before (`ahead`) was; Infinity without a rate. `rate`: at which tokens come from now on, if not at the present one. */
+  /**
+   * Returns the milliseconds until `tokens` can be taken, after `ahead` tokens have gone to earlier requests. Returns
+   * Infinity if the rate is 0. `rate` overrides the current rate for this estimate.
+   */
   waitMs(tokens: number, ahead: number, now: number, rate = this.#rate): number {
     this.#fill(now);
     const missing = Math.min(tokens, this.#capacity) + ahead - this.#tokens;
@@ -65,7 +68,7 @@ export class TokenBucket {
     return rate > 0 ? (missing * 1_000) / rate : Infinity;
   }
 
-  /** From `now` on; what is over the new capacity is lost. */
+  /** Changes the rate and the capacity as of `now`. Tokens above the new capacity are discarded. */
   reshape(rate: number, capacity: number, now: number): void {
     this.#fill(now);
     this.#rate = rate;
@@ -73,7 +76,7 @@ export class TokenBucket {
     this.#tokens = Math.min(this.#tokens, capacity);
   }
 
-  /** Tokens now; below 0 while a debt is paid. */
+  /** Returns the current number of tokens, which is negative while there is a debt. */
   level(now: number): number {
     this.#fill(now);
     return this.#tokens;
@@ -91,5 +94,5 @@ export class TokenBucket {
   }
 }
 
-/** Tokens that rounding may make up: a bucket filled in many small steps is as full as one filled in a single one. */
+/** Allowance for rounding errors, so that a bucket filled in many small steps is as full as one filled in one step. */
 const tolerance = 1e-6;

@@ -1,4 +1,4 @@
-/** What may travel: the structured values that every message, reply and stored entry is made of. */
+/** The values that can be sent or stored. Every message, reply and stored entry consists of these types. */
 export type Value =
   | undefined
   | null
@@ -12,7 +12,7 @@ export type Value =
   | ReadonlyMap<Value, Value>
   | { readonly [key: string]: Value };
 
-/** Deeper nesting is refused in both directions; no honest message needs it, and recursion must end. */
+/** Maximum nesting depth, for both encoding and decoding. It bounds the recursion. */
 export const maxDepth = 64;
 
 /** The name of an agent: 1 to 256 bytes of UTF-8, unique in its mesh. */

@@ -1,4 +1,4 @@
-/** Waits that end: with a signal, or after some time. They end the wait only: the work behind a promise goes on. */
+/** Waits that end on a signal or a timeout. They end only the wait: the work behind the promise continues. */
 import type { Clock, Timer } from './clock.ts';
 
 /** Waits for a promise, but rejects with the signal's reason when that aborts first. */
@@ -12,7 +12,7 @@ export function untilAborted<T>(promise: Promise<T>, signal: AbortSignal | undef
   });
 }
 
-/** Waits for a promise for at most `ms`; then resolves with undefined. */
+/** Waits for a promise for at most `ms`. Resolves with undefined on timeout. */
 export async function within<T>(clock: Pick<Clock, 'after'>, ms: number, promise: Promise<T>): Promise<T | undefined> {
   const late = Promise.withResolvers<undefined>();
   const timer = clock.after(ms, () => late.resolve(undefined));
@@ -23,10 +23,10 @@ export async function within<T>(clock: Pick<Clock, 'after'>, ms: number, promise
   }
 }
 
-/** How long work that nobody wants any more keeps its place, milliseconds. A guess: longer than it takes to end a program. */
+/** How long cancelled work keeps its slot, in milliseconds. An estimate: longer than it takes to end a program. */
 const heedMs = 5_000;
 
-/** Resolves when work has given its place free: it has ended, or has gone on for some time although it is `unwanted`. */
+/** Resolves when the slot of `work` can be reused: when the work ends, or a grace period after `unwanted` aborts. */
 export async function hasLeft(
   clock: Pick<Clock, 'after'>,
   work: Promise<unknown>,
@@ -39,7 +39,7 @@ export async function hasLeft(
   await untilAborted(ended, unwanted).catch(() => within(clock, heedMs, ended));
 }
 
-/** Aborts by itself after `ms`, with what `reason` returns, unless it is disposed of before. */
+/** An AbortController that aborts after `ms` with the result of `reason`, unless it is disposed first. */
 export class Deadline extends AbortController {
   readonly #timer: Timer;
 
@@ -53,7 +53,7 @@ export class Deadline extends AbortController {
   }
 }
 
-/** Returns a signal that aborts when the first of these does. */
+/** Returns a signal that aborts as soon as any of the given signals does. */
 export function firstOf(...signals: readonly (AbortSignal | undefined)[]): AbortSignal {
   const given = signals.filter((signal) => signal !== undefined);
   return given.length === 1 ? (given[0] as AbortSignal) : AbortSignal.any(given);

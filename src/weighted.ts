@@ -1,25 +1,28 @@
-/** Means and medians of numbers that have weights. */
+/** Weighted means and medians. */
 
 interface Weighed {
   readonly value: number;
   readonly weight: number;
 }
 
-/** Returns the median by weight; between two middles their mean. `kept`: above 0 for the one or two in the middle. */
+/**
+ * Returns the weighted median. If it falls between two numbers, it is their mean. `kept` is above 0 for the one or two
+ * numbers that determine it.
+ */
 export function medianOf(numbers: readonly Weighed[]): { readonly value: number; readonly kept: readonly number[] } {
   const kept = middle(numbers, weightsOf(numbers), 0.5);
   return { value: meanOf(numbers, kept), kept };
 }
 
-/** Returns the weights, never all zero: when all are 0, all weigh the same, since some value has to be shown. */
+/** Returns the weights. If all are 0, it returns equal weights instead, so that a result always exists. */
 export function weightsOf(numbers: readonly { readonly weight: number }[]): number[] {
   const weights = numbers.map(({ weight }) => weight);
   return weights.some((weight) => weight > 0) ? weights : weights.map(() => 1);
 }
 
 /**
- * Weight that is left of each number when `cut` of the whole has been cut from each end of the row by value. With a cut of a half
- * nothing would be left; then the one or two that stand where the halves meet are kept.
+ * Returns the remaining weight of each number after the fraction `cut` of the total weight is trimmed from each end, in
+ * order of value. A cut of 0.5 would leave nothing, so it keeps the one or two numbers at the midpoint.
  */
 export function middle(numbers: readonly Weighed[], weights: readonly number[], cut: number): readonly number[] {
   const row = numbers
@@ -40,12 +43,15 @@ export function middle(numbers: readonly Weighed[], weights: readonly number[], 
   return kept;
 }
 
-/** Returns the weighted mean, in one pass over the differences to the first with any weight, which keeps equal values exactly what they are. One weight at least is above 0. */
+/**
+ * Returns the weighted mean. At least one weight must be above 0. It sums the differences from the first weighted
+ * value, so the mean of equal values is exact.
+ */
 export function meanOf(numbers: readonly Weighed[], weights: readonly number[]): number {
   const total = sum(weights);
   const mean = meanBy(numbers, weights, total);
   if (Number.isFinite(mean)) return mean;
-  // Products beyond what a number holds: the weights are made shares first, at the price of some rounding.
+  // The products overflowed. Normalize the weights first, at the cost of some rounding.
   const shares = weights.map((weight) => weight / total);
   return meanBy(numbers, shares, 1);
 }
