@@ -1,8 +1,8 @@
 /**
- * Asks the policy of this node whether an attempt may be made, and goes to the fallbacks of an open breaker when not.
+ * Asks this node's policy whether an attempt may be made, and tries the fallback agents if a breaker is open.
  *
- * A refusal by a breaker sent nothing, so another agent may be tried at once; so may it after a fallback that never saw the message.
- * A fallback that ran, or may have run, has given the answer, also when that is a failure: nobody else is asked to do it again.
+ * An open breaker sends nothing, so another agent can be tried immediately. The same holds if a fallback never received
+ * the message. Once a fallback has run, or may have run, its result is final, even if it is a failure.
  */
 
 import { isQuorateError, QuorateError } from '../../errors.ts';
@@ -11,24 +11,26 @@ import { firstOf } from '../../waiting.ts';
 import type { CallPolicy } from './call-policy.ts';
 import type { Outgoing } from './outgoing.ts';
 
-/** Agents tried in place of one whose breaker is open. */
+/** Maximum number of fallback agents tried for one open breaker. */
 const maxFallbacks = 16;
 
-/** May it be sent? Throws and rejects with what the policy says. */
+/** Asks the policy to admit an attempt. Throws, or rejects, with the policy's error if it does not. */
 export function admit(policy: CallPolicy, outgoing: Outgoing, insteadOf: unknown): ReturnType<CallPolicy['admit']> {
   const { agent, method, deadlineAt, signal, scope } = outgoing;
   if (scope === undefined)
     return policy.admit(insteadOf === undefined ? outgoing : { agent, method, deadlineAt, signal, insteadOf });
   return policy.admit({
     ...{ agent, method, deadlineAt, insteadOf },
-    // The end of the handler that it is made for ends the wait for its turn as well. Few ask for it.
+    // Aborting the enclosing handler also ends the wait for admission. The signal is lazy because it is rarely read.
     get signal() {
       return firstOf(scope.signal, signal);
     },
   });
 }
 
-/** Who is to be asked instead of an agent whose breaker is open: empty when it names nobody, undefined for any other error. */
+/**
+ * Returns the fallback agents named by a `circuit-open` error, possibly none. Returns undefined for any other error.
+ */
 export function fallbacksOf(error: unknown): readonly AgentId[] | undefined {
   if (!isQuorateError(error, 'REJECTED') || error.data['reason'] !== 'circuit-open') return undefined;
   const { fallbacks } = error.data;
@@ -36,7 +38,9 @@ export function fallbacksOf(error: unknown): readonly AgentId[] | undefined {
   return fallbacks.filter((agent) => typeof agent === 'string').slice(0, maxFallbacks);
 }
 
-/** Whether this failure leaves another agent free to take the message: it reached no handler, and not for a fault of the caller. */
+/**
+ * Reports whether another agent may take the message: it reached no handler, and the caller did not cause the failure.
+ */
 function leavesItToOthers(error: unknown): boolean {
   if (!isQuorateError(error)) return false;
   if (error.code === 'REJECTED') return true;
@@ -44,7 +48,10 @@ function leavesItToOthers(error: unknown): boolean {
   return error.code === 'NOT_DELIVERED' && (reason === 'unreachable' || reason === 'connection-lost');
 }
 
-/** Tries the fallbacks in order. When none could take the message: what the breaker said, with what each of them said. */
+/**
+ * Tries the fallbacks in order. If none accepts the message, throws the breaker's error together with each fallback's
+ * error.
+ */
 export async function tryFallbacks<Result>(
   refusal: unknown,
   fallbacks: readonly AgentId[],

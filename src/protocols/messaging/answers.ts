@@ -1,4 +1,7 @@
-/** Ways to make one answer of those that many agents give. Each reads what `mesh.callAll` returns, and leaves it as soon as the result is certain. */
+/**
+ * Functions that combine the answers of several agents into one. Each consumes the result of `mesh.callAll`, and stops
+ * reading as soon as the outcome is certain.
+ */
 import { encodeValue } from '../../codec.ts';
 import { QuorateError } from '../../errors.ts';
 import { refuseUnknown } from '../../known-names.ts';
@@ -6,44 +9,45 @@ import type { AgentId, Value } from '../../value.ts';
 import { medianOf } from '../../weighted.ts';
 import type { Answer, Unanswered } from './messaging.ts';
 
-/** What `mesh.callAll` returns, or other answers. `agents` are those that were asked. */
+/** The result of `mesh.callAll`, or any other iterable of answers. `agents` lists the agents that were called. */
 export type AnswersOf<Reply> = (AsyncIterable<Answer<Reply>> | Iterable<Answer<Reply>>) & {
   readonly agents?: readonly AgentId[];
 };
 
-/** What one agent said. */
+/** The reply of one agent. */
 export interface Candidate<Reply = Value> {
   readonly agent: AgentId;
   readonly value: Reply;
 }
 
-/** One answer, and the agents that it comes from. */
+/** A combined answer, and the agents that contributed to it. */
 export interface JointAnswer<Reply = Value> {
   readonly value: Reply;
   readonly agents: readonly AgentId[];
 }
 
 export interface MajorityOptions<Reply = Value> {
-  /** What two answers must have in common to count as the same. Default: everything. */
+  /** Returns the key by which answers are compared. Default: the whole answer. */
   readonly by?: (value: Reply) => unknown;
-  /** So many equal answers are enough. Default: those of more than half of the agents that were asked. */
+  /** The number of equal answers required. Default: more than half of the agents that were called. */
   readonly quorum?: number;
 }
 
 export interface WeightedOptions<Reply = Value> {
-  /** What two answers must have in common to count as the same. Default: everything. */
+  /** Returns the key by which answers are compared. Default: the whole answer. */
   readonly by?: (value: Reply) => unknown;
-  /** How much an answer counts. One whose weight is not a number above 0 does not count. Default 1. */
+  /** Returns the weight of an answer. An answer is ignored unless its weight is finite and above 0. Default 1. */
   readonly weight?: (answer: Candidate<Reply>) => number;
 }
 
 export interface MedianOptions<Reply = Value> extends Pick<WeightedOptions<Reply>, 'weight'> {
-  /** The number in an answer. Default: the answer itself. An answer without a number does not count. */
+  /** Extracts the number from an answer. Answers without a finite number are ignored. Default: the answer itself. */
   readonly by?: (value: Reply) => number;
 }
 
 /**
- * Returns the first answer, or the first that `isGood` accepts, and cancels the other calls. Throws `UNDECIDED` when there is none.
+ * Returns the first answer that `isGood` accepts (by default, any answer), and cancels the other calls. Throws
+ * `UNDECIDED` if there is none.
  *
  * @example
  * const { value } = await firstGood(mesh.callAll<Review>({ capabilities: 'review' }, { text }), ({ score }) => score > 0.8);
@@ -61,8 +65,9 @@ export async function firstGood<Reply>(
 }
 
 /**
- * Returns the answer that more than half of the agents give. Agents that fail count as agents, too. Ends as soon as the result is certain, and cancels the other
- * calls. Throws `UNDECIDED` when there is no majority, `INVALID_ARGUMENT`.
+ * Returns the answer that more than half of the agents give. Agents that fail count toward the total. Cancels the
+ * remaining calls as soon as the result is certain. Throws `UNDECIDED` if there is no majority, and `INVALID_ARGUMENT`
+ * for invalid options.
  *
  * @example
  * const answers = mesh.callAll<string>({ capabilities: 'classify' }, { text });
@@ -98,8 +103,8 @@ export async function majority<Reply>(
 }
 
 /**
- * Waits for all agents, and returns the answer with the most weight behind it. Without `weight` it is the one that most agents gave. Throws `UNDECIDED` when there is none,
- * or when two have the same weight.
+ * Waits for all agents, and returns the answer with the highest total weight. Without `weight`, that is the most
+ * frequent answer. Throws `UNDECIDED` if there is no answer, or if there is a tie.
  *
  * @example
  * const answers = mesh.callAll<{ label: string; confidence: number }>({ capabilities: 'classify' }, { text });
@@ -121,8 +126,8 @@ export async function weighted<Reply>(
 }
 
 /**
- * Waits for all agents, and returns the median of the numbers that they give: one that is far off does not move it far. `weight` says how much each counts. Throws
- * `UNDECIDED` when there is no number.
+ * Waits for all agents, and returns the median of their numbers, which is robust against outliers. With `weight`, it
+ * returns the weighted median. Throws `UNDECIDED` if no agent returned a number.
  *
  * @example
  * const { value: hours } = await median(mesh.callAll<number>({ capabilities: 'estimate' }, { task }));
@@ -142,8 +147,8 @@ export async function median<Reply>(
 }
 
 /**
- * Waits for all agents, and returns the answer that a judge chooses. The judge receives the answers, and returns the id of the agent whose answer is best, or nothing
- * when none is good. Throws `UNDECIDED` when no answer is chosen.
+ * Waits for all agents, and returns the answer that `judge` chooses. `judge` receives the answers and returns the id of
+ * the agent with the best one, or nothing if none is acceptable. Throws `UNDECIDED` if no answer is chosen.
  *
  * @example
  * const answers = mesh.callAll<string>({ capabilities: 'write' }, { topic });
@@ -167,10 +172,10 @@ type Choice = AgentId | null | undefined;
 
 const all = <Reply>(value: Reply): unknown => value;
 
-/** Equal for values with equal content. */
+/** Returns a key that is equal for values with equal content. */
 const keyOf = (value: unknown): string => Buffer.from(encodeValue(value)).toString('base64');
 
-/** Those that count, with their weights. */
+/** Returns the candidates that have a valid weight, with their weights. */
 function weigh<Reply>(
   { candidates }: Heard<Reply>,
   weight: (candidate: Candidate<Reply>) => number = () => 1,
@@ -180,12 +185,12 @@ function weigh<Reply>(
     .filter((each) => Number.isFinite(each.weight) && each.weight > 0);
 }
 
-/** All of them gave the same answer: the first one's stands for it. */
+/** Combines equivalent answers. The value of the first one represents them all. */
 function joint<Reply>(candidates: readonly Candidate<Reply>[]): JointAnswer<Reply> {
   return { value: (candidates[0] as Candidate<Reply>).value, agents: candidates.map(({ agent }) => agent) };
 }
 
-/** The answers that were read. An agent that answers twice, as the fallback of others, counts once. */
+/** The answers received so far. An agent that answers twice, as a fallback for others, counts once. */
 class Heard<Reply> {
   readonly #given = new Map<AgentId, Candidate<Reply>>();
   readonly #failed: Unanswered[] = [];

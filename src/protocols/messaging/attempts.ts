@@ -1,6 +1,6 @@
 /**
- * Everything about a message that is more than one plain attempt: choosing by criteria and again after a failure, retries and their
- * budget, the policy of this node, fallbacks. How an attempt is sent is the host's.
+ * Handles messages that may need more than one plain attempt: selecting an agent by criteria, retries and their budget,
+ * this node's call policy, and fallbacks. The host does the actual sending.
  */
 import { Backoff } from '../../backoff.ts';
 import { type Clock, pause, type Rng } from '../../clock.ts';
@@ -23,44 +23,44 @@ export interface AttemptsHost {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly budget: RetryBudget;
-  /** Throws when the message must not be sent any more. */
+  /** Throws if the mesh has stopped or the message was cancelled. */
   checkOpen(outgoing: Outgoing): void;
-  /** The best match. Throws `NO_MATCH`. */
+  /** Returns the best matching agent that has not failed. Throws `NO_MATCH`. */
   choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId;
   sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void;
   sendCast(outgoing: Outgoing): Promise<void>;
-  /** Resolves when an agent runs again that the mesh keeps running; undefined when there is nothing to wait for. */
+  /** Returns a promise that resolves when a managed agent runs again, or undefined if there is no need to wait. */
   absence(outgoing: Outgoing): Promise<void> | undefined;
   openStream<Item>(outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item>;
   onRetry(): void;
   onError(error: unknown, where: string): void;
 }
 
-/** What is asked for, before an agent is chosen. */
+/** A message as the caller submitted it, before an agent is chosen. */
 export interface Request {
   readonly scope: Invocation | undefined;
   readonly target: AgentId | Criteria;
   readonly message: unknown;
   readonly options: CallOptions | undefined;
-  /** On the clock's scale. */
+  /** On the monotonic clock. */
   readonly beganAt: number;
-  /** When the call ends if that agent is asked: each may need another time. */
+  /** Returns the deadline for an attempt at that agent. Each agent may have its own timeout. */
   deadlineFor(agent: AgentId): number;
 }
 
-/** Sends an admitted attempt. When it succeeds, `end` is told; when it fails, the caller tells it. */
+/** Sends an admitted attempt. It is responsible for calling `end` on success. On failure, its caller calls `end`. */
 type Send<Result> = (outgoing: Outgoing, end: AttemptEnd | undefined) => Promise<Result>;
 
-/** Agents with open breakers that one message passes over while it looks for another that matches. */
+/** Maximum number of agents with open breakers that one message skips while it looks for another match. */
 const maxPassedOver = 64;
-/** Waits before the same agent is tried again. */
+/** Bounds of the backoff before the same agent is tried again. */
 const firstPauseMs = 20;
 const longestPauseMs = 1_000;
 
-/** Who answers, told once somebody has. */
+/** Counts the attempts of a message, and reports the agent that answered to `onAnswered`. */
 class Answerer {
   attempts = 0;
-  /** The refusal that fallbacks make up for, once one is asked. */
+  /** The breaker's error, once the message has been redirected to a fallback. */
   insteadOf: unknown;
   readonly #request: Request;
   readonly #host: AttemptsHost;
@@ -81,7 +81,7 @@ class Answerer {
 
 export class Attempts {
   readonly #host: AttemptsHost;
-  /** Asked before each attempt; undefined costs nothing. */
+  /** Consulted before each attempt. There is no overhead if it is undefined. */
   policy: CallPolicy | undefined;
 
   constructor(host: AttemptsHost) {
@@ -102,7 +102,7 @@ export class Attempts {
     return this.#repeat(request, retries, send);
   }
 
-  /** Its attempt ends, for the policy, once it is in the mailbox. */
+  /** Sends a cast. For the policy, the attempt ends when the message is in the mailbox. */
   cast(request: Request): Promise<void> {
     return this.#repeat(request, 0, async (outgoing, end) => {
       await this.#host.sendCast(outgoing);
@@ -110,7 +110,7 @@ export class Attempts {
     });
   }
 
-  /** Its attempt ends, for the policy, with the stream. */
+  /** Opens a stream. For the policy, the attempt ends when the stream ends. */
   stream<Item>(request: Request, options: StreamOptions): AsyncIterator<Item> {
     return new GuardedStream<Item>((opening) =>
       this.#repeat(request, 0, async (outgoing, end) => {
@@ -120,7 +120,7 @@ export class Attempts {
     );
   }
 
-  /** One attempt, and those at the fallbacks when a breaker is open. */
+  /** Makes one attempt, or tries the fallbacks if the agent's breaker is open. */
   async #once<Result>(
     request: Request,
     agent: AgentId,
@@ -172,17 +172,18 @@ export class Attempts {
         throw lastError ?? error;
       }
       try {
-        // After an unknown outcome only the same agent knows the key; anybody else might run it a second time.
+        // After an unknown outcome, only the same agent can deduplicate the key. Another agent would run the call
+        // again.
         return await this.#once(request, agent, unknown === undefined, send, by);
       } catch (error) {
-        // What a fallback ended with is the end: only it knows the key, and the agent asked for is not to be called.
+        // A fallback's failure is final: only the fallback knows the key, and the original agent's breaker is open.
         if (by.insteadOf !== undefined) throw error;
-        // That the last attempt was not delivered says nothing about an earlier one that may have been.
+        // Keep reporting an unknown outcome, even if a later attempt was certainly not delivered.
         if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
         lastError = isQuorateError(error, 'HANDLER_FAILED') ? error : (unknown ?? error);
         const mayMove = typeof target !== 'string' && unknown === undefined;
         if (mayMove && fallbacksOf(error)?.length === 0 && failed.length < maxPassedOver) {
-          // Nothing was sent, so this was no attempt.
+          // Nothing was sent, so this does not count as an attempt.
           failed.push(agent);
           agent = undefined;
           continue;
@@ -202,11 +203,11 @@ export class Attempts {
     }
   }
 
-  /** Waits before the same agent is tried again. False when the deadline is nearer. */
+  /** Waits before the same agent is tried again. Returns false immediately if the deadline would pass first. */
   async #pause(ms: number, deadlineAt: number, signal: AbortSignal | undefined): Promise<boolean> {
     const { clock } = this.#host;
     if (clock.now() + ms >= deadlineAt) return false;
-    await pause(clock, ms, signal).catch(() => undefined); // The next attempt tells a caller that has given up.
+    await pause(clock, ms, signal).catch(() => undefined); // If the caller cancelled, the next attempt reports it.
     return true;
   }
 }

@@ -1,13 +1,13 @@
 /**
- * Retries as a share of calls: each call adds a fraction of a token, each retry takes a whole one. When a
- * service fails for everybody, retrying multiplies its load by 1 + ratio at most, not by 1 + retries
- * (Google SRE book, chapter 21; Finagle's RetryBudget). Pure.
+ * Limits retries to a fraction of all calls. Each call adds a fraction of a token, and each retry takes a whole one. If
+ * a service fails for all callers, retries multiply its load by at most 1 + ratio, not by 1 + retries (Google SRE book,
+ * chapter 21; Finagle's RetryBudget). Pure.
  */
 import { TokenBucket } from '../../token-bucket.ts';
 
 export class RetryBudget {
   readonly #bucket: TokenBucket;
-  /** The bucket's time: one call is a millisecond to it. */
+  /** Serves as the bucket's clock: each call advances it by one millisecond. */
   #calls = 0;
 
   constructor(ratio: number, burst: number) {
@@ -18,7 +18,7 @@ export class RetryBudget {
     this.#calls += 1;
   }
 
-  /** True when one retry may be made now; it is then paid for. */
+  /** Takes a token for one retry. Returns false if the budget is exhausted. */
   take(): boolean {
     return this.#bucket.take(1, this.#calls);
   }

@@ -1,29 +1,30 @@
 /**
- * What stands between a call and its sending: breakers, rate limits, meters. Messaging asks one `CallPolicy` before each attempt of a call,
- * cast or stream, and tells it how that ended. Without a policy it costs one comparison.
+ * The hook through which breakers, rate limits and meters intercept messages. Messaging consults one `CallPolicy`
+ * before each attempt of a call, cast or stream, and reports the outcome to it. Without a policy, the overhead is one
+ * comparison.
  */
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { AgentId } from '../../value.ts';
 
 export interface AttemptInfo {
   readonly agent: AgentId;
-  /** Empty when none was named. */
+  /** Empty if the caller specified no method. */
   readonly method: string;
-  /** On the clock's scale; Infinity for a stream outside of calls. */
+  /** On the monotonic clock. Infinity for a stream that is not part of a call. */
   readonly deadlineAt: number;
-  /** Aborts when the caller gives up. */
+  /** Aborts when the caller cancels. */
   readonly signal: AbortSignal | undefined;
-  /** The refusal by an open breaker that this attempt, at a fallback, makes up for. */
+  /** If this attempt goes to a fallback: the error of the open breaker that redirected it. */
   readonly insteadOf?: unknown;
 }
 
 /**
- * Told exactly once how an admitted attempt ended: undefined when it succeeded. For a cast: once it is in the mailbox; for a stream: at its end, or when its reader
- * leaves. Must not throw.
+ * Called exactly once when an admitted attempt ends, with undefined on success. A cast ends when it is in the mailbox.
+ * A stream ends after its last item, or when its reader stops. Must not throw.
  */
 export type AttemptEnd = (error: unknown) => void;
 
-/** Tells both how an attempt ended. */
+/** Combines two callbacks into one that calls both. */
 export function bothEnds(one: AttemptEnd | undefined, other: AttemptEnd | undefined): AttemptEnd | undefined {
   if (one === undefined || other === undefined) return one ?? other;
   return (error) => {
@@ -34,17 +35,21 @@ export function bothEnds(one: AttemptEnd | undefined, other: AttemptEnd | undefi
 
 export interface CallPolicy {
   /**
-   * May this attempt be made? Undefined: yes, and nobody wants to know how it ends (the fast path). A function: yes, and call it at the end. Throws a `REJECTED`
-   * with reason `circuit-open` (`data.fallbacks`: agents to try instead, in order) or `rate-limited` (`data.retryAfterMs`). A promise: it waits its turn; rejects likewise.
+   * Decides whether an attempt may be made.
+   * - Returns undefined to admit it without tracking the outcome (the fast path).
+   * - Returns a function to admit it. The function must be called when the attempt ends.
+   * - Throws `REJECTED` with reason `circuit-open` (`data.fallbacks` lists the agents to try, in order) or
+   *   `rate-limited` (with `data.retryAfterMs`).
+   * - Returns a promise if the attempt must wait. The promise settles in one of the ways above.
    */
   admit(attempt: AttemptInfo): AttemptEnd | undefined | Promise<AttemptEnd | undefined>;
 }
 
-/** Who answered, told by `onAnswered` of the options of a call. */
+/** Describes which agent answered a call. Passed to the `onAnswered` option. */
 export interface AnsweredBy {
   readonly agent: AgentId;
-  /** The agent or criteria that was asked for, when a breaker was open and a fallback answered. */
+  /** The original target if a fallback answered because a breaker was open. Otherwise undefined. */
   readonly fallbackFor: AgentId | Criteria | undefined;
-  /** Attempts made, the successful one included. */
+  /** The number of attempts, including the successful one. */
   readonly attempts: number;
 }

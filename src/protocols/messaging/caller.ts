@@ -1,8 +1,9 @@
 /**
- * Who a handler is told has called.
+ * The caller identity that a handler sees.
  *
- * A node sometimes forwards what another one wrote: casts that waited for an agent that moved, and the outbox of a lost device. The handler must not take
- * the forwarder for the author, or any member could borrow its rights. Nor can it believe whom the forwarder names. So such a caller equals no node's id.
+ * A node sometimes forwards a message that another node wrote: a queued cast whose agent moved, or the outbox of a lost
+ * device. The handler must not treat the forwarder as the author, or any member could use the forwarder's permissions.
+ * Nor can it trust the forwarder's claim about the author. So such a caller is not equal to any node id.
  */
 import type { NodeId } from '../../node-id.ts';
 

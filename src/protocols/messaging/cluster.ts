@@ -1,7 +1,7 @@
 /**
- * Messaging between nodes: the local core, and links to the nodes that run the other agents. A call goes
- * straight to the node the registry names; the transport says who calls, so an agent that moved is followed
- * by the caller itself and never by a node in between (decision record 0012).
+ * Messaging between nodes: extends `LocalMessaging` with links to the nodes that run other agents. A call goes directly
+ * to the node listed in the registry. The transport authenticates the caller, so the caller itself follows an agent
+ * that moved, and no intermediate node forwards the call (decision record 0012).
  */
 import { QuorateError, stopped } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -26,13 +26,16 @@ import { PeerQuotas } from './peer-quotas.ts';
 import { RemoteCall, type RemoteCallHost } from './remote-call.ts';
 import { RemoteStream } from './remote-stream.ts';
 
-/** How far registries are replicated; lets a caller read what its call made another node write. */
+/** Tracks the progress of registry replication, so that a caller can read what the handler of its call wrote. */
 export interface RegistryHeads {
-  /** Sends what this node wrote and has not sent. Called before each answer, so cheap when there is nothing. */
+  /** Sends this node's pending writes. It is called before each reply, so it must be cheap when there are none. */
   flush(): void;
-  /** This node's registry feed. */
+  /** Returns the position of this node's registry feed. */
   head(): ReplyHead | undefined;
-  /** Resolves when `node`'s registry is known up to `head` here; undefined when it is already. Rejects on abort. */
+  /**
+   * Resolves when the registry feed of `node` is replicated here up to `head`, and rejects on abort. Returns undefined
+   * if it already is.
+   */
   reached(node: NodeId, head: ReplyHead, signal: AbortSignal): Promise<void> | undefined;
 }
 
@@ -42,30 +45,30 @@ export interface ClusterMessagingOptions extends LocalMessagingOptions {
     /** Reports that a peer is alive, because it has sent something. */
     heardFrom(peer: NodeId): void;
   };
-  /** Resolves when there is a connection to the peer; dials its known addresses when there is none. */
+  /** Resolves when there is a connection to the peer. Dials its known addresses if necessary. */
   readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
   readonly heads?: RegistryHeads;
-  /** A peer sent what the protocol does not allow; its channel is aborted already. */
+  /** Called when a peer violates the protocol. If the cause is a malformed frame, its channel is already aborted. */
   readonly onMisbehaviour?: (peer: NodeId, reason: string) => void;
 }
 
 export interface ClusterMessagingStatus extends MessagingStatus {
-  /** Peers with calls under way or channels open. */
+  /** The number of peers with calls in flight or open channels. */
   readonly links: number;
-  /** Calls to other nodes without an answer. */
+  /** The number of calls to other nodes that await a reply. */
   readonly pending: number;
-  /** Bytes held back because peers do not read. */
+  /** Bytes queued because peers are not reading. */
   readonly queuedBytes: number;
-  /** Frames that were malformed or out of place, and answers to no call. */
+  /** The number of malformed or unexpected frames, and (`stray`) of replies that matched no call. */
   readonly malformed: number;
   readonly stray: number;
 }
 
 const gone: ReadonlySet<MemberState> = new Set<MemberState>(['unreachable', 'removed', 'left']);
 
-/** Answers to no call that a peer may send on average; at once as many as calls may be under way to it. */
+/** The sustained rate of stray replies that a peer may send. The burst size is the limit of calls in flight to it. */
 const straysPerSecond = 1_000;
-/** How long callers may take to close their channels when this node shuts down. Milliseconds. */
+/** How long shutdown waits for callers to close their channels, in milliseconds. */
 const farewellMs = 1_000;
 
 export class ClusterMessaging extends LocalMessaging {
@@ -82,7 +85,7 @@ export class ClusterMessaging extends LocalMessaging {
   readonly #stopListening: () => void;
   #malformed = 0;
   #stray = 0;
-  /** While this node shuts down. */
+  /** Set during shutdown. Resolves when all inbound channels have closed. */
   #allClosed: PromiseWithResolvers<void> | undefined;
 
   /** Registers its protocols with the network, so construct it before the network starts. */
@@ -117,7 +120,7 @@ export class ClusterMessaging extends LocalMessaging {
     };
   }
 
-  /** Resolves when the callers have closed their channels too: calls that were on their way are answered then. */
+  /** Also waits for callers to close their channels, which shows that all their calls in flight have been answered. */
   override async drain(signal?: AbortSignal): Promise<{ readonly unfinished: number }> {
     const drained = super.drain(signal);
     for (const inbound of this.#inbound) inbound.tellDraining();
@@ -137,7 +140,7 @@ export class ClusterMessaging extends LocalMessaging {
     for (const link of this.#links.values()) link.abort(reason);
     for (const stream of [...this.#streams]) stream.onPeerGone('connection-lost', reason);
     for (const stream of [...this.#inboundStreams]) stream.channel.abort(reason);
-    // Answers given by the stop itself are sent before the channels end.
+    // Close gracefully, so that the error replies caused by the stop are still sent.
     for (const { channel } of this.#inbound)
       channel.close().catch((error: unknown) => this.onError(error, 'messaging'));
   }
@@ -158,7 +161,7 @@ export class ClusterMessaging extends LocalMessaging {
     outgoing: Outgoing,
     options: StreamOptions,
   ): AsyncIterator<Item> {
-    // The peer would refuse the channel itself beyond its own limit, and no word says why.
+    // Check the peer's limit here. Above it, the peer would reset the channel without giving a reason.
     let toPeer = 0;
     for (const { peer } of this.#streams) if (peer === record.node) toPeer += 1;
     if (this.#streams.size >= this.limits.maxOutgoingStreams || toPeer >= this.limits.maxInboundStreamsPerPeer) {
@@ -265,7 +268,8 @@ export class ClusterMessaging extends LocalMessaging {
       protocol,
       { maxFrameBytes: maxBytes + maxHeaderBytes, maxInboundPerPeer },
       (channel) => {
-        // Reset before it got here: its end was told already, and nothing would take it out of the books again.
+        // The channel was reset before it arrived here. Its close event has already fired, so it would never be
+        // removed.
         if (channel.closed) return;
         if (this.stopped) channel.abort(stopped());
         else onChannel(channel);
@@ -280,8 +284,8 @@ export class ClusterMessaging extends LocalMessaging {
   }
 
   /**
-   * Where an agent is that is not at `from` any more. This node's own registry is believed first; the hint
-   * of the peer only when it names a member, since the peer could have answered anything anyway.
+   * Returns the new node of an agent that has left `from`. The local registry takes precedence. The peer's hint is used
+   * only if it names a live member. Trusting it adds no risk, since the peer could have forged a reply anyway.
    */
   #whereTo(agent: AgentId, from: NodeId, hint: string | undefined): NodeId | undefined {
     const known = this.registry.lookup(agent)?.node;
@@ -305,7 +309,7 @@ export class ClusterMessaging extends LocalMessaging {
     }
   }
 
-  /** Most come after their deadline. But nobody is owed more of them than calls are under way. */
+  /** Counts a reply that matches no call. Most are merely late, but a peer that sends too many is reported. */
   #onStray(peer: NodeId): void {
     this.#stray += 1;
     if (!this.#strays.of(peer).allows()) this.#options.onMisbehaviour?.(peer, 'answers to calls that were not made');
@@ -322,7 +326,8 @@ export class ClusterMessaging extends LocalMessaging {
       peer,
       state,
     });
-    // Its last answers may come after its goodbye. What it has not answered ends with the connection.
+    // The last replies of a node that left may arrive after its announcement. Unanswered calls fail when the connection
+    // closes.
     if (state !== 'left') {
       this.#links.get(peer)?.abort(reason);
       for (const stream of [...this.#streams]) if (stream.peer === peer) stream.onPeerGone('unreachable', reason);

@@ -1,11 +1,10 @@
 /**
- * What was already asked, by idempotency key: a repeat joins the run that is under way, or gets the outcome
- * of the one that ended. Pure. Keys belong to a caller node and an agent: nobody reads another's replies.
+ * Deduplicates calls by idempotency key. A repeat joins the run in progress, or receives the outcome of the finished
+ * run. Keys are scoped to a caller node and an agent, so callers cannot read each other's replies. Pure.
  *
- * Bounded three ways (entries, entries of one caller, bytes of outcomes). Entries under way are never
- * forgotten, or a repeat would run twice; when a caller has only such ones, its next key is refused.
- * The window is therefore a promise with an end: a repeat after `dedupMs`, or after so many other keys that
- * its own was pushed out, runs again.
+ * The window limits the total entries, the entries per caller, and the bytes of outcomes. Running entries are never
+ * evicted, because a repeat would then run twice. If a caller has only running entries, its next key is rejected. A
+ * repeat runs again if it arrives after `dedupMs`, or after newer keys have evicted its entry.
  */
 import type { MessagingLimits } from './limits.ts';
 
@@ -14,7 +13,7 @@ type DedupLimits = Pick<MessagingLimits, 'dedupMs' | 'dedupEntries' | 'dedupEntr
 export class DedupEntry<Run, Outcome> {
   readonly caller: string;
   readonly key: string;
-  /** Undefined once it has ended: it holds the message. */
+  /** Cleared when the run ends, because it retains the message. */
   run: Run | undefined;
   outcome: Outcome | undefined = undefined;
   bytes = 0;
@@ -34,7 +33,7 @@ export type DedupAnswer<Run, Outcome> =
 
 export class DedupWindow<Run, Outcome> {
   readonly #limits: DedupLimits;
-  /** Per caller, in order of arrival and, once settled, of settling. */
+  /** The entries of each caller, in order of arrival. An entry moves to the end when it is settled. */
   readonly #callers = new Map<string, Map<string, DedupEntry<Run, Outcome>>>();
   /** Settled entries of all callers, oldest first. */
   readonly #settled = new Set<DedupEntry<Run, Outcome>>();
@@ -61,7 +60,7 @@ export class DedupWindow<Run, Outcome> {
     return { kind: 'running', run: entry.run as Run };
   }
 
-  /** Remembers a run that begins, for a key that `find` did not know. Undefined when there is no room. */
+  /** Records a new run for a key that `find` reported as unknown. Returns undefined if the window is full. */
   begin(caller: string, key: string, run: Run): DedupEntry<Run, Outcome> | undefined {
     const own = this.#callers.get(caller);
     if (own !== undefined && own.size >= this.#limits.dedupEntriesPerCaller && !this.#forgetOldest(own))
@@ -75,7 +74,7 @@ export class DedupWindow<Run, Outcome> {
     return entry;
   }
 
-  /** The run ended; repeats get this outcome. Each entry is settled or abandoned once. */
+  /** Stores the outcome of a run for later repeats. Each entry is settled or abandoned once. */
   settle(entry: DedupEntry<Run, Outcome>, outcome: Outcome, bytes: number, now: number): void {
     if (!this.#holds(entry) || entry.outcome !== undefined) return;
     if (bytes > this.#limits.dedupBytes) {
@@ -94,7 +93,9 @@ export class DedupWindow<Run, Outcome> {
     while (this.#bytes > this.#limits.dedupBytes) this.#forgetOldestOfAll();
   }
 
-  /** The run never began (refused, expired in the queue): a repeat is a first try. */
+  /**
+   * Removes a run that never started (rejected, or expired in the queue), so that a repeat counts as a first attempt.
+   */
   abandon(entry: DedupEntry<Run, Outcome>): void {
     if (this.#holds(entry)) this.#remove(entry);
   }

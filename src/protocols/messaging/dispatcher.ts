@@ -1,6 +1,6 @@
 /**
- * Brings messages to the handlers of this process: one mailbox per agent, a bounded number of invocations
- * at a time, every outcome answered exactly once. Local and remote callers meet here and are treated alike.
+ * Delivers messages to the handlers of this process. Each agent has one mailbox and a limit on concurrent invocations.
+ * Every message is answered exactly once. Local and remote callers are treated alike.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Clock } from '../../clock.ts';
@@ -23,10 +23,10 @@ import type { Quota } from './peer-quotas.ts';
 import type { Receipts } from './receipts.ts';
 
 export interface DispatcherCounters {
-  /** Invocations begun, and of these those whose handler threw. */
+  /** The number of invocations started, and (`failures`) how many of their handlers threw. */
   invocations: number;
   failures: number;
-  /** Messages refused before their handler. */
+  /** The number of messages rejected before they reached a handler. */
   refused: number;
 }
 
@@ -34,23 +34,29 @@ export interface DispatcherOptions {
   readonly handlers: LocalHandlers;
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** The messaging a handler gets as `context.mesh`. */
+  /** Creates the `context.mesh` of a handler. */
   readonly scoped: (invocation: Invocation) => Messaging;
   readonly sendOn: SendOn;
   readonly receipts?: Receipts | undefined;
-  /** Tells whoever listens that a handler begins. */
+  /** Starts the telemetry span of a handler. */
   readonly begin: ((invocation: Invocation) => Activity) | undefined;
-  /** What a handler threw when nobody waits for an answer, and what a reply iterable threw on closing. */
+  /** Receives errors that have no caller: from handlers of casts, and from closing a streamed reply. */
   readonly onError: (error: unknown, agent: AgentId) => void;
 }
 
-/** An agent's handlers hang when one still runs so long after its deadline, and none has ended since it was given up. Milliseconds. */
+/**
+ * An agent counts as hanging if a handler still runs this long after its deadline, and no other handler has ended since
+ * that call was abandoned. Milliseconds.
+ */
 const hangingAfterMs = 1_000;
-/** An agent that hangs, but has room for more, is offered to callers again after this time: perhaps only those calls hung. Milliseconds. Guess. */
+/**
+ * A hanging agent with free slots is offered to callers again after this time, in case only some calls hung. An
+ * estimate, in milliseconds.
+ */
 const retryAfterMs = 30_000;
 const limitNames: OptionNames<AgentLimits> = { concurrency: true, mailboxSize: true };
 
-/** What is chained to it runs in a microtask, for half of what `queueMicrotask` costs. */
+/** `resolved.then` schedules a microtask at half the cost of `queueMicrotask`. */
 const resolved = Promise.resolve();
 
 export class Dispatcher implements RunHost {
@@ -87,14 +93,14 @@ export class Dispatcher implements RunHost {
 
   readonly sendOn: SendOn = (...message) => this.#options.sendOn(...message);
 
-  /** Has new messages to an agent of this process wait, until it is unregistered. Resolves when none runs any more. */
+  /** Queues new messages to a local agent until it is unregistered. Resolves when none of its handlers is running. */
   async hold(agent: AgentId): Promise<void> {
     const box = this.#boxes.get(agent) ?? this.#newBox(agent);
     box.mailbox.isHeld = true;
     if (box.mailbox.running > 0) await new Promise<void>((resolve) => box.onRest.push(resolve));
   }
 
-  /** Messages that wait or run. */
+  /** The number of queued and running messages. */
   get active(): number {
     return this.#active;
   }
@@ -111,7 +117,7 @@ export class Dispatcher implements RunHost {
     }));
   }
 
-  /** Takes effect when the agent is idle next; an agent that never ran has it from the start. Forgotten when the agent is gone. */
+  /** Sets the limits of an agent. They take effect as soon as it is idle, and are removed when it is unregistered. */
   setLimits(agent: AgentId, limits: AgentLimits): void {
     refuseUnknown('setAgentLimits', limits, limitNames);
     for (const [name, value] of Object.entries(limits)) {
@@ -130,8 +136,8 @@ export class Dispatcher implements RunHost {
   }
 
   /**
-   * Takes a message. With `direct` the handler may run before this returns (the caller stands on an empty
-   * stack); otherwise it runs in a microtask, so that a local call never runs inside its caller.
+   * Accepts a message. If `direct`, the handler may run before this returns, which is safe for messages from the
+   * network. Otherwise it runs in a microtask, so that a local handler never runs on its caller's stack.
    */
   submit(invocation: Invocation, direct: boolean): void {
     if (invocation.idempotencyKey !== undefined && this.#keyed.take(invocation, direct)) return;
@@ -171,14 +177,14 @@ export class Dispatcher implements RunHost {
     }
   }
 
-  /** False when the message was refused. */
+  /** Validates the message against the agent's schema. Returns false if the message was rejected. */
   #check(invocation: Invocation, { methods, input }: InputSchemas): boolean {
     const schema = methods?.get(invocation.method) ?? input;
     if (schema === undefined) return true;
     try {
       const result = schema['~standard'].validate(invocation.message);
       if (!(result instanceof Promise)) return this.#accept(invocation, result);
-      ignorePromise(result); // The message may be given up before its turn.
+      ignorePromise(result); // The message may be abandoned before this promise is awaited.
       invocation.verdict = result;
       return true;
     } catch (error) {
@@ -196,7 +202,7 @@ export class Dispatcher implements RunHost {
     return false;
   }
 
-  /** Keeps the place of the message until the schema has come to its verdict. */
+  /** Runs the message after its asynchronous validation has passed. The message keeps its slot in the meantime. */
   async #runWhenChecked(box: AgentBox, invocation: Invocation, verdict: Promise<StandardSchemaV1.Result<unknown>>) {
     invocation.phase = 'scheduled';
     invocation.verdict = undefined;
@@ -212,7 +218,7 @@ export class Dispatcher implements RunHost {
     this.#free(box, invocation);
   }
 
-  /** A waiting message is given up by its sender. */
+  /** Removes a queued message that was cancelled or has expired. */
   withdraw(invocation: Invocation): void {
     if (invocation.withdrawn) return;
     invocation.box?.mailbox.withdraw(invocation);
@@ -240,8 +246,10 @@ export class Dispatcher implements RunHost {
   }
 
   /**
-   * Takes memory for a message to an agent of its sender's share. Handlers that hang never give theirs back, so that what an agent's handlers keep after
-   * their callers have left may not be more than they leave to other agents.
+   * Charges a message to its sender's memory quota. Returns false if it does not fit.
+   *
+   * Hanging handlers never free their memory. So an agent is refused more once its abandoned calls hold more of the
+   * quota than remains for other agents.
    */
   takeMemory(
     share: Quota,
@@ -265,13 +273,13 @@ export class Dispatcher implements RunHost {
     this.#draining = true;
   }
 
-  /** Resolves when nothing waits or runs. */
+  /** Resolves when no message is queued or running. */
   idle(): Promise<void> {
     if (this.#active === 0) return Promise.resolve();
     return new Promise((resolve) => this.#onIdle.push(resolve));
   }
 
-  /** Gives up everything that waits or runs; handlers are told by their signal. */
+  /** Fails all queued and running messages, and aborts the signals of their handlers. */
   stop(): void {
     this.#draining = true;
     for (const [agent, box] of this.#boxes) {
@@ -395,7 +403,7 @@ export class Dispatcher implements RunHost {
     this.#free(box, invocation);
   }
 
-  /** The place of an invocation becomes free; the next one in the mailbox takes it. */
+  /** Frees the slot of an invocation, and gives it to the next message in the mailbox. */
   #free(box: AgentBox, invocation: Invocation): void {
     invocation.disarm();
     invocation.activity?.end();
@@ -426,7 +434,7 @@ export class Dispatcher implements RunHost {
   }
 
   #onGone(agent: AgentId): void {
-    // One batch may have ended a registration and made the next.
+    // A single batch may have unregistered the agent and registered it again.
     if (!this.has(agent)) this.#agentLimits.delete(agent);
     const box = this.#boxes.get(agent);
     if (box === undefined) return;
@@ -444,7 +452,7 @@ export class Dispatcher implements RunHost {
   }
 }
 
-/** What the handler does belongs to its own activity. */
+/** Runs the handler inside its telemetry span. */
 function runTold(invocation: Invocation, activity: Activity): unknown {
   invocation.activity = activity;
   invocation.trace = activity.trace ?? invocation.trace;
@@ -465,7 +473,7 @@ function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
   return typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
 }
 
-/** Ends an iterable nobody reads. The body of a generator that was never asked for an item does not run. */
+/** Closes an iterable that has no reader. The body of a generator that was never started does not run. */
 async function closeIterable(items: AsyncIterable<unknown>): Promise<void> {
   await items[Symbol.asyncIterator]().return?.();
 }

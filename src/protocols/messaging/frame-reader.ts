@@ -1,6 +1,7 @@
 /**
- * Reads the frames of peers. A large one can take half a second, because of many different field names, say, and this process does nothing else meanwhile.
- * So the time is measured, and a peer that takes more than its share is heard later.
+ * Decodes frames from peers and limits the CPU time that each peer uses. A large frame, for example one with many
+ * distinct field names, can block the process for half a second. So decoding is timed, and the channel of a peer that
+ * exceeds its budget is paused.
  */
 import type { Clock } from '../../clock.ts';
 import { InboundBudget } from '../../p2p/inbound-budget.ts';
@@ -8,7 +9,7 @@ import type { Channel } from '../../p2p/network.ts';
 import type { AgentId } from '../../value.ts';
 import { decodeFrame, type Frame } from './frames.ts';
 
-/** Measuring smaller ones would cost more than it tells. Bytes. */
+/** Frames up to this size are not timed, because measuring would cost more than it saves. Bytes. */
 const smallFrameBytes = 1_024;
 const askAgainMs = 50;
 
@@ -16,7 +17,7 @@ export class FrameReader {
   readonly #clock: Clock;
   readonly #isHere: (agent: AgentId) => boolean;
   readonly #budget: InboundBudget;
-  /** For how many reasons each channel is paused. */
+  /** The number of active pauses of each channel. */
   readonly #paused = new Map<Channel, number>();
 
   constructor(clock: Clock, isHere: (agent: AgentId) => boolean) {
@@ -25,7 +26,9 @@ export class FrameReader {
     this.#budget = new InboundBudget(clock);
   }
 
-  /** As `decodeFrame`. Of a large message to an agent that is not here, only the header is read. */
+  /**
+   * Decodes a frame like `decodeFrame`. For a large message to an agent that is not local, it reads only the header.
+   */
   read(channel: Channel, bytes: Uint8Array): Frame | undefined {
     if (bytes.length <= smallFrameBytes) return decodeFrame(bytes);
     const { peer } = channel;
@@ -34,7 +37,7 @@ export class FrameReader {
     return frame;
   }
 
-  /** Takes nothing more from the channel before `until` has settled, and whatever else it is paused for. */
+  /** Pauses the channel until `until` settles and all its other pauses have ended. */
   async pause(channel: Channel, until: Promise<void>): Promise<void> {
     this.#paused.set(channel, (this.#paused.get(channel) ?? 0) + 1);
     channel.pause();
@@ -43,7 +46,7 @@ export class FrameReader {
     if (others > 0) this.#paused.set(channel, others);
     else {
       this.#paused.delete(channel);
-      // Also when it was closed meanwhile: a paused channel does not tell its end.
+      // Resume even if the channel has closed, because a paused channel does not emit its close event.
       channel.resume();
     }
   }

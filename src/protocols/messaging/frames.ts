@@ -1,34 +1,4 @@
-/**
- * The frames of messaging, byte for byte. All numbers are big-endian; `text` is UTF-8 with a 16-bit length
- * before it; `value` is one CBOR item (see `PayloadWriter`) that fills the rest of the frame.
- *
- * On `/quorate/call/1` and, for frames above `bulkThresholdBytes`, `/quorate/bulk/1`, opened by the caller:
- *
- * | type | from | fields after the type byte |
- * |---|---|---|
- * | 1 request | opener | id u32, remaining ms u32, flags u8, agent text, [method], [key], [from], [trace], value |
- * | 2 cast | opener | as request; the reply comes when it is in the mailbox, remaining ms bound its handler |
- * | 3 cancel | opener | id u32 |
- * | 4 reply | either | id u32, flags u8, [head], value |
- * | 5 error | either | id u32, flags u8, [head], code u8, value `{message, …data}` |
- * | 6 moved | acceptor | id u32, node text: the agent runs there now, nothing was done here |
- * | 7 draining | acceptor | nothing: send no more requests on any channel of this node |
- *
- * A reply or error too large for the channel of its request comes on the bulk channel its sender has opened
- * in the other direction; ids belong to the pair of nodes and the direction of the request.
- *
- * On `/quorate/stream/1`, one channel per stream, after `open` both ways alike:
- *
- * | 16 open | opener | remaining ms u32 (all ones: no bound), credit u32, flags u8, agent, [method], [key], [from], [trace], value |
- * | 17 item | either | value; costs `itemCost` of the credit its receiver gave |
- * | 18 end | either | nothing: no more items this way |
- * | 19 failed | either | code u8, value `{message, …data}`: no more items this way, and why |
- * | 20 credit | either | u32 more bytes of items may come |
- * | 21 accepted | acceptor | credit u32 for the items of the opener |
- *
- * Flags of 1, 2 and 16: 1 method, 2 key, 4 from, 8 trace (two texts). Flags of 4 and 5: 1 head (epoch u64,
- * seq u64 of the sender's registry feed), after which the caller waits before it looks anything up.
- */
+/** On `/quorate/stream/1` there is one channel per stream. After `open`, both directions work the same way: */
 import { type ErrorCode, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { MalformedFrame, PayloadReader } from '../../payload-reader.ts';
@@ -59,19 +29,19 @@ export const frameType = {
   accepted: 21,
 } as const;
 
-/** How far a feed has come; the part of it that travels with replies. */
+/** A position in a registry feed, as sent with replies. */
 export interface ReplyHead {
   readonly epoch: number;
   readonly seq: number;
 }
 
 interface SentHeader extends Omit<MessageHeader, 'callerNode'> {
-  /** The sender did not write the message. */
+  /** True if the sender only forwards the message. */
   readonly isForwarded?: boolean | undefined;
 }
 
 export interface RequestFrame extends SentHeader {
-  /** What it takes while it waits or runs; an estimate. */
+  /** The estimated memory that the message occupies while it is queued or running. */
   readonly memoryBytes: number;
   readonly agent: AgentId;
   readonly remainingMs: number;
@@ -95,13 +65,13 @@ const noBound = 0xffff_ffff;
 
 const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, head: 1 } as const;
 
-/** One writer and one reader for all: frames are written and read within one synchronous step. */
+/** A shared writer and reader are safe, because each frame is encoded or decoded synchronously. */
 const writer = new PayloadWriter();
 const reader = new PayloadReader();
 
 /**
- * A getter of the user's own may send another message while its object is being encoded; the frame under
- * construction must not be touched by it.
+ * True while the shared writer is in use. A getter in the application's object may send another message during
+ * encoding, and must not overwrite the frame in progress.
  */
 let writing = false;
 function write(maxBytes: number, fill: (out: PayloadWriter) => void): Uint8Array {
@@ -136,7 +106,7 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader): void
   }
 }
 
-/** Whole milliseconds, at least one, so that a deadline is not rounded away. */
+/** Writes the remaining time in whole milliseconds, at least 1, so that rounding cannot make a deadline expire. */
 function putRemaining(out: PayloadWriter, remainingMs: number): void {
   out.u32(remainingMs === Number.POSITIVE_INFINITY ? noBound : Math.max(1, Math.ceil(remainingMs)));
 }
@@ -216,9 +186,12 @@ export function encodeFailed(error: QuorateError): Uint8Array {
   return withError(error, (out) => out.u8(frameType.failed));
 }
 
-/** The data of an error is the handler's, so it may be too large or unfit to travel; the rest goes without it. */
+/**
+ * Encodes an error. If its data, which comes from the handler, is too large or not encodable, only a few short text
+ * fields are kept.
+ */
 function withError(error: QuorateError, start: (out: PayloadWriter) => void): Uint8Array {
-  // A code that does not travel must not become one that says that retrying is safe.
+  // A code without a wire number must not be mapped to one that declares a retry safe.
   const code = wireCodes.indexOf(wireCodes.includes(error.code) ? error.code : 'UNKNOWN_OUTCOME');
   const attempt = (data: unknown): Uint8Array =>
     write(maxErrorBytes, (out) => {
@@ -260,7 +233,7 @@ export function encodeCredit(type: 20 | 21, credit: number): Uint8Array {
   return Uint8Array.of(type, credit >>> 24, credit >>> 16, credit >>> 8, credit);
 }
 
-/** What an item takes of the credit: its bytes, and something for the object that holds it. */
+/** Returns the credit that an item consumes: its bytes, plus an allowance for the object that holds it. */
 export function itemCost(frameBytes: number): number {
   return frameBytes + 64;
 }
@@ -268,8 +241,8 @@ export function itemCost(frameBytes: number): number {
 const isAnywhere = (): boolean => true;
 
 /**
- * What a frame says, or undefined for bytes that are no frame; never throws. An unknown type is not a
- * frame either: versions are told apart by the protocol id. Messages to agents that are not `isHere` are left unread.
+ * Decodes a frame. Returns undefined for invalid bytes instead of throwing. An unknown frame type is invalid, because
+ * the protocol id already identifies the version. The payload is skipped if `isHere` returns false for its agent.
  */
 export function decodeFrame(bytes: Uint8Array, isHere: (agent: AgentId) => boolean = isAnywhere): Frame | undefined {
   try {
@@ -332,7 +305,7 @@ function readHead(): ReplyHead | undefined {
   return flags === 0 ? undefined : { epoch: reader.u64(), seq: reader.u64() };
 }
 
-/** Reads what a request, cast and open frame end with. */
+/** Reads the fields that request, cast and open frames share. */
 function readMessage(isHere: (agent: AgentId) => boolean): Omit<RequestFrame, 'remainingMs'> {
   const flags = reader.u8();
   if (flags > 31) throw new MalformedFrame('Unknown flags.');
@@ -349,7 +322,7 @@ function readMessage(isHere: (agent: AgentId) => boolean): Omit<RequestFrame, 'r
   };
 }
 
-/** A call without a bound is not allowed: nothing would ever free what it holds. */
+/** Reads the remaining time of a call. It must be finite, or the resources of the call might never be freed. */
 function readRemaining(): number {
   const remaining = reader.u32();
   if (remaining > 0x7fff_ffff) throw new MalformedFrame('A deadline is longer than 24 days.');
@@ -368,7 +341,7 @@ function readTrace(): TraceContext {
   return tracestate === '' ? { traceparent } : { traceparent, tracestate };
 }
 
-/** The error as its receiver raises it; its stack is this node's own. */
+/** Decodes an error. Its stack trace is local, not the sender's. */
 function readError(): QuorateError {
   const code = wireCodes[reader.u8()];
   const body = reader.value();

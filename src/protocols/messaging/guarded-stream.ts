@@ -1,12 +1,12 @@
 /**
- * A stream that a policy has to admit first, and is told the end of. It opens with the first item asked for; until that has come,
- * the message may still go to another agent.
+ * A stream that a policy must admit, and whose outcome is reported to that policy. It opens when the first item is
+ * requested. Until that item arrives, the message may still be redirected to another agent.
  */
 import type { AgentId } from '../../value.ts';
 import type { AttemptEnd } from './call-policy.ts';
 import { notDelivered, unknownOutcome } from './outcome.ts';
 
-/** A stream whose first item, or end, is there. */
+/** A stream whose first item, or end, has arrived. */
 export interface OpenedStream<Item> {
   readonly items: AsyncIterator<Item>;
   readonly first: IteratorResult<Item>;
@@ -14,7 +14,7 @@ export interface OpenedStream<Item> {
   readonly end: AttemptEnd | undefined;
 }
 
-/** What an attempt needs of the stream it is made for. */
+/** Lets an attempt open the stream and wait for its first item. */
 export interface Opening<Item> {
   first(open: () => AsyncIterator<Item>, agent: AgentId, end: AttemptEnd | undefined): Promise<OpenedStream<Item>>;
 }
@@ -22,7 +22,7 @@ export interface Opening<Item> {
 export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
   readonly #open: (opening: Opening<Item>) => Promise<OpenedStream<Item>>;
   #last: Promise<unknown> = Promise.resolve();
-  /** Of the attempt under way. */
+  /** The iterator of the current attempt. */
   #items: AsyncIterator<Item> | undefined;
   #opened: OpenedStream<Item> | undefined;
   #left = false;
@@ -43,7 +43,7 @@ export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
     this.#left = true;
     if (opened !== undefined && !this.#over) {
       this.#over = true;
-      // It had given something, so the caller that left had what it wanted.
+      // The stream has produced an item, so stopping early counts as success.
       opened.end?.(undefined);
     }
     await this.#items?.return?.();
@@ -59,7 +59,7 @@ export class GuardedStream<Item> implements AsyncIterator<Item>, Opening<Item> {
     const items = open();
     this.#items = items;
     const first = await items.next();
-    // Left while it was waiting for the first item: nobody knows what the handler has done.
+    // The reader stopped before the first item arrived, so it is unknown what the handler has done.
     if (this.#left) throw unknownOutcome(agent, 'cancelled');
     return { items, first, agent, end };
   }

@@ -1,4 +1,4 @@
-/** The callee's side of one stream: the first frame opens it, then items flow both ways under credit. */
+/** The callee's side of one stream. The first frame opens it, and then items flow both ways under flow control. */
 import type { Clock, Timer } from '../../clock.ts';
 import type { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -21,19 +21,19 @@ import { handlerFailed, rejected, unknownOutcome } from './outcome.ts';
 import type { PeerQuotas, Quota } from './peer-quotas.ts';
 import { ItemPump, ItemReader, type PumpEnd } from './stream-items.ts';
 
-/** A peer that opens a channel and says nothing holds it for so long. Milliseconds. */
+/** How long a peer may keep a channel open without sending the `open` frame, in milliseconds. */
 const openingMs = 10_000;
 
-/** What a stream asks of the node it arrived at. */
+/** The services of the receiving node that a stream needs. */
 export interface InboundStreamHost {
   readonly self: NodeId;
   readonly limits: MessagingLimits;
   readonly dispatcher: Dispatcher;
   readonly reader: FrameReader;
-  /** Bytes that the messages of each peer take here: an estimate of what they have become, not of what travelled. */
+  /** The memory quota of each peer. It counts the estimated size of decoded messages, not their size on the wire. */
   readonly memory: PeerQuotas;
   now(): number;
-  /** The node an agent runs on now, when it is known and not this one. */
+  /** Returns the node on which an agent runs, if that node is known and is not this one. */
   whereIs(agent: AgentId): NodeId | undefined;
   onHeard(peer: NodeId): void;
   onMalformed(peer: NodeId, channel: Channel, reason: string): void;
@@ -48,7 +48,7 @@ export class InboundStream {
   readonly #onClosed: () => void;
   readonly #opening: Timer;
   #run: StreamRun | undefined;
-  /** By the message that opened it. */
+  /** The memory charged for the opening message. */
   #heldBytes = 0;
   #isOver = false;
 
@@ -66,7 +66,7 @@ export class InboundStream {
     channel.listen({ onFrame: (bytes) => this.#onFrame(bytes), onClose: () => this.#onClose() });
   }
 
-  /** The handler answered with one value: a stream of one item. */
+  /** Sends a handler's plain reply as a stream of one item. */
   replyOnce(value: unknown): void {
     void this.stream(
       (async function* () {
@@ -81,7 +81,7 @@ export class InboundStream {
     this.#close();
   }
 
-  /** Pumps the handler's items; `ended` is called when its iterable is closed. */
+  /** Sends the handler's items. Calls `ended` once its iterable is closed. */
   async stream(items: AsyncIterable<unknown>, ended: () => void): Promise<void> {
     const end = await this.#pump.run(items);
     ended();
@@ -165,7 +165,7 @@ export class InboundStream {
     return this.#heldBytes + this.#input.memoryBytes;
   }
 
-  /** Frees what the peer has sent, once the stream is over and no handler has it any more. */
+  /** Frees the stream's memory quota, provided that the stream has closed and its handler has ended. */
   release(): void {
     const phase = this.#run?.phase ?? 'new';
     if (!this.#isOver || (phase !== 'new' && phase !== 'ended')) return;
@@ -209,7 +209,7 @@ class StreamRun extends Invocation {
       method: frame.method,
       callerNode: stream.channel.peer,
       callerAgent: frame.callerAgent,
-      // A stream cannot be answered from memory, so a key means nothing to it.
+      // Streams cannot be replayed, so idempotency keys are ignored.
       idempotencyKey: undefined,
       trace: frame.trace,
       beganAt: host.now(),

@@ -1,6 +1,6 @@
 /**
- * The callee's side of one channel: requests of one peer become invocations, their outcomes become frames.
- * Everything that arrives is hostile until decoded, and counted against what the peer may hold here.
+ * The callee's side of one channel. It turns a peer's requests into invocations, and their outcomes into frames. All
+ * input is untrusted, and is charged to the peer's quotas.
  */
 import type { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -27,13 +27,13 @@ import type { PeerQuotas, Quota } from './peer-quotas.ts';
 import { readTicket } from './receipts.ts';
 
 export interface InboundHost extends InboundStreamHost {
-  /** Calls of each peer that wait or run here. */
+  /** Each peer's quota of queued and running calls. */
   readonly calls: PeerQuotas;
-  /** This node's registry head, with everything written before on its way. */
+  /** Flushes pending registry writes, and returns the position of this node's registry feed. */
   head(): ReplyHead | undefined;
-  /** A frame that answers a call of this node, on a channel the peer opened. */
+  /** Handles a reply to one of this node's calls that arrived on a channel opened by the peer. */
   onAnswer(frame: Frame, channel: Channel): void;
-  /** Sends on this node's own bulk channel to the peer. False when too much waits there. */
+  /** Sends a frame on this node's own bulk channel to the peer. Returns false if its queue is full. */
   sendBulk(peer: NodeId, frame: Uint8Array, owner: FrameOwner): boolean;
 }
 
@@ -42,7 +42,7 @@ export class InboundChannel {
   readonly #host: InboundHost;
   readonly #quota: { readonly calls: Quota; readonly memory: Quota };
   readonly #calls = new Map<number, InboundInvocation>();
-  /** Handed over and still cancellable. A newer cast with the same id takes the older one's place. */
+  /** Casts that were acknowledged and can still be cancelled. A newer cast with the same id replaces the older one. */
   readonly #casts = new Map<number, InboundInvocation>();
   #told: ReplyHead | undefined;
   #paused = false;
@@ -65,7 +65,7 @@ export class InboundChannel {
     if (!this.channel.closed) this.channel.send(drainingFrame);
   }
 
-  /** Sends an answer where it fits: a large one must not hold up the small ones behind it. */
+  /** Sends a reply. Large replies use the bulk channel, so that they do not delay small ones. */
   answer(frame: Uint8Array, invocation: InboundInvocation): void {
     if (this.channel.closed) return;
     const { limits } = this.#host;
@@ -79,7 +79,7 @@ export class InboundChannel {
     if (!this.#host.sendBulk(this.channel.peer, frame, owner)) lost();
   }
 
-  /** The head to put into an answer: only when it is news on this channel. */
+  /** Returns the registry position to include in a reply, or undefined if it was already sent on this channel. */
   headForAnswer(): ReplyHead | undefined {
     const head = this.#host.head();
     if (head === undefined) return undefined;
@@ -89,19 +89,22 @@ export class InboundChannel {
     return this.#told;
   }
 
-  /** Called by an invocation that has its answer. */
+  /** Frees the id and the call quota of an invocation that has been answered. */
   release(invocation: InboundInvocation): void {
     this.#quota.calls.free(1);
     if (this.#calls.get(invocation.id) === invocation) this.#calls.delete(invocation.id);
     if (this.#casts.get(invocation.id) === invocation) this.#casts.delete(invocation.id);
   }
 
-  /** Called when nothing here has a message any more: a handler may go on with it long after the answer. */
+  /**
+   * Frees the memory quota of a message. This is separate from `release`, because a handler may keep running after the
+   * reply.
+   */
   freeMemory(bytes: number): void {
     this.#quota.memory.free(bytes);
   }
 
-  /** A cast is in its mailbox: its id answers to nothing but a cancel from now on. */
+  /** Records that a cast is in its mailbox. From now on, its id is used only for cancellation. */
   handedOver(cast: InboundInvocation): void {
     this.#calls.delete(cast.id);
     this.#casts.set(cast.id, cast);
@@ -110,7 +113,7 @@ export class InboundChannel {
   #send(frame: Uint8Array): void {
     const { channel } = this;
     if (channel.closed || channel.send(frame) || this.#paused) return;
-    // The peer does not read its answers: it may not ask more before it does.
+    // The peer is not reading its replies. Stop reading its requests until it does.
     this.#paused = true;
     void this.#host.reader.pause(channel, channel.drained()).then(() => {
       this.#paused = false;
@@ -149,7 +152,7 @@ export class InboundChannel {
       this.#host.onMalformed(this.channel.peer, this.channel, 'an id is used twice');
       return;
     }
-    // A message of an outbox may still be running here, or have a receipt, after its agent has left.
+    // An outbox message may still be running here, or have a receipt, after its agent has left.
     if (!dispatcher.has(frame.agent) && readTicket(frame.idempotencyKey)?.former.includes(this.#host.self) !== true) {
       const node = this.#host.whereIs(frame.agent);
       if (node === undefined) this.#refuse(frame, 'no-such-agent');
@@ -177,7 +180,7 @@ export class InboundChannel {
   #onClose(): void {
     const orphans = [...this.#calls.values()];
     this.#calls.clear();
-    // Nobody waits for the answers any more. Casts were handed over and go on.
+    // The replies can no longer be delivered. Acknowledged casts continue.
     for (const invocation of orphans) invocation.giveUp('connection-lost');
   }
 }
@@ -232,7 +235,7 @@ class InboundCall extends InboundInvocation {
     try {
       frame = encodeReply(this.id, head, value as Value, this.host.limits.maxMessageBytes);
     } catch (cause) {
-      // The handler did its work; only its result cannot travel.
+      // The handler succeeded, but its result cannot be encoded.
       frame = encodeError(this.id, head, handlerFailed(this.agent, this.method, cause));
     }
     this.inbound.answer(frame, this);
@@ -253,7 +256,7 @@ class InboundCall extends InboundInvocation {
 class InboundCast extends InboundInvocation {
   #acknowledged = false;
 
-  /** Taken by the mailbox and not refused: the sender's promise resolves. */
+  /** Confirms that the mailbox accepted the cast, which resolves the sender's promise. */
   acknowledge(): void {
     if (this.#acknowledged) return;
     this.#acknowledged = true;
@@ -275,13 +278,13 @@ class InboundCast extends InboundInvocation {
     }
     this.#acknowledged = true;
     if (error.code === 'HANDLER_FAILED') {
-      // It ran at once and threw: the message was handed over all the same.
+      // The handler ran synchronously and threw. The cast still counts as delivered.
       this.inbound.answer(encodeReply(this.id, undefined, undefined, this.host.limits.maxMessageBytes), this);
       this.dispatcher.report(error, this.agent);
     } else this.inbound.answer(encodeError(this.id, undefined, error), this);
   }
 
-  /** The sender was told that the message is handed over, so this node sends it on. */
+  /** Forwards the cast to the agent's new node. The sender has its acknowledgement and will not send it again. */
   #sendOn(): boolean {
     const { agent, message, beganAt, deadlineAt, method, callerAgent, trace } = this;
     const options = { method, ...(callerAgent && { from: callerAgent }), ...(trace && { trace }) };

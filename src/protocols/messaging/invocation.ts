@@ -1,11 +1,11 @@
 /**
- * One message on its way through a handler of this process. It is the handler's context and the entry in the
- * mailbox in one object, because a local call is to cost less than a microsecond; the abort signal and the
- * scoped messaging are made only when the handler asks for them.
+ * One message being processed by a local handler. A single object serves as both the handler's context and the mailbox
+ * entry, because a local call should take less than a microsecond. The abort signal and the scoped messaging are
+ * created only on demand.
  *
- * Life: waiting → running → ended. Independently it is answered once: by the handler's result, or before
- * that by its deadline or a cancellation. A handler that ignores the abort keeps its place in the mailbox
- * until it returns, so that handlers that hang are bounded by `concurrency`.
+ * Phases: waiting → running → ended. Independently of its phase, an invocation is answered once: with the handler's
+ * result, or earlier if it expires or is cancelled. A handler that ignores the abort keeps its slot until it returns,
+ * so `concurrency` also bounds the number of hanging handlers.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Clock, Timer } from '../../clock.ts';
@@ -17,7 +17,7 @@ import type { Mailbox, MailboxItem } from './mailbox.ts';
 import type { AgentHandler, CallContext, Messaging, MethodHandler } from './messaging.ts';
 import { noAnswer, notDelivered, type UnknownReason, unknownOutcome } from './outcome.ts';
 
-/** What a message carries besides its payload. */
+/** The metadata of a message. */
 export interface MessageHeader {
   readonly method: string;
   readonly callerNode: CallerNode;
@@ -26,37 +26,37 @@ export interface MessageHeader {
   readonly trace: TraceContext | undefined;
 }
 
-/** A header here, where a deadline runs. */
+/** A message header with the local time from which its timeout is measured. */
 export interface TimedHeader extends MessageHeader {
-  /** Since when, on the clock's scale. */
+  /** On the monotonic clock. */
   readonly beganAt: number;
 }
 
-/** What an invocation needs of the dispatcher it belongs to. */
+/** The methods of the dispatcher that an invocation needs. */
 export interface InvocationHost {
   readonly clock: Clock;
   scoped(invocation: Invocation): Messaging;
   withdraw(invocation: Invocation): void;
-  /** Its caller has an answer, and its handler runs on. */
+  /** Starts watching a handler that is still running although its call was abandoned. */
   watch(invocation: Invocation): void;
-  /** The same some time after its deadline. */
+  /** Called if a watched handler is still running some time after its deadline. */
   stillRuns(invocation: Invocation): void;
-  /** A failure nobody waits for. */
+  /** Reports an error that has no caller to receive it. */
   report(error: unknown, agent: AgentId): void;
 }
 
-/** What one agent has to do. */
+/** The queued and running invocations of one agent. */
 export interface AgentBox {
   readonly mailbox: Mailbox<Invocation>;
-  /** In no order; each knows its place. */
+  /** Unordered. Each invocation stores its own index in `place`. */
   readonly running: Invocation[];
-  /** Its limits were changed while it was busy. */
+  /** True if the agent's limits changed while it was busy. */
   stale: boolean;
-  /** Invocations that have ended, since it was made. */
+  /** The number of invocations that have ended since this box was created. */
   ended: number;
-  /** The one that showed that the agent's handlers hang, while they do. */
+  /** The invocation that caused the agent to be marked as hanging, while it is so marked. */
   hanging: Invocation | undefined;
-  /** Called when none runs any more. */
+  /** Callbacks to call when no invocation is running any more. */
   readonly onRest: (() => void)[];
 }
 
@@ -68,33 +68,33 @@ const emptyInput: AsyncIterable<Value> = { [Symbol.asyncIterator]: () => noItems
 export abstract class Invocation implements CallContext, MailboxItem {
   readonly agent: AgentId;
   readonly method: string;
-  /** As the agent's schema returns it, where there is one. Undefined once nothing here needs it. */
+  /** The payload, or the output of the agent's schema if it has one. Cleared when it is no longer needed. */
   message: unknown;
   readonly callerNode: CallerNode;
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
-  /** While its handler runs, and somebody listens. */
+  /** The telemetry span of the handler, if telemetry is on. */
   activity: Activity | undefined = undefined;
   readonly beganAt: number;
-  /** On the clock's scale; Infinity for a stream without an overall bound. */
+  /** On the monotonic clock. Infinity for a stream without an overall deadline. */
   deadlineAt: number;
   phase: Phase = 'new';
   box: AgentBox | undefined = undefined;
-  /** Among those in the box that run; -1 when it does not. */
+  /** The index in `box.running`, or -1 if the handler is not running. */
   place = -1;
-  /** How many of its agent had ended when it was given up. */
+  /** The value of `box.ended` when this invocation was abandoned. */
   endedBefore = 0;
   answered = false;
   withdrawn = false;
-  /** Made on behalf of a handler that runs here: drain lets it through. */
+  /** True if a local handler sent the message. Such messages are accepted while draining. */
   nested = false;
-  /** Found when the message was taken; a later registration of the same id does not get it. */
+  /** The handler at the time the message was accepted. A later registration of the same id does not receive it. */
   handler: AgentHandler | undefined = undefined;
   run: MethodHandler | undefined = undefined;
-  /** What the agent's schema says of the message, where that takes time. */
+  /** The pending result of an asynchronous schema validation. */
   verdict: Promise<StandardSchemaV1.Result<unknown>> | undefined = undefined;
-  /** The run this one waits for, when its idempotency key was known. */
+  /** The keyed run that this invocation waits for, if it has an idempotency key. */
   joined: { leave(waiter: Invocation, error: QuorateError): void } | undefined = undefined;
   protected readonly dispatcher: InvocationHost;
   #controller: AbortController | undefined;
@@ -116,7 +116,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.trace = header.trace;
   }
 
-  /** Whether a handler may answer with a stream. */
+  /** Whether the handler may reply with a stream. */
   get takesStream(): boolean {
     return false;
   }
@@ -149,14 +149,14 @@ export abstract class Invocation implements CallContext, MailboxItem {
     return Math.max(0, this.deadlineAt - this.dispatcher.clock.now());
   }
 
-  /** Calls `listener` when the invocation is aborted; the returned function takes it back. */
+  /** Calls `listener` when the invocation is aborted. Returns a function that removes the listener. */
   onAbort(listener: (error: QuorateError) => void): () => void {
     this.#abortListeners ??= new Set();
     this.#abortListeners.add(listener);
     return () => void this.#abortListeners?.delete(listener);
   }
 
-  /** Tells the handler to stop. The answer, if it is still owed, is the handler's to give. */
+  /** Aborts the handler's signal. This does not answer the call: the handler may still do that. */
   abort(error: QuorateError): void {
     if (this.#abortedWith !== undefined || this.phase === 'ended') return;
     this.#abortedWith = error;
@@ -166,7 +166,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.#controller?.abort(error);
   }
 
-  /** The caller gives up, or its time is over: it is answered now, whatever the handler does. */
+  /** Abandons the call and answers it with an error immediately, even if the handler is still running. */
   giveUp(reason: UnknownReason & ('deadline' | 'cancelled' | 'connection-lost' | 'stopped')): void {
     if (this.answered) return;
     const started = this.phase === 'running';
@@ -183,12 +183,15 @@ export abstract class Invocation implements CallContext, MailboxItem {
     return started ? unknownOutcome(this.agent, reason) : notDelivered(this.agent, reason);
   }
 
-  /** Whether its deadline, or a look at its handler after that, is still to come. */
+  /** Whether a timer is pending, either for the deadline or for the check for a hanging handler. */
   get isTimed(): boolean {
     return this.#timer !== undefined;
   }
 
-  /** At that time gives it up; one that was given up before is asked whether its handler still runs. */
+  /**
+   * Sets a timer that abandons the call at that time. If the call is already abandoned, the timer reports that its
+   * handler is still running.
+   */
   arm(at = this.deadlineAt): void {
     this.disarm();
     if (at === Number.POSITIVE_INFINITY) return;
@@ -205,7 +208,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.#timer = undefined;
   }
 
-  /** Answers with the handler's result, unless an answer was given before. */
+  /** Answers with the handler's result, unless the call was already answered. */
   reply(value: unknown): void {
     if (this.answered) return;
     this.answered = true;
@@ -213,7 +216,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.sendReply(value);
   }
 
-  /** Answers with an error, unless an answer was given before. */
+  /** Answers with an error, unless the call was already answered. */
   fail(error: QuorateError): void {
     if (this.answered) return;
     this.answered = true;
@@ -221,30 +224,32 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.sendFailure(error);
   }
 
-  /** What it takes of its caller's share of this node's memory; of other nodes only. */
+  /** The bytes charged to the caller's memory quota. 0 for local callers. */
   get memoryBytes(): number {
     return 0;
   }
 
-  /** Its handler has ended, or will never run. */
+  /** Marks the invocation as ended: its handler has finished, or will never run. */
   end(): void {
     this.phase = 'ended';
     this.dropMessage();
   }
 
-  /** Nothing here needs the message any more. May be called again. */
+  /** Releases the message. Idempotent. */
   dropMessage(): void {
     this.message = undefined;
     this.verdict = undefined;
   }
 
-  /** The handler ended, after an answer or before; called once. For those who keep outcomes. */
+  /**
+   * Called once when the handler ends, even if the call was answered earlier. Subclasses use it to store the outcome.
+   */
   handlerEnded(_outcome: { readonly value: unknown } | { readonly error: QuorateError }): void {}
 
   protected abstract sendReply(value: unknown): void;
   protected abstract sendFailure(error: QuorateError): void;
 
-  /** Takes over a streamed reply and calls `ended` when it is over; only with `takesStream`. */
+  /** Sends a streamed reply and calls `ended` when it is finished. Used only if `takesStream` is true. */
   sendStream(_items: AsyncIterable<unknown>, ended: () => void): void {
     ended();
   }

@@ -1,5 +1,6 @@
 /**
- * Messages to agents that the mesh keeps running: they wait while the agent runs nowhere, and are sent again when they have certainly not reached it.
+ * Handles messages to managed agents, which the mesh keeps running. A message waits while its agent is down, and is
+ * resent if it certainly did not reach the agent.
  */
 import type { Clock } from '../../clock.ts';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
@@ -9,9 +10,11 @@ import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
 export interface AgentKeeper {
-  /** Whether the mesh keeps the agent running. */
+  /** Reports whether the mesh keeps the agent running. */
   keeps(agent: AgentId): boolean;
-  /** Returns an agent that runs nowhere now, and matches once it runs again. Only its id, kind and capabilities are known. */
+  /**
+   * Returns a managed agent that is down but matches the criteria. Only its id, kind and capabilities can be matched.
+   */
   awaited(criteria: Criteria, exclude: readonly AgentId[]): AgentId | undefined;
   /** Resolves when the agent can be called, or has ended. Rejects with `TIMED_OUT`, `AGENT_FAILED`, or the reason of `signal`. */
   whenBack(agent: AgentId, patience: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
@@ -20,17 +23,17 @@ export interface AgentKeeper {
 export interface KeptAgentsHost {
   readonly clock: Clock;
   readonly isRegistered: (agent: AgentId) => boolean;
-  /** How long a message may wait that has no deadline, milliseconds. */
+  /** Returns how long a message without a deadline may wait, in milliseconds. */
   readonly timeoutFor: (agent: AgentId) => number;
-  /** Throws when the message must not be sent any more. */
+  /** Throws if the mesh has stopped or the message was cancelled. */
   readonly checkOpen: (outgoing: Outgoing) => void;
 }
 
-/** Before a message is sent again. Milliseconds. */
+/** Delay before a message is resent, in milliseconds. */
 const againMs = 50;
 
 export class KeptAgents {
-  /** Undefined while no agents are kept running. */
+  /** Undefined while there are no managed agents. */
   keeper: AgentKeeper | undefined;
   readonly #host: KeptAgentsHost;
 
@@ -38,7 +41,7 @@ export class KeptAgents {
     this.#host = host;
   }
 
-  /** Resolves when the agent runs again; undefined when there is nothing to wait for. */
+  /** Returns a promise that resolves when the agent runs again, or undefined if there is no need to wait. */
   absence(outgoing: Outgoing): Promise<void> | undefined {
     const { agent, signal, scope, deadlineAt } = outgoing;
     const { clock, isRegistered, timeoutFor, checkOpen } = this.#host;
@@ -57,7 +60,10 @@ export class KeptAgents {
       .finally(unlink);
   }
 
-  /** Returns `reject`, or what calls `again` instead where that is safe: the agent's node was lost a moment ago, or has just let it go. */
+  /**
+   * Returns an error callback that calls `again` if resending is safe, and otherwise `reject`. Resending is safe if the
+   * message was not delivered because the agent's node was just lost or has just released the agent.
+   */
   orAgain(outgoing: Outgoing, again: () => void, reject: (error: QuorateError) => void): (error: QuorateError) => void {
     if (this.keeper === undefined) return reject;
     const { clock, checkOpen } = this.#host;

@@ -1,7 +1,9 @@
 /**
- * Messages with an idempotency key run once: the first becomes a run of its own, repeats join it while it is
- * under way and get its outcome afterwards. The run outlives its callers: a lost connection does not abort
- * it, because the repeat that follows wants its result. Its deadline is the latest of those who wait.
+ * Runs messages with the same idempotency key only once. The first message starts a separate run. Repeats join that run
+ * while it is in progress, and receive its stored outcome afterwards.
+ *
+ * A lost connection does not abort the run, because the retry will need its result. The run's deadline is the latest
+ * deadline of its callers.
  */
 import { decodeState, encoded } from '../../codec.ts';
 import type { QuorateError } from '../../errors.ts';
@@ -12,15 +14,15 @@ import type { MessagingLimits } from './limits.ts';
 import { handlerFailed, rejected } from './outcome.ts';
 import { type HandlerOutcome, lastingKey, type Receipts, readTicket } from './receipts.ts';
 
-/** Also starts runs; the dispatcher. */
+/** The dispatcher, which also starts runs. */
 export interface RunHost extends InvocationHost {
   submit(invocation: Invocation, direct: boolean): void;
 }
 
-/** As bytes, which take what they count; a value may take two hundred times as much. */
+/** A stored outcome. Replies are stored encoded, because a decoded value can use 200 times as much memory. */
 type KeptOutcome = { readonly reply: Uint8Array } | { readonly error: QuorateError };
 
-/** Assumed size of a remembered outcome besides its reply. */
+/** Estimated size of a stored outcome, excluding its reply. */
 const entryBytes = 256;
 
 export class KeyedRuns {
@@ -46,13 +48,13 @@ export class KeyedRuns {
     invocation.reply(read.value);
   }
 
-  /** True when the message is taken care of; false for a run itself, which goes the ordinary way. */
+  /** Handles a message that has a key. Returns false only for a `KeyedRun`, which the dispatcher must run normally. */
   take(invocation: Invocation, direct: boolean): boolean {
     if (invocation instanceof KeyedRun) return false;
     const caller = senderOf(invocation.callerNode);
     const key = `${invocation.agent}\n${lastingKey(invocation.idempotencyKey ?? '')}`;
     const known = this.#window.find(caller, key, this.#dispatcher.clock.now());
-    // The run has the message of the first.
+    // A repeat's payload is not needed, because the run uses that of the first message.
     if (known.kind !== 'unknown') invocation.dropMessage();
     if (known.kind === 'settled') {
       this.#repeat(invocation, known.outcome);
@@ -83,14 +85,14 @@ export class KeyedRuns {
   }
 }
 
-/** A ticket that names an owner says that its sender only forwards the message. */
+/** Returns the header for a run. If the ticket names an owner, the sender only forwards the message. */
 function headerOf(first: TimedHeader): TimedHeader {
   const isForwarded = readTicket(first.idempotencyKey)?.owner !== undefined;
   return isForwarded ? { ...first, callerNode: via(senderOf(first.callerNode)) } : first;
 }
 
 export class KeyedRun extends Invocation {
-  /** Its message is the run's. */
+  /** The invocation that started the run. It owns the memory quota of the message. */
   readonly #first: Invocation;
   readonly #waiters = new Set<Invocation>();
   #window: DedupWindow<KeyedRun, KeptOutcome> | undefined;
@@ -111,7 +113,7 @@ export class KeyedRun extends Invocation {
     this.#entry = entry;
   }
 
-  /** Who joins waits for the answer under its own deadline. */
+  /** Adds a caller. It waits for the result until its own deadline, and extends the run's deadline if necessary. */
   join(waiter: Invocation): void {
     this.#waiters.add(waiter);
     waiter.joined = this;
@@ -122,7 +124,7 @@ export class KeyedRun extends Invocation {
     if (this.isTimed) this.arm();
   }
 
-  /** A caller stopped waiting. When the last one cancelled on purpose, the run is aborted. */
+  /** Removes a caller that stopped waiting. Aborts the run if the last caller cancelled explicitly. */
   leave(waiter: Invocation, error: QuorateError): void {
     this.#waiters.delete(waiter);
     if (this.#waiters.size === 0 && error.data['reason'] === 'cancelled') this.giveUp('cancelled');
@@ -137,7 +139,7 @@ export class KeyedRun extends Invocation {
     this.#first.dropMessage();
   }
 
-  /** What is kept must be what was answered, also when the handler changes the object later. */
+  /** Stores a snapshot of the outcome, because the handler may modify the returned object later. */
   override handlerEnded(outcome: HandlerOutcome): void {
     this.#receipts?.keep(this, outcome);
     if (this.#entry === undefined) return;
@@ -157,7 +159,7 @@ export class KeyedRun extends Invocation {
   }
 
   protected override sendFailure(error: QuorateError): void {
-    // A run that never began leaves nothing to remember: the next with this key is a first try.
+    // The run never started, so there is no outcome to store. The next message with this key is a first attempt.
     if (this.phase !== 'running' && this.#entry !== undefined) this.#window?.abandon(this.#entry);
     for (const waiter of this.#waiters) waiter.fail(error);
     this.#waiters.clear();

@@ -1,52 +1,63 @@
-/** What messaging allows itself and others, with the reason for each default. All plain data. */
+/** The limits of messaging, with the reason for each default. */
 
 export interface MessagingLimits {
   /**
-   * Deadline of a call that names none, to an agent that states none. Milliseconds; nearly every answer of a language model comes within a minute. That a node
-   * is gone is found out by membership, within seconds and whatever the deadline.
+   * Timeout of a call if neither the caller nor the agent sets one, in milliseconds. Language models nearly always
+   * answer within a minute. Membership detects a dead node within seconds, regardless of this timeout.
    */
   readonly defaultTimeoutMs: number;
-  /** A cast is in the mailbox of another node by then, or fails. Milliseconds; as long as it takes to notice that the node is gone. */
+  /**
+   * Time for a cast to reach the mailbox on another node, in milliseconds. About as long as it takes to detect a dead
+   * node.
+   */
   readonly handOverMs: number;
-  /** How long a cast may wait and run when it names nothing. Nobody waits for it, hence longer than a call. */
+  /**
+   * Minimum default time for which a cast may be queued and run, in milliseconds. No caller waits, so it can be long.
+   */
   readonly castTimeoutMs: number;
-  /** Invocations of one agent that run at the same time. Handlers mostly wait for others; 64 keeps a core busy. */
+  /** Concurrent invocations per agent. Handlers mostly wait for I/O, so it takes about 64 to keep a core busy. */
   readonly concurrency: number;
-  /** Messages waiting for one agent; one more is `REJECTED` with reason `mailbox-full`. At 1 ms each, a second of work. */
+  /**
+   * Queued messages per agent. Further ones are `REJECTED` with reason `mailbox-full`. At 1 ms each, this is one second
+   * of work.
+   */
   readonly mailboxSize: number;
-  /** Encoded size of one message, reply or stream item. Bytes. Larger things are streamed. */
+  /** Encoded size of one message, reply or stream item, in bytes. Larger data must be streamed. */
   readonly maxMessageBytes: number;
-  /** Larger frames travel on a channel of their own, so that small calls do not queue behind them. 16 KiB is one TLS record. */
+  /** Larger frames use a separate channel, so that small calls do not queue behind them. 16 KiB is one TLS record. */
   readonly bulkThresholdBytes: number;
-  /** Calls from here to one peer without an answer yet; one more is `REJECTED` with reason `overloaded`. At most 65,535. */
+  /** Calls in flight to one peer, at most 65,535. Further ones are `REJECTED` with reason `overloaded`. */
   readonly maxOutgoingCallsPerPeer: number;
-  /** Frames queued here for one peer that does not read. Bytes; beyond, `REJECTED` with reason `overloaded`. */
+  /** Bytes queued for one peer that is not reading. Further calls are `REJECTED` with reason `overloaded`. */
   readonly maxOutgoingBytesPerPeer: number;
-  /** Calls of one peer that wait or run here; one more is refused, so that no peer takes a node for itself. */
+  /** Queued and running calls from one peer. Further ones are rejected, so that no peer can monopolize a node. */
   readonly maxInboundCallsPerPeer: number;
-  /** Memory that calls, stream items and the like of one peer take here until they are dealt with. Bytes, estimated. */
+  /** Estimated memory of one peer's unprocessed calls and stream items, in bytes. */
   readonly maxInboundBytesPerPeer: number;
-  /** Streams one peer may have open towards this node, and this node towards a peer. */
+  /** Open streams from one peer to this node, and also from this node to one peer. */
   readonly maxInboundStreamsPerPeer: number;
-  /** Streams this node may have open towards others; one more is `REJECTED` with reason `stream-limit`. */
+  /** Open streams from this node to all peers. Further ones are `REJECTED` with reason `stream-limit`. */
   readonly maxOutgoingStreams: number;
-  /** Stream items sent and not yet read by the other side. Bytes, each way, each stream. */
+  /** Bytes of items that were sent but not yet read, per stream and direction. */
   readonly streamWindowBytes: number;
-  /** A stream whose reader takes nothing for so long is ended. Milliseconds. Long enough for a person at a prompt. */
+  /** A stream ends if its reader takes no item for this long, in milliseconds. Long enough for a person at a prompt. */
   readonly streamStallMs: number;
-  /** How long a reply is kept for repeats of its idempotency key. Milliseconds; longer than anybody retries. */
+  /** How long a reply is stored for repeats of its idempotency key, in milliseconds. Longer than any retry sequence. */
   readonly dedupMs: number;
-  /** Keys remembered, for all callers and for each. The oldest answered ones are forgotten first. */
+  /** Stored keys, in total and per caller. The oldest answered ones are evicted first. */
   readonly dedupEntries: number;
   readonly dedupEntriesPerCaller: number;
-  /** Size of all remembered replies. Bytes. */
+  /** Total size of the stored replies, in bytes. */
   readonly dedupBytes: number;
-  /** Retries as a share of calls, and how many may come in a burst. From gRPC and Finagle: 10 %. */
+  /** Retries as a fraction of calls, and their burst size. The 10 % comes from gRPC and Finagle. */
   readonly retryRatio: number;
   readonly retryBurst: number;
-  /** A reply waits at most so long for the registry to show what its handler registered. Milliseconds; ten times the slowest replication seen. */
+  /**
+   * How long a reply waits for the handler's registry writes to replicate, in milliseconds. Ten times the slowest
+   * replication observed.
+   */
   readonly catchUpMs: number;
-  /** A call follows an agent that moved at most so often; from the design. */
+  /** How many times one call may follow an agent to another node. */
   readonly maxMoves: number;
 }
 
@@ -76,19 +87,22 @@ export const defaultMessagingLimits: MessagingLimits = {
   maxMoves: 2,
 };
 
-/** Longest deadline that may be asked for: it travels as 32 bits of milliseconds. About 24 days. */
+/** The longest allowed timeout, about 24 days. It must fit into a 32-bit field of milliseconds. */
 export const maxTimeoutMs = 0x7fff_ffff;
-/** Bytes of UTF-8. */
+/** Maximum lengths, in bytes of UTF-8. */
 export const maxAgentIdBytes = 256;
 export const maxMethodBytes = 256;
 export const maxKeyBytes = 256;
 export const maxTraceBytes = 512;
-/** Header fields of a frame before its payload, at their longest. */
+/** Maximum size of a frame's header fields, in bytes. */
 export const maxHeaderBytes = 2_048;
 
-/** Of one agent; what is left out comes from the node's limits. */
+/** Limits for one agent. Omitted fields use the node's `calls` options. */
 export interface AgentLimits {
-  /** 1 makes the agent an actor: one message after the other, in order of arrival. */
+  /**
+   * Maximum number of concurrent calls. With 1, the agent is an actor: it handles messages one by one, in order of
+   * arrival.
+   */
   readonly concurrency?: number;
   readonly mailboxSize?: number;
 }

@@ -1,4 +1,4 @@
-/** Invocations whose caller is in the same process: payloads are copied, as if they had travelled, and not encoded. */
+/** Invocations whose caller is in the same process. Payloads are copied instead of encoded. */
 import type { QuorateError } from '../../errors.ts';
 import { copyPayload } from '../../payload-copy.ts';
 import type { Dispatcher } from './dispatcher.ts';
@@ -49,7 +49,7 @@ export class LocalCall extends Invocation {
   }
 }
 
-/** Hands a cast over to the mailbox of an agent of this process. Throws what refuses it. */
+/** Puts a cast into the mailbox of a local agent. Throws if the cast is rejected. */
 export function castHere(dispatcher: Dispatcher, outgoing: Outgoing): void {
   const cast = new LocalCast(dispatcher, outgoing);
   dispatcher.submit(cast, false);
@@ -57,7 +57,7 @@ export function castHere(dispatcher: Dispatcher, outgoing: Outgoing): void {
   cast.handedOver = true;
 }
 
-/** Nobody waits: what the handler throws is reported, what refuses the message at once is kept for the sender. */
+/** A cast to a local agent. An immediate rejection is stored for the sender. Later errors are only logged. */
 class LocalCast extends Invocation {
   refusedWith: QuorateError | undefined;
   handedOver = false;

@@ -1,6 +1,6 @@
 /**
- * A stream within one process: the caller pulls the handler's iterator directly, which is all the
- * backpressure there needs to be. A plain reply is a stream of one item. Items are copied, as if they had travelled.
+ * A stream within one process. The caller pulls directly from the handler's iterator, which provides the backpressure.
+ * A plain reply becomes a stream of one item. Items are copied, as they would be over the network.
  */
 import type { Timer } from '../../clock.ts';
 import type { QuorateError } from '../../errors.ts';
@@ -12,7 +12,7 @@ import { Invocation } from './invocation.ts';
 import { handlerFailed, noAnswer } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
-/** The handler's side: becomes an iterator once the handler has answered. */
+/** The handler's side. `opened` resolves with an iterator once the handler has returned. */
 class LocalStreamRun extends Invocation {
   readonly opened: Promise<AsyncIterator<unknown>>;
   ended: () => void = () => {};
@@ -70,7 +70,7 @@ interface Waiting<Item> {
   reject(error: unknown): void;
 }
 
-/** The caller's side. The deadline is that of the item being waited for. */
+/** The caller's side. The timeout applies to each item. */
 export class LocalStream<Item> implements AsyncIterator<Item> {
   readonly #dispatcher: Dispatcher;
   readonly #outgoing: Outgoing;
@@ -151,15 +151,15 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
     this.#run.answered = true;
   }
 
-  /** Lets go of everything; the place in the mailbox is free once the handler's iterator has closed. */
+  /** Releases all resources. The mailbox slot is freed once the handler's iterator has closed. */
   #end(): void {
     this.#over = true;
     this.#timer?.cancel();
     this.#unlink?.();
     this.#unlink = undefined;
     const { ended } = this.#run;
-    // Not awaited: a generator that waits for something ends when that does, the caller need not.
-    // Called within a promise: an iterator that throws at once would end the process from a deadline's timer.
+    // Not awaited: a generator closes only after its pending await, and the caller need not wait for that. The call is
+    // wrapped in a promise, because a synchronous throw inside a deadline timer would end the process.
     new Promise((resolve) => resolve(this.#items?.return?.())).then(ended, (error: unknown) => {
       this.#dispatcher.report(error, this.#outgoing.agent);
       ended();

@@ -1,6 +1,6 @@
 /**
- * Messaging within one process: choosing the agent, deadlines, retries, and running handlers. `ClusterMessaging` adds how a message
- * reaches an agent of another node.
+ * Messaging within one process: agent selection, deadlines, retries and running handlers. `ClusterMessaging` adds
+ * delivery to agents on other nodes.
  */
 import type { Clock, Rng } from '../../clock.ts';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
@@ -30,16 +30,16 @@ import { type AgentRef, createRef } from './ref.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
 import { sending, serving, toldStream, withTrace } from './told-calls.ts';
 
-/** Where an agent runs; any agent record is one. */
+/** The location of an agent. Every agent record satisfies this interface. */
 export interface Located {
   readonly id: AgentId;
   readonly node: NodeId;
-  /** How long callers that name no time give the agent, milliseconds. */
+  /** The agent's default timeout, in milliseconds. */
   readonly timeoutMs?: number | undefined;
   readonly kind?: string | undefined;
 }
 
-/** The part of a registry that messaging needs, whatever the custom metadata of its records. */
+/** The part of a registry that messaging needs. It is independent of the custom metadata type. */
 export interface AgentLocator extends AgentFinder {
   lookup(id: AgentId): Located | undefined;
   resolve(target: AgentId | Criteria, options?: ResolveOptions): Located | undefined;
@@ -49,21 +49,26 @@ export interface LocalMessagingOptions {
   readonly self: NodeId;
   readonly registry: AgentLocator;
   readonly handlers: LocalHandlers;
-  /** Makes agents known to the registry that others know; undefined when it knows some. Default: it knows all. */
+  /**
+   * Fetches the records of matching agents from other nodes into a partial registry. Returns undefined if the registry
+   * already has a match. Omit this if the registry is complete.
+   */
   readonly seek?: ((target: AgentId | Criteria) => Promise<void> | undefined) | undefined;
   readonly clock: Clock;
   readonly rng: Rng;
-  /** Given ones replace the defaults. */
+  /** Overrides for the default limits. */
   readonly limits?: Partial<MessagingLimits>;
   readonly telemetry?: Telemetry | undefined;
   readonly receipts?: Receipts | undefined;
-  /** Failures nobody waits for: handlers of casts, iterables that throw when closed, broken invariants. */
+  /**
+   * Receives errors that have no caller: from handlers of casts, from closing iterables, and from violated invariants.
+   */
   readonly onError: (error: unknown, where: string) => void;
 }
 
 export interface MessagingStatus {
   readonly mailboxes: readonly MailboxStatus[];
-  /** Messages for agents of this process that wait or run. */
+  /** The number of queued and running messages for local agents. */
   readonly active: number;
   readonly retries: number;
   readonly invocations: number;
@@ -72,7 +77,7 @@ export interface MessagingStatus {
   readonly draining: boolean;
 }
 
-/** Calls under way to one agent. */
+/** Counts the calls in flight to one agent. */
 export interface PendingCounter {
   count: number;
 }
@@ -86,7 +91,7 @@ export class LocalMessaging implements Messaging {
   protected readonly rng: Rng;
   protected readonly onError: (error: unknown, where: string) => void;
   protected stopped = false;
-  /** As in the options. Every message costs more while there is one. */
+  /** See `LocalMessagingOptions.seek`. While it is set, every message has extra overhead. */
   seek: LocalMessagingOptions['seek'];
   readonly #telemetry: Telemetry | undefined;
   readonly #finder: AgentFinder;
@@ -94,7 +99,7 @@ export class LocalMessaging implements Messaging {
   readonly #attempts: Attempts;
   readonly #pending = new Map<AgentId, PendingCounter>();
   #retries = 0;
-  /** Agents that the mesh keeps running. */
+  /** Handles messages to agents that the mesh keeps running. */
   readonly kept: KeptAgents;
 
   constructor(options: LocalMessagingOptions) {
@@ -156,7 +161,9 @@ export class LocalMessaging implements Messaging {
     return createRef<Api>(this, target);
   }
 
-  /** Calls an agent at a node that it may have left. The call follows the agent only after that node has refused it. */
+  /**
+   * Calls an agent at a node that it may have left. The call follows the agent only after that node has rejected it.
+   */
   callAt(node: NodeId, agent: AgentId, message: unknown, options: CallOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const now = this.clock.now();
@@ -171,19 +178,20 @@ export class LocalMessaging implements Messaging {
     });
   }
 
-  /** How many invocations of an agent of this process may run and wait. Throws `INVALID_ARGUMENT`. */
+  /** Sets the concurrency and mailbox size of a local agent. Throws `INVALID_ARGUMENT`. */
   setAgentLimits(agent: AgentId, limits: AgentLimits): void {
     this.dispatcher.setLimits(agent, limits);
   }
 
   /**
-   * Breakers, limits and meters: asked before each attempt of each message that leaves for an agent, local ones too. Undefined: nobody.
+   * Sets the policy (breakers, limits and meters) that is consulted before every attempt, including those to local
+   * agents. Undefined removes it.
    */
   setPolicy(policy: CallPolicy | undefined): void {
     this.#attempts.policy = policy;
   }
 
-  /** Calls sent from here to that agent and not yet answered. */
+  /** Returns the number of calls in flight from this node to that remote agent. */
   pendingCalls(agent: AgentId): number {
     return this.#pending.get(agent)?.count ?? 0;
   }
@@ -202,9 +210,9 @@ export class LocalMessaging implements Messaging {
   }
 
   /**
-   * Refuses new messages (`REJECTED`, reason `draining`: others may take them) and lets those here finish;
-   * calls made by handlers that still run go through. Resolves with how many were unfinished when `signal`
-   * aborted: 0 when all ended.
+   * Rejects new messages (`REJECTED`, reason `draining`) and waits for the accepted ones to finish. Calls made by
+   * running handlers are still accepted. Resolves with the number of messages that were unfinished when `signal`
+   * aborted, or 0 if all finished.
    */
   async drain(signal?: AbortSignal): Promise<{ readonly unfinished: number }> {
     this.dispatcher.startDraining();
@@ -212,14 +220,17 @@ export class LocalMessaging implements Messaging {
     return { unfinished: this.dispatcher.active };
   }
 
-  /** Ends at once: what runs is aborted, what waits for an answer fails. Idempotent. */
+  /** Stops immediately: aborts running handlers and fails pending calls. Idempotent. */
   stop(): void {
     if (this.stopped) return;
     this.stopped = true;
     this.dispatcher.stop();
   }
 
-  /** Has messages to an agent of this process wait until it is unregistered; then they follow it. Resolves when none runs any more. */
+  /**
+   * Queues messages to a local agent until it is unregistered, and then forwards them to its new node. Resolves when
+   * none of its handlers is running.
+   */
   hold(agent: AgentId): Promise<void> {
     return this.dispatcher.hold(agent);
   }
@@ -237,7 +248,7 @@ export class LocalMessaging implements Messaging {
     return true;
   }
 
-  /** Returns messaging on behalf of an invocation: with what is left of its deadline, its trace and its name. */
+  /** Returns a `Messaging` whose calls inherit the invocation's remaining deadline, trace context and agent id. */
   #scoped(invocation: Invocation): Messaging {
     const scoped: Messaging = {
       call: (target, message, options) => this.#callFrom(invocation, target, message, options),
@@ -316,7 +327,7 @@ export class LocalMessaging implements Messaging {
     if (this.seek !== undefined && soughtAt === undefined) {
       return this.#sought(target, message, options, (sent, at) => this.#castNow(scope, target, sent, options, at));
     }
-    // A cast outlives the call it is made in, so it does not inherit the deadline.
+    // A cast outlives the call in which it is made, so it does not inherit that call's deadline.
     const beganAt = soughtAt ?? this.clock.now();
     const deadlineFor = (agent: AgentId): number =>
       beganAt + (options?.timeoutMs ?? Math.max(this.limits.castTimeoutMs, this.timeoutFor(agent, options)));
@@ -356,7 +367,10 @@ export class LocalMessaging implements Messaging {
     };
   }
 
-  /** Sends the message once its agent is known, or nobody knows it. `send` gets the moment at which the caller began to wait. */
+  /**
+   * Looks up the target with `seek`, and then sends the message, whether or not an agent was found. `send` receives the
+   * time at which the caller began to wait.
+   */
   async #sought<Result>(
     target: AgentId | Criteria,
     message: unknown,
@@ -367,16 +381,16 @@ export class LocalMessaging implements Messaging {
     const isOfMesh = (options?.resolve?.scope ?? 'cluster') === 'cluster';
     const sought = isOfMesh && !this.stopped ? this.seek?.(target) : undefined;
     if (sought === undefined) return send(message, beganAt);
-    // The caller may change it meanwhile.
+    // The caller may modify the message during the lookup.
     const copy = copyPayload(message);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
     await untilAborted(within(this.clock, timeoutMs, sought), signal).catch((error: unknown) => {
-      if (signal?.aborted !== true) throw error; // The attempt says that it was cancelled.
+      if (signal?.aborted !== true) throw error; // The attempt reports the cancellation.
     });
     return send(copy, beganAt);
   }
 
-  // To agents of other nodes, of which there are none here.
+  // Hooks for remote agents. `ClusterMessaging` overrides them.
 
   /** Sends a call or cast and settles its promise. */
   protected callRemote(
@@ -393,7 +407,7 @@ export class LocalMessaging implements Messaging {
     throw rejected(agent, 'no-such-agent');
   }
 
-  /** What the caller says, else what the agent says of itself, else the default; milliseconds. */
+  /** Returns the timeout in milliseconds: the caller's, or else the agent's, or else the default. */
   protected timeoutFor(agent: AgentId, options: CastOptions | undefined): number {
     if (options?.timeoutMs !== undefined) return options.timeoutMs;
     const stated = this.stopped ? undefined : this.registry.lookup(agent)?.timeoutMs;
@@ -414,7 +428,7 @@ export class LocalMessaging implements Messaging {
     for (const [agent, counter] of this.#pending) if (counter.count === 0) this.#pending.delete(agent);
   }
 
-  /** Throws when the message must not be sent any more. */
+  /** Throws if the mesh has stopped or the message was cancelled. */
   #checkOpen(outgoing: Outgoing): void {
     const { agent } = outgoing;
     if (this.stopped) {
@@ -445,7 +459,7 @@ export class LocalMessaging implements Messaging {
 
   #attempt<Reply>(outgoing: Outgoing): Promise<Reply> {
     return new Promise<Reply>((resolve, reject) => {
-      // A throw in here rejects the promise; the hot path has no other wrapper.
+      // A throw in here rejects the promise, so the hot path needs no try/catch.
       this.#checkOpen(outgoing);
       this.#sendCall(outgoing, resolve as (value: never) => void, reject);
     });
@@ -511,7 +525,7 @@ export class LocalMessaging implements Messaging {
   }
 }
 
-/** One attempt at one agent, whose caller does not ask which agent answered. */
+/** Reports whether a call can take the fast path: it has no retries and no `onAnswered`. */
 function isPlain(options: CallOptions | undefined): boolean {
   if (options === undefined) return true;
   const retries = options.retries ?? (options.idempotencyKey === undefined ? 0 : 1);

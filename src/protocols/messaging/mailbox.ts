@@ -1,19 +1,20 @@
 /**
- * The bounded queue before one agent, and how many of its invocations run. Pure. Invariants:
- * `running <= concurrency`, `queued <= capacity`, nothing waits while a place to run is free, unless the mailbox is held,
- * and what waits runs in order of arrival.
+ * The bounded queue of one agent, and the count of its running invocations. Pure.
+ *
+ * Invariants: `running <= concurrency` and `queued <= capacity`. No item is queued while a slot is free, unless the
+ * mailbox is held. Queued items run in order of arrival.
  */
 
-/** Set by the mailbox on what it holds; an item waits in one mailbox at a time. */
+/** The state that a mailbox stores on its items. An item is in at most one mailbox at a time. */
 export interface MailboxItem {
-  /** Given up while it waited (deadline, cancellation): skipped when its turn comes. */
+  /** True if the item expired or was cancelled while queued. The mailbox then skips it. */
   withdrawn: boolean;
 }
 
 export class Mailbox<Item extends MailboxItem> {
   readonly concurrency: number;
   readonly capacity: number;
-  /** While it is true, nothing begins to run. */
+  /** While true, no item starts running. */
   isHeld = false;
   #waiting: Item[] = [];
   #first = 0;
@@ -51,7 +52,7 @@ export class Mailbox<Item extends MailboxItem> {
     return 'wait';
   }
 
-  /** One invocation is over; the next to run in its place, if any waits. */
+  /** Records that an invocation has ended. Returns the queued item that takes its slot, if any. */
   finish(): Item | undefined {
     if (this.isHeld || this.#waiting.length === 0) {
       this.#running -= 1;
@@ -70,19 +71,19 @@ export class Mailbox<Item extends MailboxItem> {
     return undefined;
   }
 
-  /** An item that waits here is given up. */
+  /** Cancels a queued item. */
   withdraw(item: Item): void {
     if (item.withdrawn) return;
     item.withdrawn = true;
     this.#queued -= 1;
-    // Withdrawn items keep their place until their turn comes; more of them than live ones are swept out.
+    // Withdrawn items are removed lazily, unless they outnumber the live ones.
     if (this.#waiting.length - this.#first > 2 * this.#queued + 32) {
       this.#waiting = this.#waiting.slice(this.#first).filter((waiting) => !waiting.withdrawn);
       this.#first = 0;
     }
   }
 
-  /** Empties the queue; answers what waited, in order. */
+  /** Empties the queue, and returns the queued items in order. */
   clear(): Item[] {
     const waiting = this.#waiting.slice(this.#first).filter((item) => !item.withdrawn);
     this.#waiting = [];
@@ -92,7 +93,7 @@ export class Mailbox<Item extends MailboxItem> {
     return waiting;
   }
 
-  /** Taking from the front of an array is linear, so the front moves and is cut off now and then. */
+  /** Discards the consumed front of the array occasionally, because removing items one by one takes linear time. */
   #compact(): void {
     if (this.#first === this.#waiting.length) {
       this.#waiting.length = 0;

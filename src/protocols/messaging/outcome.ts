@@ -1,4 +1,4 @@
-/** The errors a call can end with, made in one place so that every path words them alike. */
+/** The errors with which a call can fail. They are created here so that all code paths use the same wording. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { duration } from '../../duration.ts';
@@ -7,9 +7,9 @@ import type { NodeId } from '../../node-id.ts';
 import { pathOf } from '../../schema-issues.ts';
 import type { AgentId } from '../../value.ts';
 
-/** Why the handler never saw the message, though nobody refused it. `data.reason` of `NOT_DELIVERED`. */
+/** `data.reason` of `NOT_DELIVERED`: why the message never reached the handler, although it was not rejected. */
 export type NotDeliveredReason = 'unreachable' | 'connection-lost' | 'cancelled' | 'deadline' | 'stopped';
-/** Who refused it. `data.reason` of `REJECTED`. */
+/** `data.reason` of `REJECTED`: why the message was refused. */
 export type RejectedReason =
   | 'no-such-agent'
   | 'no-such-method'
@@ -21,7 +21,7 @@ export type RejectedReason =
   | 'agent-gone'
   | 'circuit-open'
   | 'rate-limited';
-/** What was lost after sending. `data.reason` of `UNKNOWN_OUTCOME`. */
+/** `data.reason` of `UNKNOWN_OUTCOME`: what went wrong after the message was sent. */
 export type UnknownReason =
   | 'deadline'
   | 'connection-lost'
@@ -47,23 +47,23 @@ export function notDelivered(agent: AgentId, reason: NotDeliveredReason, node?: 
   return new QuorateError('NOT_DELIVERED', message, factsOf(agent, reason, node), { cause });
 }
 
-/** Its agent went before the message had its turn: the handler never saw it. */
+/** Reports whether the agent was unregistered while the message was queued, so that the handler never saw it. */
 export const isGone = ({ code, data }: QuorateError): boolean => code === 'REJECTED' && data['reason'] === 'agent-gone';
 
-/** Whether the handler has certainly not seen the message, because of where the agent runs. */
+/** Reports whether the handler certainly never saw the message, because the agent was absent or unreachable. */
 export function isUndelivered({ code, data }: QuorateError): boolean {
   const { reason } = data;
   if (code === 'NOT_DELIVERED') return reason === 'unreachable' || reason === 'connection-lost';
   return code === 'REJECTED' && (reason === 'agent-gone' || reason === 'no-such-agent' || reason === 'draining');
 }
 
-/** The deadline passed while the agent ran nowhere. `late` says why. */
+/** Creates the error for a deadline that passed while the agent was down. `late` explains why it was down. */
 export function notBack(agent: AgentId, late: QuorateError): QuorateError {
   const message = `${late.message} Its handler never saw the message, so sending again is safe.`;
   return new QuorateError('NOT_DELIVERED', message, { ...late.data, agent, reason: 'deadline' }, { cause: late });
 }
 
-/** The mesh gave the agent up while the message waited for it. `failure` says why. */
+/** Creates the error for a managed agent that failed permanently while the message waited. `failure` explains why. */
 export function givenUp(agent: AgentId, failure: QuorateError): QuorateError {
   const message = `${failure.message} Its handler never saw the message.`;
   return new QuorateError('REJECTED', message, { ...failure.data, agent, reason: 'no-such-agent' }, { cause: failure });
@@ -75,7 +75,7 @@ const factsOf = (agent: AgentId, reason: string, node: NodeId | undefined): Erro
   ...(node === undefined ? {} : { node }),
 });
 
-/** The deadline of a call passed: told with the number, and what to do. `isSent`: its handler may have run. */
+/** Creates the error for a call that timed out. If `isSent`, the handler may have run. */
 export function noAnswer(agent: AgentId, isSent: boolean, afterMs: number, node?: NodeId): QuorateError {
   const advice = isSent
     ? 'The handler may have run; repeat the call only with an idempotency key.'
@@ -109,7 +109,7 @@ export function rejected(
   });
 }
 
-/** Names only the method that was asked for: what others there are is not public. */
+/** Creates the error for an unknown method. It does not list the agent's other methods, which are not public. */
 export function noSuchMethod(agent: AgentId, method: string): QuorateError {
   const why = method === '' ? "it has methods, so name one with the option 'method'" : `it has no method '${method}'`;
   return new QuorateError('REJECTED', cut(`The message to agent ${agent} was refused: ${why}.`), {
@@ -119,11 +119,11 @@ export function noSuchMethod(agent: AgentId, method: string): QuorateError {
   });
 }
 
-/** Issues that an error tells, and the length of each text in them: together they fit into the error's frame. */
+/** Limits on the number of reported issues and the length of their texts, so that the error fits into its frame. */
 const maxIssues = 8;
 const maxIssueText = 200;
 
-/** Names what the schema of the agent finds wrong with a message. */
+/** Creates the error for a message that failed the agent's schema. */
 export function invalidMessage(agent: AgentId, method: string, found: readonly StandardSchemaV1.Issue[]): QuorateError {
   const short = (text: string): string => text.slice(0, maxIssueText).toWellFormed();
   const issues = found
@@ -160,7 +160,7 @@ export function unknownOutcome(agent: AgentId, reason: UnknownReason, node?: Nod
 const maxText = 1_024;
 const cut = (text: string): string => (text.length <= maxText ? text : `${text.slice(0, maxText - 1)}…`).toWellFormed();
 
-/** What a handler threw, as its caller sees it: name, message and code, never the stack. */
+/** Wraps what a handler threw. A remote caller receives its name, message and code, but never its stack. */
 export function handlerFailed(agent: AgentId, method: string, thrown: unknown): QuorateError {
   const failure = describeThrown(thrown);
   const place = method === '' ? agent : `${agent}.${method}`;
@@ -179,7 +179,7 @@ interface ThrownDescription {
   readonly data?: unknown;
 }
 
-/** Reads a thrown thing without trusting it: its properties may be getters that throw as well. */
+/** Describes a thrown value defensively, because its properties may be getters that throw. */
 export function describeThrown(thrown: unknown): ThrownDescription {
   try {
     if (isQuorateError(thrown)) {
@@ -197,7 +197,7 @@ export function describeThrown(thrown: unknown): ThrownDescription {
   }
 }
 
-/** A call that asked for one reply reached a handler that streams. */
+/** Creates the error for a plain call to a handler that returns a stream. */
 export function streamedReply(agent: AgentId, method: string): QuorateError {
   const place = method === '' ? agent : `${agent}.${method}`;
   return new QuorateError(
@@ -216,7 +216,7 @@ const retryableRejections: ReadonlySet<unknown> = new Set<RejectedReason>([
   'agent-gone',
 ]);
 
-/** May this failure be tried again? After an unknown outcome only when repeats are recognised by a key. */
+/** Reports whether a failure is retryable. An unknown outcome is retryable only with an idempotency key. */
 export function invitesRetry(error: unknown, hasKey: boolean): boolean {
   if (!isQuorateError(error)) return false;
   const reason = error.data['reason'];
@@ -226,7 +226,7 @@ export function invitesRetry(error: unknown, hasKey: boolean): boolean {
   return reason === 'connection-lost' || reason === 'unreachable' || reason === 'reply-lost';
 }
 
-/** Codes as they travel; append only. */
+/** Error codes by wire number. Append only. */
 export const wireCodes: readonly ErrorCode[] = [
   'NOT_DELIVERED',
   'REJECTED',

@@ -1,4 +1,4 @@
-/** A message about to be sent, with everything that was asked for it, checked once. */
+/** An outgoing message with its options, and the validation of those options. */
 import { invalid, type Problems } from '../../arguments.ts';
 import { QuorateError } from '../../errors.ts';
 import { type OptionNames, refuseUnknown } from '../../known-names.ts';
@@ -14,16 +14,16 @@ export class Outgoing implements TimedHeader {
   readonly message: unknown;
   readonly method: string;
   readonly callerNode: CallerNode;
-  /** Another node wrote it, and this one sends it on. */
+  /** True if this node only forwards a message that another node wrote. */
   isForwarded = false;
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
-  /** On the clock's scale, as `deadlineAt`. */
+  /** On the monotonic clock, like `deadlineAt`. */
   readonly beganAt: number;
   readonly deadlineAt: number;
   readonly signal: AbortSignal | undefined;
-  /** The invocation on whose behalf it is sent. */
+  /** The invocation whose handler sends this message. */
   readonly scope: Invocation | undefined;
 
   constructor(
@@ -57,7 +57,10 @@ export class Outgoing implements TimedHeader {
   }
 }
 
-/** Sends a message on to the node where its agent runs now, and settles the promise with the answer. Returns false when it runs nowhere else. */
+/**
+ * Forwards a message to its agent's current node, and settles the promise with the result. Returns false if the agent
+ * does not run elsewhere and is not expected to return.
+ */
 export type SendOn = (
   outgoing: Outgoing,
   isCast: boolean,
@@ -66,8 +69,8 @@ export type SendOn = (
 ) => boolean;
 
 /**
- * Has `cancel` called when the caller's signal aborts, or the invocation that the message is sent for. Returns how to untie it
- * again, undefined when there is nothing to untie. Neither may be aborted already.
+ * Calls `cancel` when the caller's signal or the enclosing invocation aborts. Neither may be aborted already. Returns a
+ * function that removes the listeners, or undefined if there are none.
  */
 export function linkCancellation(
   signal: AbortSignal | undefined,
@@ -103,7 +106,9 @@ const optionNames = {
   castAll: castAllNames,
 } as const;
 
-/** Throws `INVALID_ARGUMENT` naming every option that is wrong. */
+/**
+ * Throws `INVALID_ARGUMENT`, listing every invalid option. Written by hand, because a schema is too slow for each call.
+ */
 export function checkOptions(sort: keyof typeof optionNames, options: CallOptions & CallAllOptions): void {
   refuseUnknown(sort, options, optionNames[sort]);
   const wrong: Problems = {};
@@ -128,7 +133,7 @@ export function checkOptions(sort: keyof typeof optionNames, options: CallOption
   if (Object.keys(wrong).length > 0) throw invalid('Invalid arguments', wrong);
 }
 
-/** Throws `INVALID_ARGUMENT` for what cannot be the name of an agent. */
+/** Throws `INVALID_ARGUMENT` if `id` is not a valid agent id. */
 export function checkAgentId(id: unknown): void {
   if (typeof id === 'string' && id.length > 0 && (id.length <= 64 || Buffer.byteLength(id) <= maxAgentIdBytes)) return;
   throw new QuorateError('INVALID_ARGUMENT', `An agent id is a string of 1 to ${maxAgentIdBytes} bytes.`, {

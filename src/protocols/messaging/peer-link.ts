@@ -1,6 +1,6 @@
 /**
- * The caller's side towards one peer: the calls under way there, by id, and the two channels that carry them.
- * What the peer answers is believed only for calls made to this very peer.
+ * The caller's side of the link to one peer: the calls in flight, by id, and the two channels that carry them. Replies
+ * from the peer are accepted only for calls that were sent to it.
  */
 import type { Clock } from '../../clock.ts';
 import type { QuorateError } from '../../errors.ts';
@@ -12,9 +12,9 @@ import type { FrameReader } from './frame-reader.ts';
 import { bulkProtocol, callProtocol, encodeCancel, type Frame, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
 
-/** A call under way, as the link sees it. */
+/** A call in flight, as the link sees it. */
 export interface LinkedCall extends FrameOwner {
-  /** Given by the link; -1 while it has none. */
+  /** The id assigned by the link, or -1 if there is none. */
   linkId: number;
   readonly sentOn: Channel | undefined;
   onReply(value: Value, head: ReplyHead | undefined): void;
@@ -30,9 +30,9 @@ export interface PeerLinkOptions {
   readonly limits: MessagingLimits;
   readonly reader: FrameReader;
   readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
-  /** Bytes of the peer that aren't a valid frame, or a frame that doesn't belong here. */
+  /** Called when the peer sends an invalid or unexpected frame. */
   readonly onMalformed: (peer: NodeId, channel: Channel, reason: string) => void;
-  /** A reply to no call: late after a deadline mostly, so it is counted and otherwise nothing. */
+  /** Called for a reply that matches no call, usually because it arrived after the deadline. */
   readonly onStray: (peer: NodeId) => void;
 }
 
@@ -43,14 +43,14 @@ export class PeerLink {
   readonly peer: NodeId;
   readonly call: OutboundChannel;
   readonly bulk: OutboundChannel;
-  /** The peer said it takes no more requests; holds until its channel closes. */
+  /** True if the peer announced that it accepts no more requests. Reset when its channel closes. */
   draining = false;
-  /** How far the peer's registry is awaited here, on behalf of replies that told so. */
+  /** The position in the peer's registry feed for which replies are currently waiting. */
   catchingUp: ReplyHead | undefined = undefined;
   readonly #options: PeerLinkOptions;
   readonly #calls: (LinkedCall | undefined)[] = [];
   readonly #free: number[] = [];
-  /** Casts that were handed over and can still be cancelled; their ids are not used again meanwhile. */
+  /** Ids of acknowledged casts that can still be cancelled. These ids are not reused. */
   readonly #casts = new Set<number>();
   #generation = 0;
   #size = 0;
@@ -62,7 +62,7 @@ export class PeerLink {
     this.bulk = this.#outbound(bulkProtocol);
   }
 
-  /** Calls under way. */
+  /** The number of calls in flight. */
   get size(): number {
     return this.#size;
   }
@@ -71,7 +71,7 @@ export class PeerLink {
     return this.#size >= this.#options.limits.maxOutgoingCallsPerPeer;
   }
 
-  /** Gives the call an id; an answer that comes for it goes to the call. */
+  /** Assigns an id to the call, so that replies with that id are routed to it. */
   admit(call: LinkedCall): number {
     const slot = this.#free.pop() ?? this.#calls.length;
     let id: number;
@@ -85,7 +85,7 @@ export class PeerLink {
     return id;
   }
 
-  /** The call has its answer or gave up; its id is free. */
+  /** Frees the id of a call that was answered or abandoned. */
   release(call: LinkedCall): void {
     const slot = call.linkId & slotMask;
     if (call.linkId < 0 || this.#calls[slot] !== call) return;
@@ -96,18 +96,18 @@ export class PeerLink {
     if (this.draining) this.#closeIfIdle();
   }
 
-  /** Sends a frame on the channel for its size. Returns false when too much waits for this peer. */
+  /** Sends a frame on the channel for its size. Returns false if that channel's queue is full. */
   send(frame: Uint8Array, owner: FrameOwner): boolean {
     const channel = frame.length > this.#options.limits.bulkThresholdBytes ? this.bulk : this.call;
     return channel.send(frame, owner);
   }
 
-  /** Tells the peer that nobody waits any more; on the channel of the request, so that it comes after it. */
+  /** Sends a cancellation. It uses the request's channel, so that it cannot overtake the request. */
   cancel(id: number, sentOn: Channel): void {
     if (!sentOn.closed) sentOn.send(encodeCancel(id));
   }
 
-  /** Keeps the id of a cast that was handed over from being used again while it can be cancelled. */
+  /** Reserves the id of an acknowledged cast while it can be cancelled. Returns false if too many ids are reserved. */
   holdCast(id: number): boolean {
     if (this.#casts.size >= this.#options.limits.maxOutgoingCallsPerPeer) return false;
     this.#casts.add(id);
@@ -118,7 +118,7 @@ export class PeerLink {
     this.#casts.delete(id);
   }
 
-  /** The peer is unreachable: everything fails now, not at its deadline. */
+  /** Fails all calls immediately, because the peer is unreachable. */
   abort(reason: Error): void {
     for (const call of [...this.#calls]) {
       if (call?.sentOn !== undefined) call.onConnectionLost('unreachable', reason);
@@ -128,7 +128,7 @@ export class PeerLink {
     this.draining = false;
   }
 
-  /** A frame of the peer that answers a call: from a channel opened here, or from the peer's bulk channel. */
+  /** Handles a reply frame, received on one of this link's channels or on the peer's bulk channel. */
   onAnswer(frame: Frame, channel: Channel): void {
     switch (frame.type) {
       case frameType.reply:
@@ -149,7 +149,7 @@ export class PeerLink {
     }
   }
 
-  /** So the peer, which shuts down, learns that it has answered everything. */
+  /** Closes the channels if no call is in flight. This signals to a draining peer that it has answered everything. */
   #closeIfIdle(): void {
     if (this.#size > 0) return;
     for (const channel of [this.call, this.bulk]) channel.close().catch((error: Error) => channel.abort(error));
@@ -158,7 +158,7 @@ export class PeerLink {
   #find(id: number, head?: ReplyHead): LinkedCall | undefined {
     const call = this.#calls[id & slotMask];
     if (call !== undefined && call.linkId === id && call.sentOn !== undefined) return call;
-    // Its head is told once; the next answer, which comes without, waits for it.
+    // The peer sends each registry position only once, so keep it for the next reply to wait on.
     this.catchingUp = head ?? this.catchingUp;
     this.#options.onStray(this.peer);
     return undefined;

@@ -1,9 +1,9 @@
-/** How much of something each peer may hold here, until what it sent is dealt with. */
+/** Per-peer quotas on a resource that is held until the peer's messages have been processed. */
 import type { NodeId } from '../../node-id.ts';
 
-/** The share of one peer. */
+/** The quota of one peer. */
 export interface Quota {
-  /** Returns false, and takes nothing, when it is too much. What a peer takes first never is. */
+  /** Takes `amount`, or returns false if that would exceed the quota. Always succeeds if the peer holds nothing. */
   take(amount: number): boolean;
   free(amount: number): void;
   readonly left: number;

@@ -1,7 +1,9 @@
 /**
- * Messages that their sender repeats until they are answered, however long that takes (`mesh.outbox`). The idempotency key of such a message is its ticket.
+ * Deduplication of outbox messages (`mesh.outbox`), which their sender repeats until they are answered, without a time
+ * limit. The idempotency key of such a message is called its ticket.
  *
- * A node sends one of them at a time to an agent, in the order of their numbers. So the receiver need only remember the last one: all before it have ended too.
+ * A node sends these messages to an agent one at a time, in the order of their numbers. So the receiver needs to store
+ * only the last one, because all earlier ones have ended.
  */
 import type { QuorateError } from '../../errors.ts';
 import { isNodeId, type NodeId } from '../../node-id.ts';
@@ -9,23 +11,23 @@ import type { Invocation } from './invocation.ts';
 
 export type HandlerOutcome = { readonly value: unknown } | { readonly error: QuorateError };
 
-/** Epoch of the sender's process that took the message, and how many it had taken by then. */
+/** The epoch of the sender's process that accepted the message, and the message's sequence number in that epoch. */
 export type MessageNumber = readonly [epoch: number, count: number];
 
 export interface Ticket {
   readonly number: MessageNumber;
-  /** Whose message it is, where another node sends it. */
+  /** The node that wrote the message, if a different node sends it. */
   readonly owner?: NodeId | undefined;
-  /** Nodes that the message may have reached, while the agent was there. */
+  /** Earlier nodes of the agent, which the message may have reached. */
   readonly former: readonly NodeId[];
 }
 
-/** So many fit into an idempotency key. */
+/** Maximum length of `former`. More would not fit into an idempotency key. */
 export const maxFormer = 3;
 
 const pattern = /^outbox (\d{1,16})\.(\d{1,16})(?: of (\w{1,52}))?((?: \w{1,52}){0,3})$/;
 
-/** Says what of an idempotency key is the same each time a message is sent. */
+/** Returns the part of an idempotency key that stays the same when the message is resent. */
 export function lastingKey(key: string): string {
   const ticket = readTicket(key);
   return ticket === undefined ? key : ticketText({ ...ticket, former: [] });
@@ -34,7 +36,7 @@ export function lastingKey(key: string): string {
 export const ticketText = ({ number, owner, former }: Ticket): string =>
   ['outbox', number.join('.'), ...(owner === undefined ? [] : ['of', owner]), ...former].join(' ');
 
-/** Undefined for any other idempotency key. */
+/** Parses a ticket. Returns undefined for any other idempotency key. */
 export function readTicket(key: string | undefined): Ticket | undefined {
   const match = pattern.exec(key ?? '');
   if (match === null) return undefined;
@@ -52,9 +54,12 @@ export const compareNumbers = ([epoch, count]: MessageNumber, [otherEpoch, other
 
 export type Numbered = Pick<Invocation, 'agent' | 'callerNode' | 'idempotencyKey'>;
 
-/** What this node and others remember of such messages. */
+/** The outcomes of outbox messages, as stored by this node and others. */
 export interface Receipts {
-  /** Returns how a message has ended, or that this cannot be known. Undefined: its handler has yet to run. */
+  /**
+   * Returns the outcome of a message, or an error if it cannot be determined. Returns undefined if the handler has yet
+   * to run.
+   */
   find(message: Numbered): HandlerOutcome | undefined;
   keep(message: Numbered, outcome: HandlerOutcome): void;
 }

@@ -5,7 +5,7 @@ import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts'
 
 type RefOptions<Options> = Omit<Options, 'method'>;
 
-/** What a method is called with. One without parameters needs no message. */
+/** The arguments of a proxied method. The message is optional if the method has no parameters. */
 type Sent<Message, Options> = unknown extends Message
   ? [message?: Message, options?: RefOptions<Options>]
   : [message: Message, options?: RefOptions<Options>];
@@ -16,7 +16,10 @@ interface CallMethod<Message, Reply> {
   cast(...sent: Sent<Message, CastOptions>): Promise<void>;
 }
 
-/** One method, as its caller sees it: a promise of the reply, or a stream of items. A method that always throws is called, too. */
+/**
+ * A proxied method. It returns a promise of the reply, or a stream of items. A method that always throws counts as a
+ * plain call.
+ */
 type RefMethod<Message, Result> = [Awaited<Result>] extends [never]
   ? CallMethod<Message, never>
   : Awaited<Result> extends AsyncIterable<infer Item>
@@ -24,8 +27,8 @@ type RefMethod<Message, Result> = [Awaited<Result>] extends [never]
     : CallMethod<Message, Awaited<Result>>;
 
 /**
- * An agent with the methods of its handler object or class. A method that returns a value is called; one that returns
- * an async iterable is read with `.stream(…)`; `.cast(…)` sends without waiting.
+ * A typed proxy with the methods of an agent's handler. Call a method directly to get its reply, or use `.cast(…)` to
+ * send without waiting. If a method returns an async iterable, read it with `.stream(…)`.
  *
  * @example
  * const counter = {
@@ -45,14 +48,14 @@ export type AgentRef<Api> = {
     : never;
 };
 
-/** The name, unless others cannot call what it stands for. */
+/** Evaluates to `Name` if it is a callable method, and otherwise to `never`. */
 type Callable<Name, Value> = Name extends `_${string}`
   ? never
   : Value extends (message: never, context: never) => unknown
     ? Name
     : never;
 
-/** The part of messaging behind a reference. */
+/** The part of messaging that a proxy uses. */
 export interface RefTarget {
   call<Reply>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply>;
   cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void>;
@@ -63,7 +66,7 @@ export function createRef<Api>(messaging: RefTarget, target: AgentId | Criteria)
   const methods = new Map<string, unknown>();
   return new Proxy(Object.freeze({}), {
     get(_target, name) {
-      // Awaiting a reference asks for `then`, JSON.stringify for `toJSON`, and String for what every object has.
+      // `await` reads `then`, `JSON.stringify` reads `toJSON`, and `String` reads methods of `Object.prototype`.
       if (typeof name !== 'string' || name === 'then' || name === 'toJSON') return undefined;
       if (name in Object.prototype) return Reflect.get(Object.prototype, name);
       let method = methods.get(name);

@@ -11,17 +11,20 @@ import { noAnswer, notDelivered, rejected, unknownOutcome } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 import type { LinkedCall, PeerLink } from './peer-link.ts';
 
-/** What a call needs of the messaging it belongs to. */
+/** The services of `ClusterMessaging` that a call needs. */
 export interface RemoteCallHost {
   readonly limits: MessagingLimits;
   readonly clock: Clock;
-  /** The peer is alive. */
+  /** Reports that the peer replied, and is therefore alive. */
   onAnswered(peer: NodeId): void;
-  /** Resolves once this node knows the peer's registry as far as `head`; undefined when it does already. */
+  /** Resolves when the peer's registry feed is replicated up to `head`. Returns undefined if it already is. */
   catchUp(peer: NodeId, head: ReplyHead, signal: AbortSignal): Promise<void> | undefined;
-  /** The agent is not there any more; the peer says it is at `hint`. Finds the link to it, or none. */
+  /**
+   * Returns the link to the new node of an agent that has left `from`, if known. `hint` is the node that the peer
+   * named.
+   */
   follow(call: RemoteCall, from: NodeId, hint: string | undefined): PeerLink | 'here' | undefined;
-  /** Runs the message in this process, where the agent has moved. */
+  /** Runs the message in this process, to which the agent has moved. */
   runHere(call: RemoteCall): void;
 }
 
@@ -34,7 +37,7 @@ export class RemoteCall implements LinkedCall {
   readonly isCast: boolean;
   readonly #host: RemoteCallHost;
   readonly #counter: PendingCounter;
-  /** When the promise must be settled; for a cast that is the handing over, not the handler. */
+  /** The deadline for settling the promise. For a cast, it covers delivery to the mailbox but not the handler. */
   readonly #settleBy: number;
   readonly #startedAt: number;
   #link: PeerLink;
@@ -43,7 +46,7 @@ export class RemoteCall implements LinkedCall {
   #timer: Timer;
   #unlink: (() => void) | undefined;
   #catchingUp: AbortController | undefined;
-  /** What is to be done with an answer that waits for the registry. */
+  /** Settles the promise with a reply that is waiting for registry replication. */
   #pendingSettle: (() => void) | undefined;
 
   constructor(
@@ -73,7 +76,9 @@ export class RemoteCall implements LinkedCall {
     this.#timer = this.#giveUpAfter(this.#settleBy - this.#startedAt);
   }
 
-  /** Encodes and sends. Throws `UNSUPPORTED_VALUE` and `PAYLOAD_TOO_LARGE`, then the call is over. */
+  /**
+   * Encodes and sends the request. If encoding fails, the call rejects with `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`.
+   */
   send(): void {
     const { outgoing } = this;
     const link = this.#link;
@@ -137,7 +142,7 @@ export class RemoteCall implements LinkedCall {
     if (!this.#move(node)) this.#fail(rejected(this.outgoing.agent, 'no-such-agent', { node: this.#link.peer }));
   }
 
-  /** Takes the call out of this class's hands: it goes on in this process. */
+  /** Releases the call's resources without settling its promise, because the call continues in this process. */
   handOver(): void {
     this.#end();
   }
@@ -149,8 +154,8 @@ export class RemoteCall implements LinkedCall {
   }
 
   /**
-   * Read your writes: what the handler registered there is to be found here when the promise settles. A
-   * reply without a head of its own may still follow one whose head is waited for.
+   * Delays settling until the handler's registry writes have replicated to this node (read your writes). A reply
+   * without a position must still wait for the position of an earlier reply.
    */
   #afterCatchUp(head: ReplyHead | undefined, settle: () => void): void {
     const link = this.#link;
@@ -176,7 +181,7 @@ export class RemoteCall implements LinkedCall {
       if (link.catchingUp === target) link.catchingUp = undefined;
       this.#settleNow();
     };
-    caughtUp.then(done, done); // The reply is good even where the registry lags behind.
+    caughtUp.then(done, done); // The reply is valid even if replication fails to catch up.
   }
 
   #settleNow(): void {
@@ -186,7 +191,10 @@ export class RemoteCall implements LinkedCall {
     settle?.();
   }
 
-  /** The agent is elsewhere: nothing was done at this peer, so sending again is safe. */
+  /**
+   * Resends the call to the agent's new node, which is safe because the peer did not run it. Returns false if it
+   * cannot.
+   */
   #move(hint: string | undefined): boolean {
     if (this.#settled || this.#moves >= this.#host.limits.maxMoves) return false;
     const next = this.#host.follow(this, this.#link.peer, hint);
@@ -205,7 +213,7 @@ export class RemoteCall implements LinkedCall {
   #giveUp(reason: 'deadline' | 'cancelled'): void {
     if (this.#settled) return;
     if (this.#pendingSettle !== undefined) {
-      // The answer is here; only the registry's catching up is cut short.
+      // The reply has arrived, so only the wait for replication is cut short.
       this.#catchingUp?.abort();
       this.#settleNow();
       return;
@@ -246,7 +254,7 @@ export class RemoteCall implements LinkedCall {
     this.#unlink = undefined;
   }
 
-  /** A cast with a signal of its own can be cancelled until its handler's deadline. */
+  /** Lets a cast's signal cancel it after the acknowledgement, until its handler's deadline. */
   #keepCancellable(): void {
     const { signal, deadlineAt } = this.outgoing;
     const channel = this.sentOn;

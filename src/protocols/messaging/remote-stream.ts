@@ -1,4 +1,4 @@
-/** The caller's side of one stream to an agent of another node. Opens its channel at once, not with the first item asked for. */
+/** The caller's side of one stream to a remote agent. It opens its channel immediately, not on the first `next`. */
 import type { Clock } from '../../clock.ts';
 import { isQuorateError, type QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -22,10 +22,10 @@ export interface RemoteStreamOptions {
   readonly reader: FrameReader;
   readonly clock: Clock;
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
-  /** Where the agent went that is not at `from` any more; undefined when nobody knows. */
+  /** Returns the new node of an agent that has left `from`, or undefined if that is unknown. */
   readonly follow: (from: NodeId, hint: string | undefined) => NodeId | undefined;
   readonly onMalformed: (channel: Channel, reason: string) => void;
-  /** The stream holds nothing any more; called once. */
+  /** Called once, when the stream has released its resources. */
   readonly onEnded: () => void;
   readonly onError: (error: unknown) => void;
 }
@@ -35,7 +35,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
   readonly #items: ItemReader;
   readonly #opening = new AbortController();
   #peer: NodeId;
-  /** Once there is one, the peer may have the message. */
+  /** Once this is set, the peer may have received the message. */
   #channel: Channel | undefined;
   #pump: ItemPump | undefined;
   #moves = 0;
@@ -77,7 +77,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     this.#fail(this.#lost(reason, cause), cause);
   }
 
-  /** Call once. Never rejects. */
+  /** Opens the channel and sends the request. Call it once per peer. Never rejects. */
   async start(): Promise<void> {
     const { outgoing, limits, clock, open } = this.#options;
     let channel: Channel;
@@ -150,7 +150,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     this.#fail(rejected(this.#options.outgoing.agent, 'no-such-agent', { node: this.#peer }));
   }
 
-  /** Nothing was done at this peer and no input was sent, so the stream may open elsewhere. */
+  /** Reopens the stream at the agent's new node. This is safe only while no handler has run and no input was sent. */
   #move(hint: string | undefined): boolean {
     if (this.#pump !== undefined || this.#moves >= this.#options.limits.maxMoves) return false;
     const next = this.#options.follow(this.#peer, hint);
@@ -184,7 +184,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     if (end.kind === 'done') this.#send(endFrame);
     else if (end.kind === 'threw') {
       const { agent, method } = this.#options.outgoing;
-      // It throws at the handler's `for await`, as it would in one process; the handler decides what follows.
+      // The error is thrown in the handler's `for await`, as it would be in one process.
       this.#send(encodeFailed(handlerFailed(agent, `${method} (input of the caller)`, end.error)));
     } else if (end.kind === 'stalled') this.#fail(unknownOutcome(this.#options.outgoing.agent, 'stalled', this.#peer));
   }
@@ -207,7 +207,10 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     this.#fail(error, error);
   }
 
-  /** Items that came are still read, then the reader sees the failure. With `abort` the peer is told at once. */
+  /**
+   * Fails the stream. The reader still receives the buffered items first. With `abort`, the channel is reset
+   * immediately.
+   */
   #fail(error: QuorateError, abort?: Error): void {
     if (this.#over) return;
     this.#items.onEnd(error);

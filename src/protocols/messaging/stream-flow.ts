@@ -1,11 +1,12 @@
 /**
- * Credit-based flow control of stream items, after HTTP/2's windows: the receiver grants bytes, the sender
- * spends them, and a slow reader stops the producer. An item may be larger than what is left of the credit
- * as long as there is any, so that a window smaller than an item is no deadlock; memory at the receiver is
- * therefore bounded by the window plus one item. Pure.
+ * Credit-based flow control for stream items, modelled on HTTP/2 windows. The receiver grants bytes and the sender
+ * spends them, so a slow reader stops the producer. Pure.
+ *
+ * An item may exceed the remaining credit as long as some credit is left. This avoids a deadlock if an item is larger
+ * than the window. The receiver therefore buffers at most the window plus one item.
  */
 
-/** More than any receiver grants; a larger sum is an attack or a bug. */
+/** More than any correct receiver grants. A larger total indicates an attack or a bug. */
 const maxCredit = 0x7fff_ffff;
 
 export class SendCredit {
@@ -16,7 +17,7 @@ export class SendCredit {
     return this.#available > 0;
   }
 
-  /** False when the sum is more than any receiver grants; nothing was added then. */
+  /** Adds credit. Returns false, and adds nothing, if the total would exceed the maximum. */
   add(bytes: number): boolean {
     if (this.#available + bytes > maxCredit) return false;
     this.#available += bytes;
@@ -39,14 +40,14 @@ export class ReceiveWindow {
     this.#outstanding = bytes;
   }
 
-  /** False when the sender had no credit left for it. */
+  /** Charges an arriving item to the window. Returns false if the sender had no credit left. */
   onArrival(cost: number): boolean {
     if (this.#outstanding <= 0) return false;
     this.#outstanding -= cost;
     return true;
   }
 
-  /** The reader took an item. How much credit to grant now: nothing, or half a window and more at once. */
+  /** Records that the reader took an item. Returns the credit to grant now: 0, or at least half a window. */
   onTaken(cost: number): number {
     this.#taken += cost;
     if (this.#taken * 2 < this.#bytes) return 0;

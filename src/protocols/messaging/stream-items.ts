@@ -22,19 +22,19 @@ interface Taker {
 
 const finished: IteratorResult<Value> = { done: true, value: undefined };
 
-/** Items that arrived and wait to be read, in order; then the end, or the failure. */
+/** Buffers received items for the reader, in order, followed by the end of the stream or its error. */
 export class ItemReader implements AsyncIterableIterator<Value> {
   readonly #window: ReceiveWindow;
   readonly #grant: (bytes: number) => void;
   #memory: Quota | undefined;
-  /** Undefined where one was read. */
+  /** Entries that have been read are set to undefined. */
   #items: (UnreadItem | undefined)[] = [];
   #first = 0;
-  /** Memory of what was read last: its reader is at it until it asks for more. */
+  /** The memory of the last item read. It stays charged until the reader requests the next one. */
   #readBytes = 0;
   #takers: Taker[] = [];
   #end: { readonly error: QuorateError | undefined } | undefined;
-  /** The reader left before the end, which the sender may not know yet. */
+  /** True if the reader stopped early. The sender may not know that yet. */
   #left = false;
 
   constructor(windowBytes: number, memory: Quota, grant: (bytes: number) => void) {
@@ -43,7 +43,10 @@ export class ItemReader implements AsyncIterableIterator<Value> {
     this.#grant = grant;
   }
 
-  /** Undefined when it was taken. The peer may have sent more than it was granted, or after its end. What comes after the reader left is dropped. */
+  /**
+   * Accepts an item and returns undefined, or returns why it is refused. `without-credit` also covers an item after the
+   * end. Items that arrive after the reader stopped are dropped.
+   */
   onItem({ value, bytes, memoryBytes }: ItemFrame): 'without-credit' | 'overloaded' | undefined {
     const cost = itemCost(bytes);
     if (this.#end !== undefined && !this.#left) return 'without-credit';
@@ -60,7 +63,7 @@ export class ItemReader implements AsyncIterableIterator<Value> {
     return undefined;
   }
 
-  /** No more items will come; those that came can still be read. Later ends say nothing. */
+  /** Marks the end of the stream. Buffered items can still be read. Later calls have no effect. */
   onEnd(error?: QuorateError): void {
     if (this.#end !== undefined) return;
     const takers = this.#takers;
@@ -76,7 +79,7 @@ export class ItemReader implements AsyncIterableIterator<Value> {
     for (const taker of others) taker.resolve(finished);
   }
 
-  /** Drops what was not read, and ends. */
+  /** Discards the unread items and ends the stream. */
   discard(): void {
     this.#left ||= this.#end === undefined;
     this.onEnd();
@@ -86,12 +89,12 @@ export class ItemReader implements AsyncIterableIterator<Value> {
     this.#end = { error: undefined };
   }
 
-  /** Of what was not read, and of what is being read. */
+  /** The memory of the unread items and of the item being processed. */
   get memoryBytes(): number {
     return this.#items.reduce((sum, item) => sum + (item?.memoryBytes ?? 0), this.#readBytes);
   }
 
-  /** From now on the peer is not blamed for items that wait: they are not read any more, or it is unknown when they will be. */
+  /** Stops charging buffered items to the peer's quota, because they may be read much later or never. */
   release(): void {
     this.#memory?.free(this.memoryBytes);
     this.#memory = undefined;
@@ -137,14 +140,14 @@ export class ItemReader implements AsyncIterableIterator<Value> {
 
 export type PumpEnd =
   | { readonly kind: 'done' }
-  /** The iterable threw, or an item cannot travel. */
+  /** The iterable threw, or an item could not be encoded. */
   | { readonly kind: 'threw'; readonly error: unknown }
   /** `stop` was called or the channel closed. */
   | { readonly kind: 'stopped' }
-  /** The reader granted nothing for too long. */
+  /** The reader granted no credit for too long. */
   | { readonly kind: 'stalled' };
 
-/** Reads an iterable as fast as the other side takes its items, and closes it in every case. */
+/** Sends the items of an iterable as fast as the receiver's credit allows, and always closes the iterable. */
 export class ItemPump {
   readonly #channel: Channel;
   readonly #clock: Clock;
@@ -162,20 +165,20 @@ export class ItemPump {
     this.#maxBytes = maxBytes;
   }
 
-  /** False when the peer grants more than the protocol allows. */
+  /** Adds credit. Returns false if the peer grants more than the protocol allows. */
   onCredit(bytes: number): boolean {
     if (!this.#credit.add(bytes)) return false;
     this.#wake?.();
     return true;
   }
 
-  /** Ends the pump after the item it is at. */
+  /** Stops the pump after the current item. */
   stop(): void {
     this.#stopped = true;
     this.#wake?.();
   }
 
-  /** Never rejects. */
+  /** Sends all items, and returns how the stream ended. Never rejects. */
   async run(items: AsyncIterable<unknown>): Promise<PumpEnd> {
     let end: PumpEnd;
     try {
@@ -208,7 +211,7 @@ export class ItemPump {
     }
   }
 
-  /** False when the pump was stopped or nothing came for too long. */
+  /** Waits for credit. Returns false if the pump was stopped or no credit arrived in time. */
   async #creditComes(): Promise<boolean> {
     let timer: Timer | undefined;
     let stalled = false;
@@ -231,7 +234,7 @@ export class ItemPump {
       await this.#channel.drained();
       return true;
     } catch (_closed) {
-      return false; // The channel's onClose tells everybody why.
+      return false; // The channel's onClose reports the reason.
     }
   }
 }

@@ -1,4 +1,4 @@
-/** One message to many agents: a call or a cast to each, so many at a time. */
+/** Sends one message to many agents, as a call or a cast to each, with bounded concurrency. */
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { QueryOptions, ResolveOptions } from '../../crdt/registry-queries.ts';
 import { QuorateError } from '../../errors.ts';
@@ -17,7 +17,10 @@ export interface AgentFinder {
   resolve(criteria: Criteria, options?: ResolveOptions): { readonly id: AgentId } | undefined;
 }
 
-/** For a node that knows only the agents of its zone: to some of all would be silently wrong. */
+/**
+ * Wraps the registry of a node that replicates only its zone. Mesh-wide queries throw, because they would silently miss
+ * agents.
+ */
 export function ofZoneOnly(registry: AgentFinder): AgentFinder {
   const check = (scope: QueryOptions['scope']): void => {
     if (scope === 'zone' || scope === 'node') return;
@@ -76,7 +79,7 @@ function toAll<Reply>(
   { limit, concurrency = defaultConcurrency, resolve, signal, ...options }: CallAllOptions,
 ): Answers<Reply> {
   const agents = isList(target) ? [...new Set(target)].slice(0, limit) : matching(registry, target, limit, resolve);
-  // The last agents may be asked much later, and get the same.
+  // Copy the message, so that agents that are called later receive the same value.
   const copy = copyPayload(message);
   return {
     agents,
@@ -96,7 +99,7 @@ function toAll<Reply>(
   };
 }
 
-/** An empty list is one of nobody, not criteria that all agents meet. */
+/** Distinguishes a list of ids from criteria. An empty array means no agents, not criteria that match all. */
 const isList = (target: Target): target is readonly AgentId[] =>
   Array.isArray(target) && target.every((id) => typeof id === 'string');
 
@@ -137,7 +140,7 @@ async function ask<Reply>(
   }
 }
 
-/** At most `most` are asked and not read yet, so a slow reader holds no more answers than that. */
+/** Yields results in order of arrival. At most `most` are pending or unread, which bounds memory for a slow reader. */
 async function* asTheyCome<Result>(
   agents: readonly AgentId[],
   most: number,

@@ -1,14 +1,14 @@
-/** What messaging tells of calls, by the conventions of OpenTelemetry for remote procedure calls. */
+/** Describes calls as telemetry spans, following OpenTelemetry's conventions for remote procedure calls. */
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { Activity, Telemetry, TraceContext, Work } from '../../telemetry.ts';
 import type { AgentId } from '../../value.ts';
 import type { CastOptions } from './call-options.ts';
 import type { Invocation } from './invocation.ts';
 
-/** `kindOf`: what the registry says of an agent. */
+/** Returns the kind of an agent from the registry. */
 type KindOf = (agent: AgentId) => string | undefined;
 
-/** The method as tools group by it: with the kind of its agent, since there may be very many agents. */
+/** Returns the span name. It uses the agent's kind instead of its id, to keep the cardinality low. */
 const methodOf = (kind: string | undefined, method = ''): string =>
   [kind, method].filter((part) => part !== undefined && part !== '').join('/') || 'call';
 
@@ -41,7 +41,7 @@ export function sending(
 
 export function serving({ agent, method, handler, trace, callerAgent }: Invocation, kindOf: KindOf): Work {
   const kind = kindOf(agent);
-  // A function takes any method, so others could have tools keep any number of names.
+  // A function handler accepts any method name, so callers could otherwise create unlimited metric labels.
   const isKnown = method === '' || typeof handler !== 'function';
   return {
     ...workOf('server', isKnown ? methodOf(kind, method) : '_OTHER'),
@@ -56,7 +56,7 @@ export const withTrace = <Options extends CastOptions>(
   trace: TraceContext | undefined,
 ): Options | undefined => (trace === undefined ? options : ({ ...options, trace } as Options));
 
-/** Tells of a stream from its opening to its end. */
+/** Records a span that lasts from the opening of a stream to its end. */
 export function toldStream<Item>(
   telemetry: Telemetry,
   work: Work,
