@@ -1,4 +1,4 @@
-/** What this node says against others: from the detector's findings to the entries of its own feed, and back. */
+/** Publishes the failure detector's findings as accusations in this node's feed, and retracts them. */
 import type { Clock } from '../../clock.ts';
 import type { Feeds } from '../../crdt/feeds.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -13,16 +13,16 @@ export interface AccuserDependencies {
   readonly view: MembershipView;
   readonly detector: FailureDetector;
   readonly clock: Clock;
-  /** This node's own incarnation now. */
+  /** Returns this node's current incarnation. */
   readonly incarnation: () => number;
-  /** Runs a write to the feed; a failure is its business. */
+  /** Runs a write to the feed, and reports any failure. */
   readonly write: (write: () => void) => void;
 }
 
-/** Far longer than news takes to travel, where it can travel. Milliseconds. */
+/** How long an obsolete accusation is kept, in milliseconds. Far longer than gossip takes between connected nodes. */
 const voidForMs = 10_000;
 
-/** Entries against members that are forgotten here; a quarter of what others read of one author (`view.ts`). */
+/** Maximum accusations kept against forgotten members. A quarter of the limit per author in `verdicts.ts`. */
 const maxStrays = 64;
 
 interface Finding {
@@ -43,7 +43,7 @@ export class Accuser {
     this.#findings.set(peer, { evidence, detail, at: this.#on.clock.wallNow() });
   }
 
-  /** Says in our feed what was found of those we observe; of others it is for ourselves only. */
+  /** Publishes the findings about nodes that this node observes. Findings about other nodes are used only locally. */
   publish(): void {
     const { self, view, feeds, detector } = this.#on;
     const accuserIncarnation = this.#on.incarnation();
@@ -64,9 +64,11 @@ export class Accuser {
   }
 
   /**
-   * The accused answers. Where there is no verdict yet, the accusation goes at once. Where there is one, it stays for the accused to
-   * refute: it may be another process than the one that was condemned, whose agents must not come back; and after a partition it has
-   * accused others too, who must not be condemned by what it said while it was cut off. Its new incarnation voids all of that.
+   * Handles an accused node that responds again. Without a verdict, the accusation is deleted immediately.
+   *
+   * With a verdict, the accusation stays until the accused refutes it, for two reasons. It may be a new process, and
+   * the agents of the old one must not reappear. And after a partition, its own accusations from that time must not
+   * count. Its new incarnation invalidates both.
    */
   retract(peer: NodeId): void {
     const { view } = this.#on;
@@ -81,13 +83,14 @@ export class Accuser {
   }
 
   /**
-   * Deletes what is said of incarnations that are over. Some time after the new one, since it counts for nothing, and a node that heard of the deletion
-   * first would take the old one for absolved.
+   * Deletes accusations against past incarnations, after a delay. Without the delay, a node could receive the deletion
+   * before the new incarnation, and consider the old one alive again.
    */
   tidy(): void {
     const { view, clock, detector } = this.#on;
     for (const id of view.unanswering()) {
-      // No node asks it any more, so nothing is known of it; under a verdict it stays until it is reached.
+      // The detector no longer probes this node, so the finding is stale. With a verdict, it stays until the node is
+      // reached.
       const state = view.get(id)?.state;
       const isDoubted = state === 'unreachable' || state === 'removed';
       if (!isDoubted && detector.status(id) === undefined) view.setUnanswering(id, false);
@@ -96,12 +99,13 @@ export class Accuser {
       const since = view.get(accused)?.since ?? 0;
       if (this.#isOver(accused) && clock.wallNow() - since >= voidForMs) this.pardon(accused);
     }
-    // What is said against a forgotten member stays, for it to refute when it comes back; but other nodes read only so much.
+    // Accusations against a forgotten member stay, so that it refutes them if it returns. But other nodes accept only a
+    // limited number.
     const strays = [...view.ownAccused()].filter((id) => view.get(id) === undefined);
     for (const id of strays.slice(0, -maxStrays)) this.pardon(id);
   }
 
-  /** What this node says against it means an incarnation before the present one. */
+  /** Reports whether this node's accusation refers to a past incarnation of the accused. */
   #isOver(accused: NodeId): boolean {
     const { view } = this.#on;
     const own = view.ownAccusation(accused);
@@ -109,7 +113,10 @@ export class Accuser {
     return own !== undefined && member !== undefined && own.incarnation !== member.incarnation;
   }
 
-  /** Takes everything back at once: there is no verdict, or it has left, or is forgotten. */
+  /**
+   * Deletes the finding and the accusation immediately. Used if there is no verdict, or the node has left or is
+   * forgotten.
+   */
   pardon(peer: NodeId): void {
     const { view, feeds } = this.#on;
     this.#findings.delete(peer);

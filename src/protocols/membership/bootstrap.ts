@@ -1,10 +1,10 @@
 /**
- * Joining by bootstrap addresses: all are tried at once and any one is enough. An address that nobody
- * answers at is tried again for as long as the node runs: two halves of a mesh that
- * started apart meet as soon as one of them can reach the other.
+ * Joins a mesh through bootstrap addresses. All addresses are dialled concurrently, and one success is enough. An
+ * unreachable address is retried for as long as the node runs, so two halves of a mesh that started separately merge as
+ * soon as one can reach the other.
  *
- * The id in an address says which node to join by. Once joined, this node accepts any node that listens there: a first node that was started again without its
- * key has another id, knows no address to join by, and would stay alone.
+ * For the first join, the node id in an address must match. After that, any node that listens there is accepted.
+ * Otherwise a first node that restarts without its key would stay alone: it has a new id and no bootstrap address.
  */
 import { Backoff } from '../../backoff.ts';
 import type { Clock, Rng, Timer } from '../../clock.ts';
@@ -15,25 +15,28 @@ import { asQuorateError, dialTimeoutMs } from './dialer.ts';
 
 export interface BootstrapStatus {
   readonly address: string;
-  /** The node that answered there last. */
+  /** The node that most recently answered at this address. */
   readonly peer: NodeId | undefined;
-  /** Of the last attempt. */
+  /** The error of the last attempt. */
   readonly error: QuorateError | undefined;
 }
 
 export interface BootstrapEvents {
   joined(address: string, peer: NodeId): void;
-  /** `final`: there will be no further attempt at any address. */
+  /** Reports a failed attempt. If `final`, no address will be tried again. */
   failed(address: string, error: QuorateError, final: boolean): void;
-  /** There is no other node to join by: the addresses are this node's own, or those of neighbours that have ended. */
+  /** Reports that there is no node to join: every address is this node's own, or that of a neighbour that has ended. */
   nobody(): void;
 }
 
 const firstRetryMs = 500;
-/** Also the wait after a refusal that says why (wrong mesh, key, version): it takes a person to change that. */
+/**
+ * The longest retry delay. Also used after an explicit refusal (wrong mesh, key or version), which only an operator can
+ * fix.
+ */
 const maxRetryMs = 10_000;
 
-/** As long as a node that also works alone reaches no other. */
+/** The longest retry delay while a hybrid node has no connection. */
 const eagerRetryMs = 1_000;
 
 interface Target {
@@ -46,7 +49,7 @@ interface Target {
   attempting: boolean;
 }
 
-/** How the wait grows for an address where no node answers. */
+/** The backoff factor for an unreachable address. */
 const retryFactor = 1.25;
 
 export class Bootstrap {
@@ -60,8 +63,8 @@ export class Bootstrap {
   #everJoined = false;
 
   /**
-   * `isMember` tells whether a peer is known and not out of reach: then its address needs no dial. `neighbours` are addresses of members that ran a moment ago: where no
-   * process listens any more, none will.
+   * `isMember` reports whether a peer is a known, reachable member, whose address need not be dialled. `neighbours` are
+   * the addresses of members that were running a moment ago. Such an address is dropped once it refuses a connection.
    */
   constructor(
     addresses: readonly string[],
@@ -71,7 +74,7 @@ export class Bootstrap {
       clock: Clock;
       rng: Rng;
       isMember: (peer: NodeId) => boolean;
-      /** The node is often cut off, and is to be back at once. */
+      /** True for a node that is often offline and should reconnect quickly. */
       isOptional: boolean;
     },
     events: BootstrapEvents,
@@ -100,7 +103,7 @@ export class Bootstrap {
     for (const target of this.#targets) void this.#attempt(target);
   }
 
-  /** Something is lost: try again now rather than when the wait is over. */
+  /** Resets the backoff and retries soon, because a connection or a member was lost. */
   hurry(): void {
     if (this.#stop.signal.aborted) return;
     for (const target of this.#targets) {
@@ -110,7 +113,7 @@ export class Bootstrap {
     }
   }
 
-  /** A member has let this node in, so it needs no neighbours any more. */
+  /** Stops dialling the neighbours. They are not needed once this node has joined. */
   forgetNeighbours(): void {
     for (const target of this.#targets) if (target.isNeighbour) this.#drop(target);
   }
@@ -149,10 +152,10 @@ export class Bootstrap {
 
   #onFailure(target: Target, error: QuorateError): void {
     target.error = error;
-    // Its own address among them is what a list shared by all nodes looks like.
+    // A node's own address is normal in a bootstrap list that all nodes share.
     if (error.data['self'] === true) {
       this.#noteNobody();
-      // The name of a service leads to the nodes that have started so far.
+      // A service name resolves to the nodes that have started so far, so it may lead to another node later.
       if (target.address.startsWith('/dns')) this.#arm(target, maxRetryMs);
       return;
     }
@@ -161,7 +164,7 @@ export class Bootstrap {
       this.#noteNobody();
       return;
     }
-    // Once joined this node is the earlier one, and no other node can make it give way.
+    // A node that has already joined keeps its identity. No other node can force it to stop.
     if (error.code === 'IDENTITY_IN_USE' && !this.#everJoined) {
       this.stop();
       this.#events.failed(target.address, error, true);

@@ -1,11 +1,11 @@
 /**
- * Keeps what this node says of its free resources true, cheaply: measured every few seconds, smoothed, and announced only when it has
- * changed by enough to matter where work is placed. A steady node says nothing.
+ * Measures the free resources of this node every few seconds, and smooths the values. It announces them only when they
+ * have changed enough to affect placement, so a node under steady load sends nothing.
  */
 import { cpus } from 'node:os';
 import { type Clock, every } from '../../clock.ts';
 
-/** Of the machine, since it started. */
+/** The CPU times of the machine since it booted. */
 export interface CpuTimes {
   readonly idleMs: number;
   readonly totalMs: number;
@@ -13,13 +13,13 @@ export interface CpuTimes {
 
 export interface CapacitySource {
   cpu(): CpuTimes;
-  /** What a process may still take. */
+  /** Returns the memory that this process can still allocate. */
   freeMemoryBytes(): number;
 }
 
 export interface CapacityMeterOptions {
   readonly clock: Clock;
-  /** Amounts that are not measured, and are announced beside the others: the option `capacity`. */
+  /** The values of the `capacity` option. They are announced together with the measured ones. */
   readonly fixed: Readonly<Record<string, number>>;
   readonly announce: (capacity: Readonly<Record<string, number>>) => void;
   readonly onError: (error: unknown, where: string) => void;
@@ -29,13 +29,13 @@ export interface CapacityMeterOptions {
 
 /** A sample costs about 0.1 ms on a small machine: 0.004 % of a core. */
 const sampleMs = 2_500;
-/** Between two announcements, at least. */
+/** Minimum time between two announcements. */
 const pauseMs = 5_000;
-/** Weight of a new sample: what lasts for some ten seconds counts, what passes does not. */
+/** The weight of a new sample. Changes that last about ten seconds count, and short spikes do not. */
 const smoothing = 0.3;
-/** Announced when it differs by more than this share of what was announced … */
+/** A value is announced when it differs from the last announced one by more than this fraction. */
 const share = 0.1;
-/** … and of these, so that little noise near zero is no change. */
+/** Lower bounds for the base of that fraction, so that noise near zero does not count as a change. */
 const leastCpu = 0.2;
 const leastMemoryMB = 256;
 
@@ -49,7 +49,7 @@ const machine: CapacitySource = {
     }
     return { idleMs, totalMs };
   },
-  // Knows the limits of a container, which the machine's free memory does not.
+  // Unlike `os.freemem`, this respects the limits of a container.
   freeMemoryBytes: () => process.availableMemory(),
 };
 
@@ -68,7 +68,10 @@ export class CapacityMeter {
     this.#source = options.source ?? machine;
   }
 
-  /** The smoothed figures: free share of all cores, 0 to 1, and megabytes. Undefined before the second sample. */
+  /**
+   * The smoothed values: the idle fraction of all cores (0 to 1), and free megabytes. Undefined before the second
+   * sample.
+   */
   get free(): { readonly cpu: number; readonly memoryMB: number } | undefined {
     if (this.#cpu === undefined || this.#memoryMB === undefined) return undefined;
     return { cpu: round(this.#cpu, 100), memoryMB: Math.round(this.#memoryMB) };

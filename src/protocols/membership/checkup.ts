@@ -1,8 +1,9 @@
 /**
- * `/quorate/checkup/1`: what a node cannot find out alone. It asks a neighbour what time it is there, and whether its own port can be reached from there. Nothing but the answer for
- * people depends on it.
+ * `/quorate/checkup/1`: diagnostics that need a second node. A node asks a neighbour for its time, and whether the
+ * neighbour can reach the node's ports. The result is used only for display.
  *
- * The neighbour looks only at addresses that the other has announced, and that any member may dial. So nobody gains by asking.
+ * The neighbour probes only addresses that the asking node has announced, which any member may dial. So an attacker
+ * gains nothing by asking.
  */
 import * as v from 'valibot';
 import type { Clock } from '../../clock.ts';
@@ -17,15 +18,15 @@ import type { Checkup, Membership } from './membership.ts';
 
 const checkupProtocol = '/quorate/checkup/1';
 const maxFrameBytes = 4_096;
-/** Questions of one node, on average and at once. */
+/** The sustained rate and burst size of requests from one node. */
 const perSecond = 1;
 const burst = 10;
-/** Addresses that are looked at. */
+/** Maximum number of addresses to probe. */
 const maxAddresses = 4;
 const maxProblem = 256;
 const knockMs = 2_500;
 const patienceMs = 5_000;
-/** Neighbours that are asked: one may have a bad clock, or a bad network. */
+/** How many neighbours to ask. A single one may have a wrong clock or a bad network. */
 const maxAsked = 3;
 
 const timeShape = v.pipe(v.number(), v.safeInteger());
@@ -40,7 +41,7 @@ export interface CheckupParts {
   readonly membership: Pick<Membership, 'get'>;
 }
 
-/** Answers others. To be called before the network starts, by a node that could be asked the same. */
+/** Serves the checkups of other nodes. Call it before the network starts. */
 export function answerCheckups({ network, clock, membership }: CheckupParts): void {
   const allowances = new Allowances(clock, perSecond, burst);
   const answer = async (channel: Channel): Promise<void> => {
@@ -53,14 +54,17 @@ export function answerCheckups({ network, clock, membership }: CheckupParts): vo
   network.handle(checkupProtocol, { maxFrameBytes, maxInboundPerPeer: 1 }, (channel) => {
     channel.listen({ onFrame: () => channel.abort(new Error('Nothing was asked.')), onClose: () => undefined });
     if (allowances.of(channel.peer).allows())
-      answer(channel).catch(() => undefined); // The asker has gone.
+      answer(channel).catch(() => undefined); // The asking node has disconnected.
     else channel.abort(new Error('Asked too often.'));
   });
 }
 
 type Door = v.InferOutput<typeof doorsShape>[number];
 
-/** Undefined where it says nothing of the other: the address is one of this node too, or of another kind of network. */
+/**
+ * Probes an address. Returns undefined if the result is meaningless: this node has the same address, or lacks its
+ * transport.
+ */
 async function knock(network: Network, address: string): Promise<Door | undefined> {
   try {
     await network.knock(address, knockMs);
@@ -72,7 +76,7 @@ async function knock(network: Network, address: string): Promise<Door | undefine
   }
 }
 
-/** Asks some neighbours. Those that do not answer are left out. Never rejects. */
+/** Asks a few neighbours for a checkup, and omits those that do not answer. Never rejects. */
 export async function askForCheckups({
   network,
   clock,
@@ -99,7 +103,7 @@ async function ask(network: Network, clock: Clock, peer: NodeId): Promise<Checku
       const decoded = decodeValue(frame);
       if (clockAheadMs === undefined) {
         const time = v.parse(timeShape, decoded.ok && decoded.value);
-        // The answer was written about in the middle.
+        // Assume that the answer was written halfway through the round trip.
         clockAheadMs = Math.round(time - (askedAt + clock.wallNow()) / 2);
         return;
       }

@@ -1,6 +1,6 @@
 /**
- * Runs the failure detector, which is pure, on the clock and the network: probes travel on the control channels, lost links are dialled again,
- * and findings are handed to membership.
+ * Connects the pure failure detector to the clock and the network. It sends probes on the control channels, redials
+ * lost connections, and passes findings to membership.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -20,22 +20,22 @@ import { type ChannelCounters, PeerChannels } from '../../p2p/peer-channels.ts';
 import type { Dialer } from './dialer.ts';
 import type { Member } from './membership.ts';
 
-/** Frames a peer may send in a burst, and per second in the long run; an honest one sends about one a second. */
+/** The burst size and sustained rate of frames from one peer. A correct peer sends about one per second. */
 const burstFrames = 100;
 const framesPerSecond = 20;
-/** Kept while a channel is being opened. Probes repeat themselves, so the newest eight or so are enough. */
+/** Bytes queued while a channel opens. Probes are repeated, so the newest eight or so are enough. */
 const maxQueuedBytes = 128;
 
-/** What the detector has found out about a peer. */
+/** A conclusion of the detector about a peer. */
 export type Finding = Extract<DetectorEffect, { readonly type: 'suspect' | 'accuse' | 'retract' }>;
 
-/** What probes carry and bring beside the answer. */
+/** Data that is piggybacked on probes, and related callbacks. */
 export interface ProbeOptions {
-  /** Eight bytes that say what this node's replicas hold; sent with each ack. Default zeros. */
+  /** Returns an eight-byte digest of this node's replicas, which is sent with each ack. Default zeros. */
   readonly digest?: () => Uint8Array;
   /** Receives the digests of the peers this node watches. */
   readonly onPeerDigest?: (peer: NodeId, digest: Uint8Array) => void;
-  /** A peer sent on its control channel what no honest one sends. */
+  /** Called when a peer violates the protocol on its control channel. */
   readonly onMisbehaviour?: (peer: NodeId, reason: string) => void;
 }
 
@@ -45,14 +45,14 @@ export interface DetectorHost {
   readonly dialer: Dialer;
   readonly options: ProbeOptions;
   readonly get: (peer: NodeId) => Member | undefined;
-  /** Whether another node accuses the peer, because its connection was reset. */
+  /** Reports whether another node accuses the peer because its connection was reset. */
   readonly othersLost: (peer: NodeId) => boolean;
   readonly onFinding: (finding: Finding) => void;
   /** Called once after all findings of one step. */
   readonly onFindings: () => void;
-  /** The connection to a peer was given up: nothing was heard on it. */
+  /** Called after a connection was closed because the peer was silent. */
   readonly onHangUp: () => void;
-  /** Called before the detector judges by the time that has passed. */
+  /** Called before the detector evaluates its timeouts. */
   readonly onWake: () => void;
 }
 
@@ -60,7 +60,7 @@ export class DetectorDriver {
   readonly detector: FailureDetector;
   readonly #channels: PeerChannels;
   readonly #host: DetectorHost;
-  /** Members by the short name that ping-reqs carry. */
+  /** Members by the short key that identifies them in a ping-req. */
   readonly #byTarget = new Map<string, NodeId>();
   readonly #effects: DetectorEffect[] = [];
   #malformed = 0;
@@ -68,7 +68,7 @@ export class DetectorDriver {
   #isStepping = false;
   #wake: { readonly timer: Timer; readonly at: number } | undefined;
 
-  /** To be made before the network starts. */
+  /** Construct it before the network starts. */
   constructor(host: DetectorHost) {
     const { network, clock } = host;
     this.#host = host;
@@ -84,7 +84,7 @@ export class DetectorDriver {
     });
   }
 
-  /** Frames on the control channels. */
+  /** Counters of the frames on the control channels. */
   get counters(): Readonly<ChannelCounters> & { readonly malformed: number } {
     return { ...this.#channels.counters, malformed: this.#malformed };
   }
@@ -99,18 +99,21 @@ export class DetectorDriver {
     this.#wake?.timer.cancel();
   }
 
-  /** A member has come or was forgotten: peers may ask about it by its short name, or not any more. */
+  /** Updates the short key of a member that was added or forgotten. */
   noteMember(id: NodeId): void {
     if (this.#host.get(id) === undefined) this.#byTarget.delete(targetKey(id));
     else this.#byTarget.set(targetKey(id), id);
   }
 
-  /** Forgets the names of those that are no members any more. */
+  /** Removes the short keys of forgotten members. */
   tidy(): void {
     for (const [key, id] of this.#byTarget) if (this.#host.get(id) === undefined) this.#byTarget.delete(key);
   }
 
-  /** Whether all watched peers are silent, and all others as well: then this node itself is cut off. `before`: what was answered last. */
+  /**
+   * Reports whether this node is isolated: all watched peers are accused, and no other peer has sent anything. `before`
+   * is the previous result.
+   */
   isCutOff(before: boolean): boolean {
     const { detector } = this;
     if (this.#host.clock.now() - detector.lastHeardAny < detector.timings.silenceMs) return false;
@@ -121,7 +124,7 @@ export class DetectorDriver {
   step(input: DetectorInput): void {
     if (!this.#isRunning) return;
     this.#effects.push(...this.detector.step(input, this.#host.clock.now()));
-    // An effect may lead to further steps; theirs come after what is left of this one's.
+    // An effect may cause further steps. Their effects run after the remaining effects of this step.
     if (this.#isStepping) return;
     this.#isStepping = true;
     let hasFound = false;
@@ -136,7 +139,7 @@ export class DetectorDriver {
     this.#armWake();
   }
 
-  /** True when it was a finding. */
+  /** Performs an effect. Returns true if it was a finding. */
   #run(effect: DetectorEffect): boolean {
     const { network, dialer, onHangUp, onFinding } = this.#host;
     switch (effect.type) {
@@ -162,7 +165,7 @@ export class DetectorDriver {
     }
   }
 
-  /** Bytes that are not a valid frame close their channel. */
+  /** Handles received bytes. An invalid frame aborts its channel. */
   #receive(peer: NodeId, bytes: Uint8Array, channel: Channel | undefined): void {
     const frame = decodeControlFrame(bytes);
     if (frame !== undefined) {
@@ -200,7 +203,7 @@ export class DetectorDriver {
       if (this.detector.status(peer) === undefined) return;
     }
     const outcome = await dialer.dial(peer);
-    // The event `peer:connected` has told the detector already.
+    // The `peer:connected` event has already notified the detector.
     if (outcome.ok && network.isConnected(peer)) return;
     const refused = !outcome.ok && outcome.refused;
     this.step({ type: 'dial-failed', peer, refused, othersLost: this.#host.othersLost(peer) });

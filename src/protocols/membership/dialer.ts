@@ -1,4 +1,6 @@
-/** Connects to members by id: one dial at a time to each, however many ask, over all its addresses. */
+/**
+ * Connects to members by id, trying their addresses in turn. Concurrent requests for the same member share one dial.
+ */
 
 import type { Clock } from '../../clock.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../errors.ts';
@@ -9,26 +11,31 @@ import { within } from '../../waiting.ts';
 
 export type DialOutcome =
   | { readonly ok: true }
-  /** `refused`: something answered at each address, but not the peer. Where nothing answers, the peer may live. */
+  /**
+   * `refused` is true if every address responded, but not as the peer. If an address is silent, the peer may be alive.
+   */
   | { readonly ok: false; readonly refused: boolean; readonly error: QuorateError };
 
 /**
- * One dial of one address. A stopped process accepts connections and never answers, but so does a busy one for seconds, and a handshake given up is work done
- * twice, which is how an overload feeds itself.
+ * The timeout for dialling one address. A suspended process accepts connections and never answers, but a busy one can
+ * also take seconds. Abandoning a handshake means repeating it, which makes an overload worse.
  */
 export const dialTimeoutMs = 8_000;
-/** Addresses that one dial tries. */
+/** Maximum number of addresses that one dial tries. */
 const maxAddresses = 4;
-/** The same with those that say nothing of the peer: of this node, of other kinds, or given up meanwhile. */
+/** The same limit including addresses that do not count: this node's own, undialable ones, and outdated ones. */
 const maxAttempts = 16;
-/** How long a peer is dialled before it is asked for by its relays as well. Only nodes that many cannot dial have some. */
+/**
+ * How long the direct addresses are tried before the relays are tried too. Only nodes that are hard to dial have
+ * relays.
+ */
 const headStartMs = 500;
 /**
- * How long a caller waits for a peer that did not answer lately. A first dial may take as long as it takes; but when the link between two
- * nodes is cut, calls must not all wait for what fails again and again.
+ * How long a caller waits for a peer that was recently unreachable. A first dial gets the full timeout. But while a
+ * link is down, calls should not keep waiting for dials that keep failing.
  */
 const secondPatienceMs = 1_000;
-/** Peers remembered for not answering; the oldest are forgotten first. */
+/** Maximum number of peers recorded as unreachable. The oldest record is evicted first. */
 const maxLost = 1_024;
 
 interface Dial {
@@ -39,7 +46,7 @@ interface Dial {
 interface Attempt {
   readonly peer: NodeId;
   readonly address: string;
-  /** Aborted when the peer has that address no longer. */
+  /** Aborted when the peer no longer has this address. */
   readonly moved: AbortController;
 }
 
@@ -66,12 +73,15 @@ export class Dialer {
     this.#addressesOf = addressesOf;
   }
 
-  /** Never rejects. */
+  /** Dials the peer unless it is connected. Never rejects. */
   dial(peer: NodeId): Promise<DialOutcome> {
     return this.#dial(peer).outcome;
   }
 
-  /** The same for a caller that waits: ends soon when the peer did not answer lately, while the dial goes on. */
+  /**
+   * Works like `dial`, for a waiting caller. If the peer was recently unreachable, it returns early while the dial
+   * continues.
+   */
   async reach(peer: NodeId): Promise<DialOutcome> {
     const { outcome, startedAt } = this.#dial(peer);
     const error = this.#lost.get(peer);
@@ -81,7 +91,7 @@ export class Dialer {
     return answer ?? { ok: false, refused: false, error };
   }
 
-  /** The peer may have announced other addresses: an attempt at one that it has no longer gives way to them. */
+  /** Aborts attempts at addresses that the peer no longer announces, so that its new addresses are tried. */
   moved(peer: NodeId): void {
     if (this.#attempts.size === 0) return;
     const addresses = this.#addressesOf(peer);
@@ -90,12 +100,12 @@ export class Dialer {
     }
   }
 
-  /** Notes that the peer can be reached again. */
+  /** Records that the peer is reachable again. */
   found(peer: NodeId): void {
     this.#lost.delete(peer);
   }
 
-  /** The peer does not answer on the connection that there was. */
+  /** Records that the peer stopped answering on its connection. */
   lost(peer: NodeId): void {
     this.#remember(peer, new QuorateError('PEER_UNREACHABLE', `${this.#nameOf(peer)} does not answer.`, { peer }));
   }
@@ -123,13 +133,13 @@ export class Dialer {
     const first = await Promise.race([direct, relayed]);
     if (first.ok || (await direct).ok) return { ok: true };
     const last = await relayed;
-    // That no process listens where this node looked, or that a relay has lost the peer, does not say that it has ended.
+    // A refused direct dial, or a relay that lost the peer, does not prove that the peer has ended.
     return last.ok ? last : { ...last, refused: false };
   }
 
   async #tryAddresses(peer: NodeId, isWanted: (address: string) => boolean): Promise<DialOutcome> {
     const tried = new Set<string>();
-    // Read anew each time: see `moved`.
+    // Read the addresses again each time, because they may change (see `moved`).
     const next = (): string | undefined =>
       this.#addressesOf(peer).find((address) => isWanted(address) && !tried.has(address));
     let refused = true;
@@ -152,7 +162,8 @@ export class Dialer {
         );
       } catch (thrown) {
         const failure = asQuorateError(thrown, address);
-        // Its loopback address is ours, when both listen on all interfaces: that says nothing of the peer, nor does an address that it had, or one for others.
+        // These failures reveal nothing about the peer. Its loopback address may be this node's own, if both listen on
+        // all interfaces. The address may also be outdated, or use an unsupported transport.
         if (failure.data['self'] === true || isUndialable(failure) || attempt.moved.signal.aborted) {
           left += 1;
           continue;
@@ -161,7 +172,7 @@ export class Dialer {
         error = failure;
         if (failure.data['unanswered'] === true || error.code !== 'PEER_UNREACHABLE') refused = false;
       }
-      // The other side may have come to us in the meantime.
+      // The peer may have connected to this node in the meantime.
       if (this.#network.isConnected(peer)) return { ok: true };
       if (this.#stop.signal.aborted) break;
     }

@@ -1,11 +1,11 @@
 /**
- * What stands in the `members` feed, and its validation. Each author writes two kinds of entries:
+ * The entries of the `members` feed, and their validation. Each author writes two kinds:
  *
- * - key `self`: what it says of itself (`MemberInfo`, and `left: true` as its last act);
- * - key `accuse/<node id>`: that it gets no answer from that node.
+ * - Key `self`: its own description (`MemberInfo`), with `left: true` when it leaves.
+ * - Key `accuse/<node id>`: a report that the named node does not answer.
  *
- * Everything here comes from outside, signed by its author and yet possibly a lie or nonsense: it becomes
- * an accepted type within bounds, or undefined.
+ * Entries are signed by their author, but may still be false or malformed. Parsing returns a value within the limits,
+ * or undefined.
  */
 
 import * as v from 'valibot';
@@ -18,11 +18,11 @@ import type { Accusation, MemberInfo } from './membership.ts';
 export const selfKey = 'self';
 const accusePrefix = 'accuse/';
 
-/** Bounds of one entry. */
+/** The size limits of one entry. */
 export const entryLimits = {
   addresses: 16,
   addressBytes: 256,
-  /** Sixteen of the application, and two of Quorate. */
+  /** Sixteen roles of the application, and two of Quorate. */
   roles: 18,
   capacityNames: 32,
   versionLength: 64,
@@ -33,12 +33,12 @@ export const entryLimits = {
 const label = v.pipe(v.string(), v.regex(/^[\w.-]{1,64}$/));
 const address = v.pipe(v.string(), v.startsWith('/'), v.maxBytes(entryLimits.addressBytes));
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-/** At most what a `Date` can hold: the page throws when it formats a later one. */
+/** Limited to the range of `Date`, because the dashboard would throw when formatting a later time. */
 const time = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
 
 const selfSchema = v.object({
   addresses: v.pipe(v.array(address), v.maxLength(entryLimits.addresses)),
-  // No node takes the id of another as its name.
+  // A node must not use another node's id as its name.
   name: v.pipe(
     label,
     v.check((name) => !isNodeId(name)),
@@ -73,7 +73,10 @@ export interface SelfEntry {
 }
 
 export interface StandingAccusation extends Accusation {
-  /** The accuser's own incarnation when it looked last; an older one has not been checked since it was in doubt itself. */
+  /**
+   * The accuser's incarnation when it last confirmed the accusation. If outdated, the accuser has been accused itself
+   * since.
+   */
   readonly accuserIncarnation: number;
 }
 
@@ -97,7 +100,10 @@ export function accusationValue(accusation: StandingAccusation): Value {
   return { incarnation, accuserIncarnation, evidence, at, detail: detail.slice(0, entryLimits.detailLength) };
 }
 
-/** The author's word about itself. Addresses that do not end in its own id are dropped: it may not send us to others. */
+/**
+ * Parses a `self` entry. Addresses that do not end in the author's id are dropped, so that it cannot direct dials to
+ * other nodes.
+ */
 export function parseSelf(author: NodeId, value: Value): SelfEntry | undefined {
   const parsed = v.safeParse(selfSchema, value);
   if (!parsed.success) return undefined;
@@ -113,7 +119,7 @@ export function parseAccusation(accuser: NodeId, accused: NodeId, value: Value):
 
 export const isAddress = (value: unknown): value is string => v.is(address, value);
 
-/** Returns what the other members said of themselves when this node last ran. */
+/** Returns the `self` entries of the other members, as stored when this node last ran. */
 export function formerMembers(feeds: readonly FormerFeed[], self: NodeId): Map<NodeId, SelfEntry> {
   const members = new Map<NodeId, SelfEntry>();
   for (const { author, store, entries } of feeds) {

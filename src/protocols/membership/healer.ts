@@ -1,18 +1,17 @@
 /**
- * Finds the way back after a partition: as long as the node runs it dials members that are unreachable or
- * removed, two at a time, less and less often. One success is enough, for what the two sides then learn
- * from each other brings back all the rest.
+ * Reconnects after a partition. While the node runs, it dials unreachable and removed members, two at a time, with a
+ * growing delay. One success is enough, because the two sides then learn of all other members from each other.
  */
 import { Alarm } from '../../alarm.ts';
 import { Backoff } from '../../backoff.ts';
 import type { Clock, Rng } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
 
-/** Dials of one round. */
+/** Dials per round. */
 const perRound = 2;
 /**
- * How the wait grows: a lost member may be back at any moment, so it is dialled after each twentieth of the time that has passed.
- * A dial takes up to 2.5 s, so during the first minute there is always one in progress.
+ * The backoff factor. A lost member may return at any moment, so the delay grows by only a twentieth of the elapsed
+ * time. Dials take seconds, so during the first minute one is always in progress.
  */
 const searchFactor = 1.05;
 const firstWaitMs = 1_000;
@@ -27,7 +26,7 @@ export class Healer {
   readonly #alarm: Alarm;
   #stopped = false;
 
-  /** `lost` lists the members to look for. */
+  /** `lost` returns the members to dial. */
   constructor(clock: Clock, rng: Rng, lost: () => readonly NodeId[], dial: (peer: NodeId) => void) {
     this.#clock = clock;
     this.#rng = rng;
@@ -37,12 +36,12 @@ export class Healer {
     this.#alarm = new Alarm(clock, () => this.#search());
   }
 
-  /** A member was lost, or one came back and more may follow: look soon and often again. */
+  /** Resets the backoff. Call it when a member is lost, or when one returns and others may follow. */
   hurry(): void {
     this.#backoff.reset();
     const wait = this.#backoff.next();
     this.#backoff.reset();
-    // Many calls in a row do not put off what is due.
+    // Repeated calls do not postpone a search that is already scheduled.
     if (!this.#stopped) this.#alarm.setBy(this.#clock.now() + wait);
   }
 

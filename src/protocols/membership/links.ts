@@ -1,17 +1,17 @@
 /**
- * Which connections to keep: the ring neighbours (about ten, the same seen from both ends), those in use
- * for calls, and never fewer than a minimum. Surplus ones are closed gently, so that a mesh that is just
- * forming, where the neighbours of each node change all the time, does not open and close in circles.
+ * Decides which connections to keep: those to ring neighbours (about ten, and symmetric), those used for calls, and a
+ * minimum number overall. Surplus connections are closed slowly. Otherwise a forming mesh, in which neighbours change
+ * constantly, would keep opening and closing the same connections.
  */
 import type { NodeId } from '../../node-id.ts';
 
-/** A connection must have been surplus for this long before it is closed, and the rings unchanged. */
+/** A connection is closed only if it has been surplus, and the rings unchanged, for this long. */
 const surplusMs = 10_000;
 /** A connection that carried calls is kept this long after the last one. */
 const idleMs = 60_000;
-/** Never fewer connections than this. The small mesh stays fully connected. */
+/** The minimum number of connections to keep. A small mesh therefore stays fully connected. */
 export const minLinks = 8;
-/** Connections closed in one round at most. */
+/** Maximum number of connections closed per round. */
 export const prunePerRound = 4;
 
 interface Link {
@@ -43,7 +43,7 @@ export class Links {
     this.#links.delete(peer);
   }
 
-  /** The connection carried something for a call. */
+  /** Records that the connection was used for a call. */
   used(peer: NodeId, now: number): void {
     const link = this.#links.get(peer);
     if (link !== undefined) link.usedAt = now;
@@ -53,7 +53,7 @@ export class Links {
     this.#ringsChangedAt = now;
   }
 
-  /** The connections to close now, longest surplus first. */
+  /** Returns the connections to close now, starting with the one that has been surplus longest. */
   takeSurplus(needed: ReadonlySet<NodeId>, now: number): NodeId[] {
     const surplus: { peer: NodeId; since: number }[] = [];
     for (const [peer, link] of this.#links) {

@@ -1,4 +1,4 @@
-/** Membership of a mesh of one process: this node, always alive. */
+/** The membership of a single-process mesh: only this node, which is always alive. */
 import { endOfId, type NodeId } from '../../node-id.ts';
 import type { Accusation, Member, MemberInfo, Membership } from './membership.ts';
 
@@ -23,7 +23,7 @@ export class LocalMembership implements Membership {
     return [this.#member];
   }
 
-  /** Changes what this node says of itself. */
+  /** Updates this node's member information. */
   announce(changes: Partial<Pick<MemberInfo, 'capacity' | 'unready'>>): void {
     this.#member = Object.freeze({ ...this.#member, ...changes });
   }

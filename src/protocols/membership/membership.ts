@@ -2,42 +2,48 @@
 import type { NodeId } from '../../node-id.ts';
 
 /**
- * - `alive`: answers, or no node has a reason to doubt it.
- * - `suspect`: another node got no answer from it. Calls by criteria go to other agents if they can.
- * - `unreachable`: confirmed by enough observers; pending calls fail, its agents are hidden.
- * - `removed`: unreachable for so long that its names and leases are given to others.
- * - `left`: said goodbye.
+ * The state of a member, as seen by this node.
+ * - `alive`: it answers, or no node suspects it.
+ * - `suspect`: a node got no answer from it. Calls by criteria prefer agents on other nodes.
+ * - `unreachable`: enough observers confirmed the failure. Pending calls fail, and its agents are hidden.
+ * - `removed`: it has been unreachable for so long that its names and leases are given to other nodes.
+ * - `left`: it shut down gracefully.
  */
 export type MemberState = 'alive' | 'suspect' | 'unreachable' | 'removed' | 'left';
 
-/** What a node says of itself, in its own signed feed. */
+/** The information that a node publishes about itself in its signed feed. */
 export interface MemberInfo {
   readonly addresses: readonly string[];
-  /** What people call it, 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Its own choice: others may have the same. */
+  /**
+   * The display name: 1 to 64 characters of `a-z A-Z 0-9 . _ -`. Each node chooses its own, so it may not be unique.
+   */
   readonly name: string;
   readonly zone: string;
   readonly roles: readonly string[];
   /** Free resources by name, e.g. `{ cpu: 0.8, memoryMB: 2048 }`. */
   readonly capacity: Readonly<Record<string, number>>;
-  /** Version of the quorate package it runs. */
+  /** The version of the quorate package that the node runs. */
   readonly version: string;
-  /** Why it cannot do its work now, as checks of its `mesh.health()`: `disk`, `event loop` or `validator`. It says so while somebody asks it for its health, as `quorate up` does. */
+  /**
+   * The failing checks of the node's `mesh.health()` that keep it from working: `disk`, `event loop` or `validator`. A
+   * node publishes them only while its health is monitored, as with `quorate up`.
+   */
   readonly unready?: readonly string[];
-  /** Raised by the node itself to refute an accusation; accusations of lower ones are void. */
+  /** A number that the node increases to refute an accusation. Accusations against other incarnations are ignored. */
   readonly incarnation: number;
-  /** Wall clock of its start, milliseconds since 1970. */
+  /** The node's start time on its own wall clock, in milliseconds since 1970. */
   readonly startedAt: number;
 }
 
-/** The role of a node that holds only what is of its zone (`replicate: 'zone'`): others do not ask it for the rest. */
+/** The role of a node that replicates only its zone (`replicate: 'zone'`). Other nodes do not ask it for other data. */
 export const zoneOnlyRole = 'zone-only';
 
 export interface Member extends MemberInfo {
   readonly id: NodeId;
   readonly state: MemberState;
-  /** Wall clock here when the state was entered. */
+  /** When the member entered this state, in milliseconds since 1970 on the local wall clock. */
   readonly since: number;
-  /** Smoothed round-trip time in milliseconds, where this node has measured it. */
+  /** The smoothed round-trip time in milliseconds, if this node has measured it. */
   readonly rttMs: number | undefined;
 }
 
@@ -45,12 +51,12 @@ export interface Member extends MemberInfo {
 export interface Accusation {
   readonly accuser: NodeId;
   readonly accused: NodeId;
-  /** The incarnation of the accused that is meant. */
+  /** The incarnation of the accused to which the accusation applies. */
   readonly incarnation: number;
   readonly evidence: 'connection-reset' | 'missed-probes';
-  /** Wall clock of the accuser. */
+  /** The time of the accusation, in milliseconds since 1970 on the accuser's wall clock. */
   readonly at: number;
-  /** In words, for people: "3 probes unanswered for 3.6 s; 2 indirect probes failed". */
+  /** A readable description, such as "3 probes unanswered for 3.6 s; 2 indirect probes failed". */
   readonly detail: string;
 }
 
@@ -58,21 +64,24 @@ export interface MembershipEvents {
   change: { readonly member: Member; readonly previous: MemberState | undefined };
 }
 
-/** What a neighbour says of this node. */
+/** A neighbour's report on this node's clock and addresses. */
 export interface Checkup {
   readonly node: NodeId;
-  /** How far its clock is ahead of the one here, milliseconds; accurate to half a round trip. */
+  /** How far the neighbour's clock is ahead of the local one, in milliseconds. Accurate to half a round trip. */
   readonly clockAheadMs: number;
-  /** The addresses of this node that it has tried. `problem`: why it cannot connect to this one. */
+  /** The addresses of this node that the neighbour probed. `problem` explains why it could not connect. */
   readonly addresses: readonly { readonly address: string; readonly problem: string | undefined }[];
 }
 
 export interface Membership {
   readonly self: NodeId;
   get(id: NodeId): Member | undefined;
-  /** Returns the name of a node for people. If several nodes have that name, the end of the id follows it. If no name is known, it returns only the end of the id. */
+  /**
+   * Returns the display name of a node. If several nodes share the name, the end of the id is appended. If the name is
+   * unknown, it returns only the end of the id.
+   */
   nameOf(id: string): string;
-  /** All members known, this node included, `removed` and `left` ones for a grace period. */
+  /** Returns all known members, including this node. `removed` and `left` members are included for a grace period. */
   members(): readonly Member[];
   /** Returns the accusations that are valid now: all, or those against one node. */
   accusations(of?: NodeId): readonly Accusation[];
@@ -84,7 +93,7 @@ export interface Membership {
   on<K extends keyof MembershipEvents>(type: K, listener: (event: MembershipEvents[K]) => void): () => void;
 }
 
-/** It said goodbye, was removed, or its process has ended: its host refuses connections. */
+/** Reports whether a member has left, was removed, or has evidently ended because its host refuses connections. */
 export function isGone(membership: Membership, id: NodeId): boolean {
   const state = membership.get(id)?.state;
   if (state !== 'unreachable') return state === 'left' || state === 'removed';
@@ -92,5 +101,5 @@ export function isGone(membership: Membership, id: NodeId): boolean {
   return accusations.length > 0 && accusations.every(({ evidence }) => evidence === 'connection-reset');
 }
 
-/** Whether a node holds what is of the whole mesh; one that has said nothing yet is taken to. */
+/** Reports whether a member replicates the whole mesh. An unknown member is assumed to. */
 export const holdsAll = (member: Member | undefined): boolean => member?.roles.includes(zoneOnlyRole) !== true;

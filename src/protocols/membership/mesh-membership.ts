@@ -1,8 +1,9 @@
 /**
- * Membership in a mesh: keeps the merged view of the `members` feeds, and connects it with the failure detector.
+ * Membership in a mesh: maintains the merged view of the `members` feeds, and connects it to the failure detector.
  *
- * What the detector finds out becomes signed entries of this node's feed. What the feeds of all nodes say becomes the view. The view decides
- * which nodes the detector watches and which connections are kept. All decisions are made in the pure parts (`p2p/detector`, `view.ts`).
+ * The detector's findings become signed entries in this node's feed. The feeds of all nodes are merged into the view.
+ * The view determines which nodes the detector watches and which connections are kept. All decisions are made in the
+ * pure parts (`p2p/detector`, `view.ts`).
  */
 import type { Clock, Rng, Timer } from '../../clock.ts';
 import type { Feeds } from '../../crdt/feeds.ts';
@@ -37,11 +38,11 @@ import { ViewKeeper } from './view-keeper.ts';
 import { WatchList } from './watch-list.ts';
 
 export interface MeshMembershipEvents extends MembershipEvents {
-  /** A bootstrap address could not be joined by. `final` (with `IDENTITY_IN_USE`): no address is tried any more. */
+  /** Joining through a bootstrap address failed. If `final` (with `IDENTITY_IN_USE`), no address is tried again. */
   joinFailed: { readonly address: string; readonly error: QuorateError; readonly final: boolean };
-  /** The first connection by that bootstrap address, or the first after it was lost. */
+  /** A connection through that bootstrap address was established for the first time, or again after it was lost. */
   joined: { readonly address: string; readonly peer: NodeId };
-  /** This node was accused by mistake and raised its incarnation. */
+  /** This node was wrongly accused, and increased its incarnation. */
   refuted: { readonly incarnation: number; readonly accusations: readonly Accusation[] };
 }
 
@@ -56,32 +57,35 @@ export interface MeshMembershipOptions
   extends ProbeOptions,
     Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity' | 'version'> {
   readonly bootstrap: readonly string[];
-  /** Addresses of any members that run now. They are worth nothing once a member has let this node in. Default: none. */
+  /** Addresses of members that are running now. They are used only until this node has joined. Default: none. */
   readonly neighbours?: readonly string[];
-  /** This node also works alone, and looks for others as often as that is cheap while it reaches none. Default false. */
+  /** True if this node also works offline. While it has no connection, it then retries more often. Default false. */
   readonly isOptional?: boolean;
-  /** What the other members said of themselves when this node last ran. Default: there were none. */
+  /** The other members as they were when this node last ran. Default: none. */
   readonly former?: ReadonlyMap<NodeId, SelfEntry>;
   readonly logger: Logger;
   /** Default 1. */
   readonly liars?: number;
   /** Default 30,000 ms. */
   readonly removeAfterMs?: number;
-  /** Resolves when the first exchange of feeds with a new bootstrap peer is done. Default: when its own entry is here. */
+  /**
+   * Resolves when the first exchange of feeds with a new peer is done. Default: when the peer's `self` entry has
+   * arrived.
+   */
   readonly synced?: (peer: NodeId) => Promise<void>;
-  /** Nodes whose connections with this one are needed for something else. */
+  /** Returns peers whose connections other parts need, so that they are kept open. */
   readonly neededPeers?: () => Iterable<NodeId>;
-  /** Resolves when all that was written to the feeds has been sent. */
+  /** Resolves when all writes to the feeds have been sent. */
   readonly flush?: () => Promise<void>;
 }
 
-/** Former members that are looked for at once at the start. */
+/** How many former members are dialled concurrently at startup. */
 const firstLooks = 8;
-/** How long a start waits for them. A machine that is off never answers. Milliseconds. */
+/** How long startup waits for former members, in milliseconds. A machine that is switched off never answers. */
 const formerPatienceMs = 1_000;
-/** Surplus connections are looked for this often. */
+/** The interval at which connections and accusations are maintained. */
 const maintenanceMs = 5_000;
-/** Least time between two checks of all we hold against others, each caused by an accusation against us. */
+/** Minimum time between two rechecks of this node's accusations. Each accusation against this node triggers one. */
 const recheckMs = 10_000;
 
 export class MeshMembership implements Membership {
@@ -101,17 +105,17 @@ export class MeshMembership implements Membership {
   readonly #accuser: Accuser;
   readonly #keeper: ViewKeeper;
   readonly #joined = Promise.withResolvers<void>();
-  /** Members of the last run that this one has not heard of. */
+  /** Members from the previous run that this run has not reached yet. */
   readonly #former: Map<NodeId, SelfEntry>;
   #noFormer: Promise<unknown> = Promise.resolve();
   readonly #unsubscribe: (() => void)[] = [];
   #state: 'new' | 'started' | 'left' | 'stopped' = 'new';
   #maintenance: Timer | undefined;
   #recheckedAt = Number.NEGATIVE_INFINITY;
-  /** A member has told this node of the mesh. */
+  /** True once the first exchange of feeds has completed. */
   #hasMet = false;
 
-  /** To be made before `network.start`. */
+  /** Construct it before `network.start`. */
   constructor(dependencies: MeshMembershipDependencies, options: MeshMembershipOptions) {
     const { feeds, network, clock, rng } = dependencies;
     this.#options = options;
@@ -133,12 +137,12 @@ export class MeshMembership implements Membership {
     this.#events = new Emitter((error, type) =>
       logger.error(`A listener of membership event ${type} failed.`, { error }),
     );
-    // No caller may be waiting when joining fails.
+    // Avoid an unhandled rejection if joining fails while no caller is waiting.
     this.#joined.promise.catch(() => undefined);
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
     this.#own = new OwnMember(
-      // Any incarnation that no earlier start used would do: what was said of an earlier process must not meet this one.
+      // The incarnation must differ from those of earlier runs, so that accusations against them do not apply.
       { addresses: [], name, zone, roles, capacity, version, incarnation: startedAt, startedAt },
       { feeds, network, write },
     );
@@ -236,12 +240,12 @@ export class MeshMembership implements Membership {
     return askForCheckups({ network: this.#network, clock: this.#clock });
   }
 
-  /** Smoothed round trip to a peer that this node watches, milliseconds; 0 for itself. */
+  /** Returns the smoothed round-trip time to a watched peer in milliseconds, or 0 for this node. */
   rttMs(peer: NodeId): number | undefined {
     return peer === this.self ? 0 : this.#driver.detector.rttMs(peer);
   }
 
-  /** For `status` and `doctor`: why joining does not work, and how well this node does. */
+  /** Returns diagnostics for `status` and `doctor`: bootstrap errors, and the health of the local detector. */
   diagnostics(): {
     readonly bootstrap: readonly BootstrapStatus[];
     readonly localHealth: number;
@@ -252,9 +256,9 @@ export class MeshMembership implements Membership {
     return { bootstrap: this.#bootstrap.status(), localHealth: detector.health, lagMs: detector.lagMs, control };
   }
 
-  // Life.
+  // Lifecycle.
 
-  /** Announces this node and begins to join; call after `network.start`. Returns at once, see `whenJoined`. */
+  /** Announces this node and starts joining. Call it after `network.start`. Returns immediately (see `whenJoined`). */
   start(): void {
     if (this.#state !== 'new') return;
     this.#state = 'started';
@@ -276,8 +280,8 @@ export class MeshMembership implements Membership {
   }
 
   /**
-   * The host may have another address than when this node said so: it moved to another network, or its lease ended. Then others cannot find it, and
-   * it must find them; nodes that it could not reach from there, it may reach from here.
+   * Handles a change of this host's addresses, for example after a move to another network or a new DHCP lease. Other
+   * nodes then cannot find this one, so it dials them. Nodes that were unreachable before may be reachable now.
    */
   #noticeMove(): void {
     if (this.#state !== 'started' || !this.#own.announceAddresses()) return;
@@ -286,14 +290,14 @@ export class MeshMembership implements Membership {
     this.#bootstrap.hurry();
   }
 
-  /** Changes what this node says of itself. */
+  /** Updates this node's member information. */
   announce(changes: Partial<Announcement>): void {
     if (this.#state === 'started') this.#own.announce(changes);
   }
 
   /**
-   * Resolves when a member is connected and has told us of the mesh; when there is no address to
-   * join by, soon. Rejects with `IDENTITY_IN_USE`, `STOPPED`, and with what `signal` aborts with.
+   * Resolves when this node has connected to a member and received the membership from it. Without addresses to join
+   * through, it resolves within a second. Rejects with `IDENTITY_IN_USE`, `STOPPED` or the reason of `signal`.
    */
   async whenJoined(signal?: AbortSignal): Promise<void> {
     const { bootstrap, neighbours = [] } = this.#options;
@@ -304,7 +308,9 @@ export class MeshMembership implements Membership {
     await untilAborted<unknown>(joined, signal);
   }
 
-  /** Says goodbye and waits until that has been sent. The network is still the caller's to stop. */
+  /**
+   * Announces that this node is leaving, and waits until that has been sent. The caller must still stop the network.
+   */
   async leave(): Promise<void> {
     if (this.#state !== 'started') return;
     this.#state = 'left';
@@ -312,7 +318,7 @@ export class MeshMembership implements Membership {
     await this.#options.flush?.();
   }
 
-  /** Ends all timers and channels, without a goodbye. Idempotent. */
+  /** Stops all timers and channels without announcing it. Idempotent. */
   stop(): void {
     if (this.#state === 'stopped') return;
     this.#state = 'stopped';
@@ -328,9 +334,11 @@ export class MeshMembership implements Membership {
   }
 
   /**
-   * Resolves when there is a connection to `peer`, made on demand and kept while it is in use and for a
-   * minute after. Concurrent calls share one dial. Rejects with `PEER_UNREACHABLE`, within a second when the peer did not answer
-   * lately, with the code the peer refused us with, or with what `signal` aborts with.
+   * Resolves when there is a connection to `peer`, and dials it if necessary. The connection is kept while it is in
+   * use, and for a minute afterwards. Concurrent calls share one dial.
+   *
+   * Rejects with `PEER_UNREACHABLE` (within a second if the peer was recently unreachable), with the code of the peer's
+   * refusal, or with the reason of `signal`.
    */
   async ensureConnected(peer: NodeId, signal?: AbortSignal): Promise<void> {
     signal?.throwIfAborted();
@@ -353,7 +361,7 @@ export class MeshMembership implements Membership {
     const state = this.get(peer)?.state;
     if (state === 'unreachable' || state === 'removed') this.#healer.hurry();
     this.#keeper.settle();
-    // None of its addresses answers, but a member has found this node.
+    // All bootstrap addresses have failed, but a member has connected to this node.
     const addresses = this.#bootstrap.status();
     if (addresses.length > 0 && addresses.every(({ error }) => error !== undefined)) this.#meet(peer);
   }
@@ -370,7 +378,7 @@ export class MeshMembership implements Membership {
     else if (this.get(peer) !== undefined) this.#joined.resolve();
   }
 
-  /** Resolves when it is not where it was. */
+  /** Dials a lost or former member. For a former member that answers, it resolves only once this node has joined. */
   async #lookFor(peer: NodeId): Promise<void> {
     const { ok, ...failure } = await this.#dialer.dial(peer);
     if (!this.#former.has(peer)) return;
@@ -382,18 +390,21 @@ export class MeshMembership implements Membership {
     await this.#joined.promise.catch(() => undefined);
   }
 
-  /** How many members of the last run neither answer nor have ended, as long as this node has met nobody. */
+  /**
+   * The number of members from the previous run that are neither reachable nor known to have ended. 0 once this node
+   * has joined.
+   */
   get missing(): number {
     return [...this.#former.values()].filter(({ left }) => !left).length;
   }
 
-  /** Learns of the mesh from that member, and has joined then. */
+  /** Completes the join once the first exchange of feeds with that member is done. */
   #meet(peer: NodeId): void {
     const { synced, logger } = this.#options;
     synced?.(peer).then(
       () => {
         this.#bootstrap.forgetNeighbours();
-        this.#former.clear(); // It knows better.
+        this.#former.clear(); // The member's information is more recent.
         if (!this.#hasMet) {
           this.#hasMet = true;
           this.#view.believe();
@@ -403,7 +414,7 @@ export class MeshMembership implements Membership {
       },
       (error: unknown) => {
         logger.debug(`The first exchange with ${this.nameOf(peer)} failed; the next one may join.`, { error });
-        // The peer may just have ended: then its address is not tried any longer, or another one is.
+        // The peer may have just ended. A retry drops its address or tries another one.
         this.#bootstrap.hurry();
       },
     );
@@ -423,7 +434,7 @@ export class MeshMembership implements Membership {
     else this.#accuser.retract(peer);
   }
 
-  /** Notices when all watched nodes are silent, and all others as well: then this node is cut off itself. */
+  /** Marks this node as isolated if all watched nodes and all other peers are silent. */
   #noticeIsolation(): void {
     const isolated = this.#driver.isCutOff(this.#view.isolated);
     if (isolated === this.#view.isolated) return;
@@ -439,12 +450,12 @@ export class MeshMembership implements Membership {
     if (previous === undefined) this.#settleJoin(id);
     this.#dialer.moved(id);
     const isBack = (state === 'alive' || state === 'suspect') && (previous === 'unreachable' || previous === 'removed');
-    // A caller then waits for the dial as long as for a first one.
+    // Callers wait for the full dial timeout again.
     if (isBack) this.#dialer.found(id);
     if (id !== this.self && previous !== state) {
       this.#links.ringsChanged(this.#clock.now());
       if (state === 'unreachable' || previous === 'unreachable' || previous === 'removed') this.#healer.hurry();
-      // It may have been the one that listens at such an address.
+      // The lost member may be one that listens at a bootstrap address.
       if (state !== 'alive' && state !== 'suspect') this.#bootstrap.hurry();
     }
     if (renewed && id !== this.self) this.#driver.step({ type: 'refuted', peer: id });
@@ -457,7 +468,10 @@ export class MeshMembership implements Membership {
     if (this.#bootstrap.status().some(({ peer }) => peer === id)) this.#joined.resolve();
   }
 
-  /** A node that can read an accusation against itself lives. It may have been right, though: then this node's own findings were wrong. */
+  /**
+   * Refutes any accusation against this node. If this node was in fact cut off, its own findings may be wrong, so it
+   * rechecks them.
+   */
   #refuteIfAccused(): void {
     if (this.#state !== 'started') return;
     const accusations = this.#view.accusations(this.self);
@@ -471,7 +485,10 @@ export class MeshMembership implements Membership {
     this.#events.emit('refuted', { incarnation: this.#own.incarnation, accusations });
   }
 
-  /** A full feed must not stop the rest: what cannot be written is logged and tried again with the next change. */
+  /**
+   * Runs a write to the feed. If it fails, for example because the feed is full, the error is logged and the next
+   * change retries it.
+   */
   #write(write: () => void): void {
     try {
       write();
@@ -493,7 +510,7 @@ export class MeshMembership implements Membership {
     this.#noticeMove();
     const observers = this.#view.rings.observersOf(this.self);
     const gossiping = this.#gossiping();
-    // Observers dial this node; where it cannot be reached from outside, it dials them.
+    // Observers normally dial this node. It dials them too, in case it cannot be reached from outside.
     for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
     this.#accuser.tidy();
     this.#driver.tidy();
@@ -509,7 +526,10 @@ export class MeshMembership implements Membership {
     for (const peer of this.#links.takeSurplus(needed, this.#clock.now())) this.#disconnect(peer);
   }
 
-  /** What is new passes only through nodes that hold everything. Where there are others, those have rings of their own, so that they are connected among themselves. */
+  /**
+   * Returns the peers needed for gossip. Only nodes that replicate everything relay gossip. If the mesh also has other
+   * nodes, the full replicas form separate rings, so that they stay connected to each other.
+   */
   #gossiping(): readonly NodeId[] {
     const live = this.#view.members().filter(({ state }) => state === 'alive' || state === 'suspect');
     const whole = live.filter(holdsAll);
@@ -519,7 +539,10 @@ export class MeshMembership implements Membership {
     return [...rings.observersOf(this.self), ...rings.subjectsOf(this.self)];
   }
 
-  /** The relays of this node, and the members that it is a relay of: the connections between them are how those are reached. */
+  /**
+   * Yields this node's relays, and the members for which it is a relay. Relayed nodes are reachable only over these
+   * connections.
+   */
   *#relayed(): Iterable<NodeId> {
     for (const address of this.get(this.self)?.addresses ?? []) {
       const relay = relayOf(address);

@@ -1,8 +1,11 @@
-/** How people read a node: by its name, and by the end of its key where the name is not unique. */
+/** Display names of nodes. The end of the id is appended to a name that is not unique. */
 
 import { endOfId } from '../../node-id.ts';
 
-/** The names that members gave themselves. A liar may take that of another: then both are shown with the ends of their keys, which nobody chooses. */
+/**
+ * The names that members chose. If a malicious node copies a name, both are shown with the ends of their ids, which are
+ * hard to choose.
+ */
 export class NodeNames {
   readonly #names = new Map<string, string>();
   readonly #holders = new Map<string, number>();

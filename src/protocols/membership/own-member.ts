@@ -1,4 +1,4 @@
-/** Holds what this node says of itself, and writes it into its `members` feed. */
+/** Holds this node's member information, and writes it to its `members` feed. */
 import type { Feeds } from '../../crdt/feeds.ts';
 import type { Network } from '../../p2p/network.ts';
 import { directOnes, relayOf } from '../../relayed-address.ts';
@@ -37,15 +37,15 @@ export class OwnMember {
     this.#say(true);
   }
 
-  /** Voids what other nodes have said against this one so far. */
+  /** Increases the incarnation, which invalidates all existing accusations against this node. */
   refute(): void {
     this.#info = { ...this.#info, incarnation: this.#info.incarnation + 1 };
     this.#say(false);
   }
 
-  /** Announces the addresses that the host has now; false when they are the ones announced. */
+  /** Announces the host's current addresses. Returns false if they have not changed. */
   announceAddresses(): boolean {
-    // A host with many interfaces has more than others would take, and they would take none of the entry then.
+    // A host with many interfaces can exceed the address limit, and other nodes would then reject the whole entry.
     const all = this.#on.network.addresses().filter(isAddress);
     const relayed = all.filter((address) => relayOf(address) !== undefined);
     const addresses = [...directOnes(all).slice(0, entryLimits.addresses - relayed.length), ...relayed];

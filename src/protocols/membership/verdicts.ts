@@ -1,32 +1,33 @@
 /**
- * When a member counts as unreachable at this node, by what others say of it. Pure.
+ * Decides from the accusations whether a member is unreachable. Pure.
  *
- * The rule. X is unreachable at N when at least `min(liars + 1, observers)` observers of X accuse X's
- * current incarnation, where
- * - observers are taken over the members that are not unreachable, removed or gone, and X;
- * - an observer that N accuses itself, or gets no answer from, is not a witness for N and not waited for; but
- *   when fewer than `liars + 1` remain for that reason, N's own evidence must be among the votes. So a node
- *   cut off with few others still comes to a verdict, and a liar alone never makes one;
- * - an accusation does not count when its accuser had to defend itself since, against N or more than `liars` members: it may
- *   have been the one cut off, and checks again what it said before. This is why two sides of a healed partition do not
- *   condemn each other with what they said while it lasted. Fewer members may all lie, to keep a dead node in the mesh.
+ * The rule: X is unreachable at node N if at least `min(liars + 1, observers)` observers of X accuse X's current
+ * incarnation.
+ * - Observers are chosen among X and the members that are not unreachable, removed or gone.
+ * - An observer that N accuses, or gets no answer from, is not a witness, and N does not wait for it. If that leaves
+ *   fewer than `liars + 1` witnesses, N's own evidence must be among the votes. So a node in a small partition still
+ *   reaches a verdict, and a single malicious node never causes one.
+ * - An accusation does not count if its accuser has since refuted an accusation by N, or by more than `liars` members.
+ *   The accuser may have been the one that was cut off, and rechecks its findings. So the two sides of a healed
+ *   partition do not mark each other unreachable with old accusations. Fewer members could all be malicious, and trying
+ *   to keep a dead node in the mesh.
  *
- * A verdict once reached is kept while enough of its votes stand, whatever happens to the rings or to the
- * accusers meanwhile; otherwise the second of two crashes could revive the first.
+ * A verdict is kept while enough of its votes remain, even if the rings change or the accusers fail. Otherwise a second
+ * crash could revive the node that crashed first.
  */
 import type { NodeId } from '../../node-id.ts';
 import { Rings } from '../../p2p/detector/rings.ts';
 import type { StandingAccusation } from './entries.ts';
 
-/** An author's accusations beyond this number are ignored: it observes about five nodes. */
+/** Further accusations by one author are ignored. A node normally observes about five others. */
 const maxAccusationsPerAuthor = 256;
 
-/** Who accuses whom, as the feeds of the accusers say it: of any incarnation, and of nodes that need not be known yet. */
+/** All accusations in the feeds, including those against past incarnations and unknown nodes. */
 class Accusations {
   readonly #byAccused = new Map<NodeId, Map<NodeId, StandingAccusation>>();
   readonly #byAccuser = new Map<NodeId, Set<NodeId>>();
 
-  /** Undefined takes it back. False when the accuser has too many, and nothing has changed. */
+  /** Sets an accusation, or deletes it if undefined. Returns false, without effect, if the accuser has too many. */
   set(accuser: NodeId, accused: NodeId, accusation: StandingAccusation | undefined): boolean {
     const mine = this.#byAccuser.get(accuser) ?? new Set();
     const others = this.#byAccused.get(accused) ?? new Map<NodeId, StandingAccusation>();
@@ -61,7 +62,7 @@ class Accusations {
   }
 }
 
-/** What a verdict depends on, of a member. */
+/** The facts about a member on which a verdict depends. */
 interface Subject {
   readonly info: { readonly incarnation: number };
   readonly left: boolean;
@@ -71,24 +72,24 @@ export interface Verdict {
   readonly incarnation: number;
   readonly votes: ReadonlySet<NodeId>;
   readonly needed: number;
-  /** It needed this node's own evidence. */
+  /** True if there were too few witnesses, so that this node's own evidence was required. */
   readonly short: boolean;
 }
 
-/** An accusation that is not a verdict yet, seen from this node. */
+/** An accused member on which this node has not reached a verdict. */
 export interface Undecided {
   readonly id: NodeId;
   /** Witnesses that have not voted. */
   readonly waitingFor: readonly NodeId[];
-  /** True when this node's own evidence is needed, see the rule. */
+  /** True if this node's own evidence is required (see the rule above). */
   readonly needsOwnEvidence: boolean;
 }
 
 export class Verdicts {
-  /** Of the members that are neither unreachable nor gone; the caller keeps them. */
+  /** The rings of the members that are neither unreachable nor gone. The caller maintains them. */
   readonly rings = new Rings();
   readonly accusations = new Accusations();
-  /** Members that this node does not observe and gets no answer from; the caller keeps them. */
+  /** Members that do not answer this node, and that it does not observe. The caller maintains the set. */
   readonly unanswering = new Set<NodeId>();
   readonly #self: NodeId;
   readonly #liars: number;
@@ -100,21 +101,21 @@ export class Verdicts {
     this.#members = members;
   }
 
-  /** Returns the accusations against the incarnation that `id` has now. */
+  /** Returns the accusations against the current incarnation of `id`. */
   standing(id: NodeId): StandingAccusation[] {
     const member = this.#members.get(id);
     if (member === undefined || member.left) return [];
     return this.accusations.against(id).filter(({ incarnation }) => incarnation === member.info.incarnation);
   }
 
-  /** Returns the verdict against another member that has not left, given the one there was. */
+  /** Returns the verdict on another member that has not left, if any. `former` is the previous verdict. */
   judge(id: NodeId, incarnation: number, former: Verdict | undefined): Verdict | undefined {
     const standing = this.standing(id);
     const isSame = former?.incarnation === incarnation;
     return (isSame ? this.#uphold(id, former, standing) : undefined) ?? this.#reach(id, incarnation, standing);
   }
 
-  /** Whether a witness accuses the member. */
+  /** Reports whether a witness accuses the member. */
   isDoubted(id: NodeId): boolean {
     const standing = this.standing(id);
     if (standing.length === 0) return false;
@@ -128,14 +129,14 @@ export class Verdicts {
     return { id, waitingFor: witnesses.filter((witness) => !voted.has(witness)), needsOwnEvidence: short };
   }
 
-  /** Returns the verdict there is, while enough of its votes stand. */
+  /** Returns the existing verdict if enough of its votes remain. */
   #uphold(id: NodeId, verdict: Verdict, standing: readonly StandingAccusation[]): Verdict | undefined {
     if (verdict.short && !this.#deniedByUs(id)) return undefined;
     const observers = this.rings.observersOf(id);
     const votes = new Set<NodeId>();
     for (const accusation of standing) {
       const { accuser } = accusation;
-      // An observer that finds the same later helps to uphold it.
+      // An observer that accuses the member later also counts.
       const joins = observers.includes(accuser) && this.#isCurrent(accusation);
       if (joins || verdict.votes.has(accuser)) votes.add(accuser);
     }
@@ -155,7 +156,10 @@ export class Verdicts {
     return votes.size >= needed ? { incarnation, votes, needed, short } : undefined;
   }
 
-  /** Returns the nodes that may testify against `id`, and whether too few remain because this node cannot reach the others. */
+  /**
+   * Returns the observers whose accusations of `id` count, and the votes needed. `short` is true if this node cannot
+   * reach enough of them.
+   */
   #witnesses(id: NodeId): { witnesses: NodeId[]; needed: number; short: boolean } {
     const observers = this.rings.observersOf(id);
     const witnesses = observers.filter((observer) => !this.#deniedByUs(observer));

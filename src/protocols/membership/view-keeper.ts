@@ -1,4 +1,4 @@
-/** Keeps the merged view true to the `members` feeds and to the time, and hands over what changes. */
+/** Keeps the merged view up to date with the `members` feeds and the clock, and reports its changes. */
 import { Alarm } from '../../alarm.ts';
 import type { Clock } from '../../clock.ts';
 import { EntryPace } from '../../crdt/entry-pace.ts';
@@ -6,19 +6,22 @@ import type { FeedChange, Feeds } from '../../crdt/feeds.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { MembershipView, Moment, ViewChange } from './view.ts';
 
-/** Each change may move the rings of all nodes. An honest member changes what it says now and then; when many die at once it accuses all of them. */
+/**
+ * Rate limits per author, because each change can alter the rings of all nodes. A correct member rarely changes its
+ * entries, but accuses many nodes at once if many fail together.
+ */
 const entryRates = { perSecond: 50, burst: 500 };
 
 export interface ViewKeeperHost {
   readonly feeds: Feeds;
   readonly view: MembershipView;
   readonly clock: Clock;
-  /** Called before the view is settled: this node says what it has to say. */
+  /** Called before each round, so that this node can publish its own entries. */
   readonly beforeSettling: () => void;
   readonly onChange: (change: ViewChange) => void;
-  /** Called after all changes of a round; may lead to another one by `settle`. */
+  /** Called after all changes of a round. It may start another round by calling `settle`. */
   readonly onRound: () => void;
-  /** Nothing changes any more. */
+  /** Called when the view no longer changes. */
   readonly onSettled: () => void;
 }
 
@@ -26,7 +29,7 @@ export class ViewKeeper {
   readonly #host: ViewKeeperHost;
   readonly #pace: EntryPace;
   #unsubscribe: (() => void) | undefined;
-  /** Rings when a member has been unreachable for so long that it is removed. */
+  /** Rings when an unreachable member is due to be removed. */
   readonly #expiry: Alarm;
   #isSettling = false;
   #mustSettleAgain = false;
@@ -41,7 +44,7 @@ export class ViewKeeper {
     this.#expiry = new Alarm(host.clock, () => this.#expire());
   }
 
-  /** Reads all that the feeds hold, and what is written from now on. */
+  /** Applies the current entries of the feeds, and subscribes to their changes. */
   start(): void {
     const { feeds } = this.#host;
     this.#unsubscribe = feeds.onChange((changes) => this.#onFeedChanges(changes));
@@ -55,7 +58,7 @@ export class ViewKeeper {
     this.#expiry.cancel();
   }
 
-  /** Settles the view and hands over what changed, until nothing changes any more. */
+  /** Updates the view and reports its changes, repeating until it is stable. */
   settle(): void {
     this.#mustSettleAgain = true;
     if (this.#isSettling) return;

@@ -1,13 +1,15 @@
 /**
- * The merged view of the `members` feeds: the members, the state of each, and on whose word. Pure.
+ * The merged view of the `members` feeds: the members, their states, and the accusations behind those. Pure.
  *
- * Intuition. Members speak of themselves; only a node's observers (a few, drawn by hash rings) may say
- * that it does not answer, and more of them must say so than may lie (`verdicts.ts`). A node that is accused and
- * lives raises its incarnation, which voids what was said against the old one.
+ * Intuition: each member describes itself. Only a node's observers (a few, chosen by hash rings) may accuse it of not
+ * answering. A verdict needs more accusers than the number of tolerated liars (`verdicts.ts`). An accused node that is
+ * alive increases its incarnation, which invalidates the accusations against the old one.
  *
- * Invariants: this node is never unreachable to itself. One author alone, whatever it writes, makes nobody
- * else unreachable while there are two others; only a newcomer believes one, until the accused defends itself.
- * Without accusers that are accused themselves, the states depend on the set of entries and not on their order.
+ * Invariants:
+ * - This node never considers itself unreachable.
+ * - A single author cannot make another node unreachable while there are two others. The exception is a node that has
+ *   just joined: it trusts a single accuser until the accused refutes.
+ * - If no accuser is itself accused, the states depend only on the set of entries, not on their order.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeId } from '../../node-id.ts';
@@ -27,13 +29,13 @@ import { type Undecided, type Verdict, Verdicts } from './verdicts.ts';
 
 export interface ViewOptions {
   readonly self: NodeId;
-  /** How many members may lie; `liars + 1` observers must agree. */
+  /** How many members may accuse falsely. A verdict needs `liars + 1` observers. */
   readonly liars: number;
   readonly removeAfterMs: number;
   readonly rttMs: (id: NodeId) => number | undefined;
 }
 
-/** Now, on both clocks: the monotonic one for durations, the wall clock for people. */
+/** The current time on both clocks: the monotonic one for durations, and the wall clock for display. */
 export interface Moment {
   readonly now: number;
   readonly wall: number;
@@ -42,16 +44,19 @@ export interface Moment {
 export interface ViewChange {
   readonly member: Member;
   readonly previous: MemberState | undefined;
-  /** It raised or replaced its incarnation. */
+  /** True if the member's incarnation changed. */
   readonly renewed: boolean;
 }
 
 interface Entry {
   info: MemberInfo;
-  /** The info in `member`. */
+  /** The info from which `member` was last built. */
   told: MemberInfo;
   left: boolean;
-  /** Undefined while there is no verdict; `isolation` when only our own isolation says so, `hearsay` when a member said so to a newcomer. */
+  /**
+   * Undefined if there is no verdict. `isolation`: the member is unreachable only because this node is isolated.
+   * `hearsay`: it was already accused when this node joined.
+   */
   verdict: Verdict | 'isolation' | 'hearsay' | undefined;
   state: MemberState;
   /** When `state` was entered. */
@@ -67,9 +72,9 @@ export class MembershipView {
   readonly #suspected = new Set<NodeId>();
   readonly #dirty = new Set<NodeId>();
   readonly #renewed = new Set<NodeId>();
-  /** The incarnation of those that others accused when this node came. */
+  /** The members that were already accused when this node joined, with their incarnations at that time. */
   readonly #hearsay = new Map<NodeId, number>();
-  /** Added and forgotten since the last `settle`. */
+  /** Members added (`#fresh`) and removed (`#forgotten`) since the last `settle`. */
   readonly #fresh = new Set<NodeId>();
   readonly #forgotten = new Map<NodeId, Entry>();
   #isolated = false;
@@ -97,13 +102,13 @@ export class MembershipView {
     return Array.from(this.#entries.values(), ({ member }) => member);
   }
 
-  /** Accusations against the current incarnation of `of`, or of all members. */
+  /** Returns the accusations against the current incarnation of `of`, or of all members. */
   accusations(of?: NodeId): StandingAccusation[] {
     const accused = of === undefined ? [...this.#verdicts.accusations.accused()] : [of];
     return accused.flatMap((id) => this.#verdicts.standing(id));
   }
 
-  /** What this node itself says against `id`, of whatever incarnation. */
+  /** Returns this node's own accusation against `id`, for any incarnation. */
   ownAccusation(id: NodeId): StandingAccusation | undefined {
     return this.#verdicts.accusations.get(this.#options.self, id);
   }
@@ -124,7 +129,7 @@ export class MembershipView {
     return this.#pending().map((id) => this.#verdicts.undecided(id));
   }
 
-  /** When `expire` has something to do; undefined while nothing waits. */
+  /** Returns the time at which `expire` must next be called, or undefined if no member is unreachable. */
   nextExpiry(): number | undefined {
     let at: number | undefined;
     for (const entry of this.#entries.values()) {
@@ -137,21 +142,24 @@ export class MembershipView {
 
   // Inputs. Each takes effect with the next `settle`.
 
-  /** An entry of `author`'s members feed became `value`; undefined when it was deleted. False when it is refused. */
+  /**
+   * Applies an entry of `author`'s members feed. `value` is undefined for a deletion. Returns false if the entry is
+   * rejected.
+   */
   apply(author: NodeId, key: string, value: Value): boolean {
     if (key === selfKey) return this.#applySelf(author, value);
     const accused = accusedOfKey(key);
     return accused === undefined ? false : this.#applyAccusation(author, accused, value);
   }
 
-  /** This node's own doubt, which is no vote. */
+  /** Records this node's own suspicion, which does not count as a vote. */
   setSuspected(id: NodeId, on: boolean): void {
     if (on) this.#suspected.add(id);
     else this.#suspected.delete(id);
     this.#dirty.add(id);
   }
 
-  /** This node gets no answer from `id`, which it does not observe. */
+  /** Records whether `id`, which this node does not observe, fails to answer it. */
   setUnanswering(id: NodeId, on: boolean): void {
     if (on === this.#verdicts.unanswering.has(id)) return;
     if (on) this.#verdicts.unanswering.add(id);
@@ -161,8 +169,8 @@ export class MembershipView {
   }
 
   /**
-   * This node has just come, and may be the only one that has not looked yet: whom a member accuses now is unreachable here as well, until it answers or defends itself. Otherwise agents
-   * of nodes that died long ago would be listed until this node has found out by itself.
+   * Marks the currently suspect members as unreachable, until they answer or refute. A node calls this when it has just
+   * joined. Otherwise it would list the agents of long-dead nodes until its own probes had failed.
    */
   believe(): void {
     for (const [id, { info, state, left }] of this.#entries) {
@@ -172,25 +180,25 @@ export class MembershipView {
     }
   }
 
-  /** This node has a connection to it, whatever others say. */
+  /** Records a connection to the member, which overrides `believe`. */
   met(id: NodeId): void {
     if (this.#hearsay.delete(id)) this.#dirty.add(id);
   }
 
-  /** This node reaches nobody at all. */
+  /** Records whether this node can reach no other node. */
   setIsolated(on: boolean): void {
     if (this.#isolated === on) return;
     this.#isolated = on;
     for (const id of this.#entries.keys()) this.#dirty.add(id);
   }
 
-  /** Brings the states up to date with all inputs, and tells what changed. */
+  /** Updates the states from all inputs, and returns the changes. */
   settle(moment: Moment): ViewChange[] {
     const touched = new Set<NodeId>();
     while (this.#dirty.size > 0) {
       const round = [...this.#dirty].sort();
       this.#dirty.clear();
-      // All of a round are judged on the same state: no verdict depends on the order within it.
+      // Judge all members of a round against the same state, so that their order does not matter.
       const verdicts = round.map((id) => this.#judge(id));
       for (const [index, id] of round.entries()) {
         touched.add(id);
@@ -203,7 +211,7 @@ export class MembershipView {
     return changes;
   }
 
-  /** Turns what was unreachable long enough into removed. */
+  /** Marks members as removed once they have been unreachable long enough. */
   expire(moment: Moment): ViewChange[] {
     for (const [id, entry] of this.#entries) {
       if (entry.state !== 'unreachable') continue;
@@ -218,7 +226,7 @@ export class MembershipView {
     const parsed = value === undefined ? undefined : parseSelf(author, value);
     const entry = this.#entries.get(author);
     if (parsed === undefined) {
-      // Deleted with its feed, or nonsense where something valid stood: it says nothing of itself any more.
+      // The entry was deleted with its feed, or is invalid. Either way, the member is forgotten.
       if (entry !== undefined) this.#forget(author, entry);
       return value === undefined;
     }
@@ -252,7 +260,7 @@ export class MembershipView {
     this.#dirty.add(id);
   }
 
-  /** A new incarnation is answerable for nothing said of the old one, nor upholds what the old one said. */
+  /** Handles a new incarnation. Findings against the old one are dropped, and its own accusations are judged again. */
   #renew(id: NodeId): void {
     this.#renewed.add(id);
     this.#verdicts.unanswering.delete(id);
@@ -263,7 +271,7 @@ export class MembershipView {
     const accusation = value === undefined ? undefined : parseAccusation(accuser, accused, value);
     if (!this.#verdicts.accusations.set(accuser, accused, accusation)) return false;
     this.#dirty.add(accused);
-    // The more accuse it, the less its own word counts.
+    // Accusations against a node can invalidate that node's own accusations.
     for (const other of this.#verdicts.accusations.by(accused)) this.#dirty.add(other);
     if (accuser === this.#options.self) this.#touchPending();
     return accusation !== undefined || value === undefined;
@@ -271,7 +279,7 @@ export class MembershipView {
 
   // Judgement.
 
-  /** Accused members without a verdict: those whom a change of the rings or of our own evidence may concern. */
+  /** Returns the accused members without a verdict. A change of the rings or of local evidence may affect them. */
   #pending(): NodeId[] {
     const pending: NodeId[] = [];
     for (const id of this.#verdicts.accusations.accused()) {
@@ -318,7 +326,7 @@ export class MembershipView {
       changes.push({ member, previous: gone.state, renewed: false });
       return;
     }
-    // A feed that was replaced by a newer epoch of its author goes and comes within one settling.
+    // A feed that is replaced by a newer epoch of its author is removed and added within one `settle`.
     const isFresh = this.#fresh.delete(id);
     const previous = isFresh ? this.#forgotten.get(id)?.state : entry.state;
     this.#forgotten.delete(id);

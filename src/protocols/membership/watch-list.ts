@@ -1,9 +1,11 @@
 /**
- * Decides which nodes the detector watches: those this node observes by the rings, those it has accused until they come
- * back, and, while a verdict lacks votes, the witnesses that have not spoken and the accused itself.
+ * Decides which nodes the detector watches:
+ * - The nodes that this node observes according to the rings.
+ * - The nodes that it has accused, until they return.
+ * - While a verdict lacks votes, the accused and the witnesses that have not voted.
  *
- * A mesh that is just forming changes the neighbours of all with every newcomer, and each new neighbour
- * costs a connection. So a few are watched at once and the rest when the rings have been quiet for a moment.
+ * In a forming mesh, every new member changes the neighbours of all nodes, and each new neighbour costs a connection.
+ * So a few nodes are watched immediately, and the rest once the rings have been stable for a moment.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -12,13 +14,13 @@ import { probePeriodMs } from '../../p2p/detector/timings.ts';
 import type { Subject } from '../../p2p/detector/watch.ts';
 import type { MembershipView } from './view.ts';
 
-/** Ring subjects watched without waiting for quiet. */
+/** How many ring subjects are watched without waiting for the rings to stabilize. */
 const atOnce = 3;
-/** The rings must have been quiet for this long before new neighbours are dialled, while there are some already. */
+/** How long the rings must be stable before further neighbours are dialled. */
 const quietMs = 500;
-/** The longest that unrest may put that off. */
+/** The longest that changing rings can delay those dials. */
 const maxUnrestMs = 3_000;
-/** Nodes watched for the sake of undecided accusations at one time. */
+/** Maximum number of nodes watched because of undecided accusations. */
 const maxConsulted = 16;
 
 export class WatchList {
@@ -26,9 +28,9 @@ export class WatchList {
   readonly #self: NodeId;
   readonly #clock: Clock;
   readonly #onSubjects: (subjects: readonly Subject[]) => void;
-  /** Ring subjects in force. */
+  /** The ring subjects that are currently watched. */
   #watched = new Set<NodeId>();
-  /** What was told last, as text, to tell only changes. */
+  /** The last reported subjects as text, so that only changes are reported. */
   #told = '';
   #unrestSince: number | undefined;
   #wanted = '';
@@ -43,7 +45,7 @@ export class WatchList {
     this.#onSubjects = onSubjects;
   }
 
-  /** To be called after each change of the view. */
+  /** Updates the watched nodes. Call it after each change of the view. */
   refresh(): void {
     if (this.#stopped) return;
     if (this.#view.rings.version !== this.#ringsVersion) this.#onRingChange();
@@ -80,7 +82,10 @@ export class WatchList {
     });
   }
 
-  /** Others found it unreachable, and we owe our own finding: the more votes, the less a verdict hangs on one of them. */
+  /**
+   * Reports whether this node should keep observing an unreachable member. Its vote makes the verdict depend less on
+   * any single other vote.
+   */
   #isDue(id: NodeId): boolean {
     if (this.#view.get(id)?.state !== 'unreachable') return false;
     return this.#view.rings.observersOf(id).includes(this.#self);
@@ -106,7 +111,10 @@ export class WatchList {
     this.#onSubjects(subjects);
   }
 
-  /** The observers of one subject probe it in turn, each at its own part of a period counted from 1970. */
+  /**
+   * Returns the probe schedule for a subject. Its observers take turns, each at its own offset in a period aligned to
+   * the wall clock.
+   */
   #subject(id: NodeId): Subject {
     const observers = this.#view.rings.observersOf(id).sort();
     const periodMs = probePeriodMs(observers.length);

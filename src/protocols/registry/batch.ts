@@ -1,4 +1,4 @@
-/** Several changes in one go, with one of three answers to a failure. */
+/** Applies several registry operations in order, with one of three ways to handle a failure. */
 import { asError, QuorateError } from '../../errors.ts';
 import type { BatchOperation, BatchResult } from './registry.ts';
 import type { Applied, Step, Writes } from './writes.ts';
@@ -6,7 +6,10 @@ import type { Applied, Step, Writes } from './writes.ts';
 export type OnError = 'continue' | 'stop' | 'rollback';
 type Row<Custom> = BatchResult<Custom>['results'][number];
 
-/** Throws `INVALID_ARGUMENT` for what is no batch; all else is told in the result. */
+/**
+ * Runs a batch. Throws `INVALID_ARGUMENT` if the arguments are not a valid batch. All other errors are reported in the
+ * result.
+ */
 export async function runBatch<Custom>(
   writes: Writes<Custom>,
   operations: readonly BatchOperation<Custom>[],
@@ -48,7 +51,7 @@ async function oneByOne<Custom>(
   return { status: results.every(({ ok }) => ok) ? 'complete' : 'partial', results };
 }
 
-/** Everything is checked first; then all is applied without a pause, so nothing of others can come between. */
+/** Validates all operations first. Then applies them synchronously, so that no other change can interleave. */
 async function allOrNothing<Custom>(
   writes: Writes<Custom>,
   operations: readonly BatchOperation<Custom>[],

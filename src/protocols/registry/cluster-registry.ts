@@ -1,9 +1,9 @@
 /**
- * The registry of a mesh: the merged view over the registry feeds of all nodes, read by `LivingFeeds`.
+ * The registry of a mesh: a merged view of the registry feeds of all nodes, which `LivingFeeds` reads.
  *
- * Entries of others are hostile input: one that isn't a valid record is
- * counted and treated as deleted, whatever was there before, so that all nodes agree on what is there.
- * A claim from a clock more than a minute ahead counts from when this clock has caught up with it.
+ * Entries from other nodes are untrusted. An invalid entry is counted and treated as a deletion, regardless of the
+ * previous value, so that all nodes reach the same view. A claim with a timestamp more than a minute ahead takes effect
+ * only when the local clock is within a minute of it.
  */
 import { sameBytes } from '../../byte-fields.ts';
 import type { Clock } from '../../clock.ts';
@@ -22,44 +22,47 @@ import { LivingFeeds } from '../sharing/living-feeds.ts';
 import { LocalRegistry, type RegistryDependencies } from './local-registry.ts';
 import { PrematureClaims } from './premature-claims.ts';
 
-/** An entry takes about 5 µs, so an author up to 5 % of a core. */
+/** Rate limits per author. An entry takes about 5 µs, so one author can use up to 5 % of a core. */
 const rates: PaceRates = {
-  // As many as fit into what replication takes of one author in a second.
+  // About as many entries as replication accepts from one author per second.
   perSecond: 10_000,
-  // The agents of a large node, and what it changes in the first moments.
+  // Enough for all agents of a large node, plus its first changes.
   burst: 11_000,
 };
-/** Proofs checked in one turn of the event loop: each takes about as long as 30 entries. */
+/** Maximum proofs verified per event loop turn. Each takes about as long as 30 entries. */
 const proofsPerSlice = 32;
-/** What a wrong proof costs its author, in changes: a hundred of them in a second take about 2 % of a core. */
+/** The penalty for an invalid proof, counted in changes. It allows 100 per second, which use about 2 % of a core. */
 const wrongProofFine = 100;
 
 export interface ClusterRegistryDependencies<Custom = Record<string, Value>> extends RegistryDependencies<Custom> {
   readonly feeds: Feeds;
   readonly membership: Membership;
   readonly clock: Clock;
-  /** Sends what waits to be sent; called when the registry stops, so that the last words are heard. */
+  /** Sends pending feed entries. Called when the registry stops, so that its last writes reach the other nodes. */
   readonly flush: () => Promise<void> | void;
-  /** Makes agents known here that others know; undefined when there is nothing to ask. */
+  /** Fetches the records of matching agents from other nodes. Returns undefined if no lookup is needed. */
   readonly seek?: ((target: AgentId | Criteria) => Promise<void> | undefined) | undefined;
-  /** Agents of this node have to wait until the clock here has reached its own. Told of the first one that waits. */
+  /**
+   * Called when a node's claim is postponed because its timestamp is too far ahead. Not called while other claims are
+   * already postponed.
+   */
   readonly onPremature?: (node: NodeId, dueAt: number) => void;
 }
 
-/** Entries of other nodes that were not taken over. */
+/** Statistics about entries from other nodes that were not accepted. */
 export interface RefusedEntries {
-  /** Since the start. */
+  /** The number of invalid entries since the start. */
   readonly malformed: number;
-  /** Waiting now for this node's clock to reach them. */
+  /** The number of claims that are currently postponed until the local clock catches up. */
   readonly premature: number;
-  /** The last one, for people. */
+  /** The most recent such entry, for diagnostics. */
   readonly last: { readonly author: NodeId; readonly id: string; readonly reason: string } | undefined;
 }
 
 export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegistry<Custom> {
   readonly #on: ClusterRegistryDependencies<Custom>;
   readonly #premature: PrematureClaims;
-  /** Strong claims that could not be judged yet; each waits in the author's feed. */
+  /** Strong claims whose proofs cannot be verified yet. The claims themselves stay in their authors' feeds. */
   readonly #unjudged = new Map<NodeId, Set<AgentId>>();
   readonly #living: LivingFeeds;
   #malformed = 0;
@@ -89,7 +92,7 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     return { malformed: this.#malformed, premature: this.#premature.size, last: this.#last };
   }
 
-  /** Changes of others that were put off because their author made too many, since the start. */
+  /** The number of changes that were delayed since the start because their author exceeded its rate limit. */
   get deferred(): number {
     return this.#living.pace.deferred;
   }
@@ -153,9 +156,12 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     return isUnjudged || this.#premature.has(author, id) || this.view.claimOf(author, id) !== undefined;
   }
 
-  /** Takes the entries over as they are now, until their proofs have taken too long: then the rest is for a later turn. */
+  /**
+   * Applies the current entries for these ids. After too many proofs, or an invalid one, it defers the rest to a later
+   * turn.
+   */
   #take(author: NodeId, ids: readonly AgentId[]): void {
-    // What this node writes, it applies itself: it has the record, and need not read it back.
+    // Local writes are applied directly, so they need not be read back from the feed.
     if (author === this.#on.self) return;
     const entries = this.#on.feeds.entries(author, 'registry');
     const claims: Claim[] = [];
@@ -191,7 +197,10 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     return none;
   }
 
-  /** The record, if its grant is proved; without the grant, while nobody can say. */
+  /**
+   * Verifies the grant of a strong claim. Returns the record if the proof is valid, and undefined if it is invalid.
+   * While the proof cannot be verified, returns the record without its grant.
+   */
   #judged(record: AgentRecord, proofs: CheckedProofs): AgentRecord | undefined {
     const { id, node, strong } = record;
     if (strong === undefined) return record;
@@ -209,19 +218,19 @@ export class ClusterRegistry<Custom = Record<string, Value>> extends LocalRegist
     return makeRecord(id, node, record, record.claimedAt);
   }
 
-  /** To be called when grants can be judged that could not be before. */
+  /** Verifies the pending strong claims again. Call it when more proofs have become verifiable. */
   judgeAgain(): void {
     for (const [author, ids] of [...this.#unjudged]) this.#living.read(author, [...ids]);
   }
 
-  /** Resolves when all that is known here of the author's agents is visible; undefined when it is already. */
+  /** Resolves when all received entries of that author are applied. Returns undefined if they already are. */
   caughtUp(author: NodeId, signal: AbortSignal): Promise<void> | undefined {
     const caughtUp = this.#living.pace.caughtUp(author);
     return caughtUp && untilAborted(caughtUp, signal);
   }
 }
 
-/** Of one slice. */
+/** The proofs verified in one event loop turn. */
 interface CheckedProofs {
   checked: number;
   wrong: number;

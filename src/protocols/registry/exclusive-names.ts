@@ -1,30 +1,35 @@
-/** What the registry needs of coordination, which grants each exclusive name to one node at a time. */
+/** The part of coordination that the registry needs. It grants each exclusive name to one node at a time. */
 import { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { AgentId } from '../../value.ts';
 
 export interface ExclusiveName {
-  /** Higher than that of every earlier owner of the name. */
+  /** A fencing token, higher than that of every earlier owner of the name. */
   readonly token: number;
-  /** Convinces any node of the mesh; travels with the record. */
+  /** Proof of the grant that any node can verify. It is replicated with the record. */
   readonly proof: Uint8Array;
-  /** Aborts when the name is not held any more. */
+  /** Aborts when the grant ends. */
   readonly signal: AbortSignal;
 }
 
 export interface ExclusiveNames {
-  /** Rejects with `ALREADY_REGISTERED` when another node has the name, and as coordination does. */
+  /**
+   * Acquires the name. Rejects with `ALREADY_REGISTERED` if another node holds it, or with an error of coordination.
+   */
   claim(
     id: AgentId,
     options: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
   ): Promise<ExclusiveName>;
-  /** Gives the name back; what cannot be told the validators now, the lease ends. */
+  /** Releases the name. If the validators are unreachable, the grant ends when its lease expires. */
   release(id: AgentId): Promise<void>;
-  /** Whether the proof shows that the node was granted the name with this token; undefined while that cannot be judged. */
+  /**
+   * Reports whether the proof shows that the node was granted the name with this token. Returns undefined if it cannot
+   * be verified yet.
+   */
   verify(id: AgentId, node: NodeId, token: number, proof: Uint8Array): boolean | undefined;
 }
 
-/** Of a registry by itself: nothing can be granted, and no grant judged. */
+/** The default for a standalone registry. It grants no names and cannot verify proofs. */
 export const noNames: ExclusiveNames = {
   async claim() {
     throw new QuorateError(

@@ -1,7 +1,9 @@
 /**
- * `/quorate/find/1`: a node that holds only some agents asks its sources on which nodes others run. One channel carries one question and its answer.
+ * `/quorate/find/1`: a node that replicates only some agents asks its sources on which nodes other agents run. Each
+ * channel carries one query and its answer.
  *
- * The answer proves nothing, and need not: the asker has the signed feeds of these nodes sent to it, and looks there itself. So who answers can hide an agent, and invent none.
+ * The answer need not be trusted. The asking node fetches the signed feeds of the named nodes and reads the records
+ * there. So the answering node can hide an agent, but cannot invent one.
  */
 import * as v from 'valibot';
 import type { Clock, Rng, Timer } from '../../clock.ts';
@@ -18,19 +20,19 @@ import type { Registry } from './registry.ts';
 
 const findProtocol = '/quorate/find/1';
 const maxFrameBytes = 65_536;
-/** In one question. With ids of 256 bytes it fits into a frame. */
+/** Maximum ids per query. With ids of 256 bytes, the query still fits into a frame. */
 const maxIds = 200;
-/** Of a question by criteria. As those of tasks. */
+/** Maximum size of a query by criteria. Tasks have the same limit. */
 const maxCriteriaBytes = 1_024;
-/** In one answer by criteria. */
+/** Maximum nodes in the answer to a query by criteria. */
 const maxNodes = 4;
-/** Agents are looked at for so long. Guess: enough for 100,000 and usual criteria. */
+/** Time limit for scanning agents. An estimate: enough for 100,000 agents and typical criteria. */
 const maxLookMs = 20;
-/** Questions of one node, on average and at once. One that takes longer than a millisecond counts as one for each. */
+/** The sustained rate and burst size of queries from one node. A slow query counts once per millisecond. */
 const perSecond = 20;
 const burst = 200;
 const patienceMs = 5_000;
-/** How often a node asks whose its own ids are, and how soon after it has registered one. */
+/** How often a node checks whether others claim its ids, and how soon it does so after a registration. */
 const ownEveryMs = 60_000;
 const ownSoonMs = 1_000;
 
@@ -50,7 +52,7 @@ export interface AnsweringParts {
   readonly registry: Agents;
 }
 
-/** Answers others. To be called before the network starts. */
+/** Serves the queries of other nodes. Call it before the network starts. */
 export function answerFinds(parts: AnsweringParts): void {
   const { network, clock, registry } = parts;
   const allowances = new Allowances(clock, perSecond, burst);
@@ -68,7 +70,7 @@ export function answerFinds(parts: AnsweringParts): void {
             channel.send(encodeValue(nodesWith(parts, asked.criteria, channel.peer)));
             allowance.take(Math.max(0, clock.now() - began - 1));
           }
-          channel.close().catch(() => undefined); // The asker has gone.
+          channel.close().catch(() => undefined); // The asking node has disconnected.
         } catch (error) {
           channel.abort(error as Error);
         }
@@ -90,7 +92,10 @@ function ownersOf(registry: Agents, ids: readonly AgentId[], asker: NodeId): Nod
   return [...nodes];
 }
 
-/** Begins at any agent: several askers do not all get the same, and no agent that takes long to look at hides those after it for ever. */
+/**
+ * Returns nodes with matching agents. The scan starts at a random agent. This spreads the load, and keeps an agent that
+ * is slow to match from always hiding the ones after it.
+ */
 function nodesWith({ registry, clock, rng }: AnsweringParts, criteria: Criteria, asker: NodeId): NodeId[] {
   const tests = compileCriteria(criteria);
   const agents = registry.query();
@@ -110,15 +115,18 @@ export interface FindsParts {
   readonly network: Pick<Network, 'open'>;
   readonly clock: Clock;
   readonly registry: Agents;
-  /** Who may be asked now. */
+  /** Returns the nodes that can currently be asked. */
   sources(): readonly NodeId[];
-  /** Resolves when the agents of that node, which the source has named, are known here. Rejects when it is no member. */
+  /**
+   * Replicates the agents of a node that `source` named, and resolves when they are here. Rejects if the node is not a
+   * member.
+   */
   hold(node: NodeId, source: NodeId, signal: AbortSignal): Promise<void>;
 }
 
 export class Finds {
   readonly #parts: FindsParts;
-  /** Calls that want the same agent at the same moment ask once. */
+  /** Lookups in flight, so that concurrent calls to the same agent share one query. */
   readonly #running = new Map<AgentId, Promise<void>>();
   #timer: Timer | undefined;
   #hasStopped = false;
@@ -129,7 +137,8 @@ export class Finds {
   }
 
   /**
-   * Makes agents known here that others know. Undefined when some are known already. Resolves also when there are none. Throws `NOT_DELIVERED` when nobody can be asked.
+   * Fetches the records of matching agents from other nodes. Returns undefined if a match is already known. Resolves
+   * even if there is no match. Rejects with `NOT_DELIVERED` if no source answers.
    */
   seek(target: AgentId | Criteria): Promise<void> | undefined {
     const { registry } = this.#parts;
@@ -145,7 +154,10 @@ export class Finds {
     return asked;
   }
 
-  /** This node has registered something: another one may have the id, of which nobody would tell this one. */
+  /**
+   * Schedules a check for conflicts after a registration. Without it, this node would not learn of another claim to the
+   * id.
+   */
   onRegistered(): void {
     this.#arm(ownSoonMs);
   }
@@ -164,12 +176,12 @@ export class Finds {
     });
   }
 
-  /** Has the claims of others to the ids of this node sent here; the registry settles whose they are. */
+  /** Fetches the claims of other nodes to this node's ids. The registry then resolves any conflicts. */
   async #checkOwn(): Promise<void> {
     const { registry } = this.#parts;
     const ids = registry.query({}, { scope: 'node' }).map(({ id }) => id);
     for (let at = 0; at < ids.length; at += maxIds) {
-      await this.#ask({ ids: ids.slice(at, at + maxIds) }, 'own ids').catch(() => undefined); // Asked again in a minute.
+      await this.#ask({ ids: ids.slice(at, at + maxIds) }, 'own ids').catch(() => undefined); // Retried in a minute.
     }
   }
 
@@ -189,10 +201,10 @@ export class Finds {
       const nodes = await this.#askOne(source, frame, patience.signal);
       if (nodes.length > most) throw new Error('More nodes than were asked for.');
       const others = nodes.filter((node) => node !== self);
-      // One that cannot be known in time is as one that is not there.
+      // A node whose agents do not arrive in time is ignored.
       await Promise.allSettled(others.map((node) => hold(node, source, patience.signal)));
     };
-    // Each by itself: one that is silent holds up no answer of another.
+    // Ask the sources concurrently, so that a silent one does not delay the others.
     const answers = await Promise.allSettled(sources().map(ask));
     if (!answers.some(({ status }) => status === 'fulfilled')) {
       throw new QuorateError(

@@ -1,6 +1,6 @@
 /**
- * The registry of a mesh of one process: a merged view with a single author. `ClusterRegistry` adds the other nodes: how they hear of the
- * records written here, and what is known of them.
+ * The registry of a single-process mesh: a merged view with one author. `ClusterRegistry` adds replication to and from
+ * other nodes.
  */
 import type { Rng } from '../../clock.ts';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
@@ -48,19 +48,19 @@ const watchNames = { signal: true, scope: true } as const;
 
 export interface RegistryDependencies<Custom = Record<string, Value>> {
   readonly self: NodeId;
-  /** Of this node; its agents inherit it. */
+  /** The zone of this node. Its agents inherit it. */
   readonly zone: string;
   readonly hlc: HybridClock;
   readonly rng: Rng;
-  /** Checks the `custom` metadata of agents registered here. */
+  /** Validates the `custom` metadata of agents registered here. */
   readonly schema?: CustomSchema<Custom> | undefined;
-  /** Agents this node may have. */
+  /** Maximum number of agents on this node. */
   readonly maxAgents: number;
-  /** Calls sent from here to that agent and not yet answered. Default: none, which leaves `leastLoaded` with capacities. */
+  /** Returns the number of calls in flight to an agent. Default 0, so that `leastLoaded` uses only capacities. */
   readonly pendingCalls?: ((agent: AgentId) => number) | undefined;
-  /** Who grants ids for `consistency: 'strong'`. Default: nobody does. */
+  /** Returns the service that grants ids for `consistency: 'strong'`. Default: none. */
   readonly names?: (() => ExclusiveNames) | undefined;
-  /** Told of exceptions that listeners of the application throw. */
+  /** Receives exceptions thrown by the application's listeners. */
   readonly onListenerError: (error: unknown, type: string) => void;
 }
 
@@ -127,11 +127,11 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     };
     this.#strategies = new Strategies(this.#context);
     this.#scopes = { cluster: [], zone: compileCriteria({ zone }), node: compileCriteria({ node: self }) };
-    // Before any watch, so that the loss of an id is settled when watchers hear of it.
+    // Subscribe before any watch does, so that a lost id is released before watchers are notified.
     this.view.on('changes', (changes) => this.#concede(changes));
   }
 
-  /** Makes the record of this node visible here, and everywhere in time. Throws and changes nothing, or does all. */
+  /** Publishes a record of this node. Atomic: if it throws, nothing has changed. */
   protected write(record: AgentRecord): void {
     this.view.apply([{ record }]);
   }
@@ -152,7 +152,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return undefined;
   }
 
-  /** All agents of one process share its node, so it tells none of them from the others. */
+  /** Returns the free capacity of a node. In one process it is the same for all agents, so it does not matter. */
   protected freeCapacity(_node: NodeId): Readonly<Record<string, number>> {
     return {};
   }
@@ -183,7 +183,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     options: RegisterOptions,
   ): Promise<Registration<Custom>> {
     let strong: StrongClaim | undefined;
-    // All that can be wrong with the rest is said before the validators are asked.
+    // Validate everything else before asking the validators.
     const step = await this.#writes.register(id, handler, metadata, () => ({ strong }));
     return this.#underGrant(id, options, async (granted) => {
       strong = granted;
@@ -191,7 +191,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     });
   }
 
-  /** Registers what `apply` makes once the validators have granted the id; gives the id back when that fails. */
+  /** Acquires the id from the validators, and then runs `apply`. Releases the id if that fails. */
   async #underGrant(
     id: AgentId,
     options: Pick<RegisterOptions, 'signal' | 'timeoutMs'>,
@@ -214,7 +214,10 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return registration;
   }
 
-  /** Registers an agent that is made only now, and once its id is granted, if it is to be. `at`: see `IdClaim`. */
+  /**
+   * Creates and registers a managed agent. If `isStrong`, the agent is created only after its id is granted. For `at`,
+   * see `IdClaim`.
+   */
   async host(id: AgentId, hosting: Hosting): Promise<Registration<Custom>> {
     this.#assertRunning();
     const { at, isStrong, signal, metadata, make } = hosting;
@@ -228,7 +231,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return applied.registration as OwnRegistration<Custom>;
   }
 
-  /** The validators may give the id to somebody else now. */
+  /** Unregisters an agent whose grant has ended, because the validators may now give its id to another node. */
   #loseGrant(registration: OwnRegistration<Custom>): void {
     if (!registration.active || this.#stopped) return;
     const { id } = registration;
@@ -338,7 +341,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return cursor;
   }
 
-  /** Idempotent. Ends all watches and registrations. Resolves when what was written before is on its way. */
+  /** Ends all watches and registrations. Idempotent. */
   async stop(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -349,7 +352,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   async #update(registration: OwnRegistration<Custom>, changes: Partial<AgentMetadata<Custom>>): Promise<void> {
     this.#assertRunning();
     const step = await this.#writes.update(registration.id, changes);
-    // Another registration may have the id by now; this one must not write to it.
+    // The id may have been registered again in the meantime. Do not modify the new registration.
     if (!registration.active) throw notRegistered(registration.id);
     await step().commit();
   }
@@ -359,13 +362,15 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     await this.#writes.unregister(registration.id)().commit();
   }
 
-  /** The record of an own agent for others: one whose handlers hang is not healthy, whatever its owner says. */
+  /**
+   * Returns the record of a local agent as it is published: a healthy agent whose handlers hang appears as `degraded`.
+   */
   #asSeen(record: AgentRecord): AgentRecord {
     if (record.health !== 'healthy' || this.#own.registration(record.id)?.hanging !== true) return record;
     return makeRecord(record.id, record.node, { ...record, health: 'degraded' }, record.claimedAt, record.strong);
   }
 
-  /** Gives up own ids that somebody else claimed earlier. */
+  /** Unregisters local agents whose ids were lost to another node's claim. */
   #concede(changes: readonly ViewChange[]): void {
     for (const change of changes) {
       if (change.type !== 'down' || change.reason !== 'conflict' || change.record.node !== this.#self) continue;

@@ -1,4 +1,4 @@
-/** What an application registers, checked in one pass: one error names everything that is wrong. */
+/** Validates registrations in one pass, so that one error lists all problems. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { invalid } from '../../arguments.ts';
 import {
@@ -18,16 +18,19 @@ import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { methodNames } from '../messaging/methods.ts';
 import { splitMetadata } from './method-metadata.ts';
 
-/** Checks and may transform `custom`; any Standard Schema, synchronous or not. */
+/** Validates and optionally transforms `custom`. Any Standard Schema works, synchronous or asynchronous. */
 export type CustomSchema<Custom> = StandardSchemaV1<unknown, Custom>;
 
-/** What metadata becomes: fields of the record, and schemas that stay on this node. */
+/** Validated metadata: the fields of the record, and the input schemas, which stay on this node. */
 export interface Accepted<Fields> {
   readonly fields: Fields;
   readonly schemas: InputSchemas | undefined;
 }
 
-/** The fields of a new record. Throws `INVALID_ARGUMENT` or `INVALID_METADATA`, whose `data.fields` name each mistake. */
+/**
+ * Validates a registration, and returns the fields of its record. Throws `INVALID_ARGUMENT` or `INVALID_METADATA`, with
+ * every problem in `data.fields`.
+ */
 export async function acceptRegistration(
   id: unknown,
   handler: unknown,
@@ -49,7 +52,10 @@ export async function acceptRegistration(
   return { fields: completeFields(accepted.fields, zone), schemas: accepted.schemas };
 }
 
-/** The fields to replace. `handler` is undefined where the agent is not registered yet. Throws `INVALID_ARGUMENT` or `INVALID_METADATA`. */
+/**
+ * Validates an update, and returns the fields to replace. `handler` is undefined if the agent is not registered yet.
+ * Throws `INVALID_ARGUMENT` or `INVALID_METADATA`.
+ */
 export async function acceptChanges(
   id: string,
   handler: AgentHandler | undefined,
@@ -67,7 +73,7 @@ export async function acceptChanges(
   return accepted;
 }
 
-/** Returns what is wrong with metadata that has no handler yet, by field. */
+/** Validates metadata that has no handler yet, and returns its problems by field. */
 export function metadataProblems(metadata: Record<string, unknown>): Readonly<Record<string, string>> {
   const problems: Problems = new Map();
   readAll(metadata, undefined, problems);
@@ -92,7 +98,7 @@ function readAll(
   return { fields: readFields(metadata, problems), schemas };
 }
 
-/** The metadata with `custom` as the schema returns it; without `custom` when the schema refuses it. */
+/** Returns the metadata with `custom` replaced by the schema's output, or without `custom` if it is invalid. */
 async function withCheckedCustom(
   metadata: Record<string, unknown>,
   schema: CustomSchema<unknown> | undefined,
@@ -117,7 +123,7 @@ async function withCheckedCustom(
   return others;
 }
 
-/** One function, an object with at least one method and nothing else, or an instance of a class that has methods. */
+/** Reports whether the value is a function, a non-empty object of functions, or a class instance with methods. */
 function isHandler(handler: unknown): boolean {
   if (typeof handler === 'function') return true;
   if (typeof handler !== 'object' || handler === null) return false;

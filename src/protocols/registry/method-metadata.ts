@@ -1,4 +1,7 @@
-/** What an agent says of its messages. Schemas check them on this node; their JSON Schemas go into the record, for those who call. */
+/**
+ * Metadata about an agent's messages. Its schemas validate messages on this node. Their JSON Schemas are published in
+ * the record for callers.
+ */
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { isPlainObject, type JsonSchema, type Problems } from '../../crdt/registry-record.ts';
@@ -24,17 +27,17 @@ const ofMessages = v.object({
   methods: v.optional(v.record(v.string(), method, 'must be an object')),
 });
 
-/** What JSON Schema has no word for, such as a date, is left open: options of Zod, and of Valibot. */
+/** Options for Zod and Valibot. They leave types that JSON Schema cannot express, such as dates, unconstrained. */
 const libraryOptions = { unrepresentable: 'any', errorMode: 'ignore' };
 
 export interface SplitMetadata {
-  /** As the record takes it. */
+  /** The metadata in the form that the record stores. */
   readonly metadata: Record<string, unknown>;
-  /** Those that were given. Absent where the metadata says nothing of messages. */
+  /** The input schemas. Absent if the metadata does not describe any messages. */
   readonly schemas?: InputSchemas;
 }
 
-/** Takes the schemas out of the metadata. Without a handler, the names of methods are not checked. */
+/** Separates the schemas from the metadata. Without a handler, method names are not checked. */
 export function splitMetadata(
   metadata: Record<string, unknown>,
   handler: AgentHandler | undefined,
@@ -83,7 +86,7 @@ function jsonSchemaOf(given: v.InferOutput<typeof method>, path: string, problem
   }
 }
 
-/** Valibot says of an unknown field only that it expected none. */
+/** Describes an issue. Valibot's own message for an unknown field is not helpful. */
 function problemOf({ expected, message, path }: v.BaseIssue<unknown>): string {
   if (expected !== 'never') return message;
   return `is not a field of a method${didYouMean(String(path?.at(-1)?.key), Object.keys(method.entries))}`;

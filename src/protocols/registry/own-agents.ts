@@ -1,4 +1,4 @@
-/** The agents of this process: their handlers, which never leave it, and their owners' registrations. */
+/** The agents of this process: their registrations, and their handlers, which are never replicated. */
 import type { AgentMetadata, AgentRecord } from '../../crdt/registry-record.ts';
 import { Emitter, ignorePromise } from '../../emitter.ts';
 import { QuorateError } from '../../errors.ts';
@@ -6,7 +6,7 @@ import type { AgentId } from '../../value.ts';
 import type { AgentHandler, InputSchemas, LocalHandlers } from '../messaging/messaging.ts';
 import type { LostEvent, Registration } from './registry.ts';
 
-/** What a registration asks of the registry that gave it out. */
+/** The registry operations that a registration needs. */
 export interface RegistrationOwner<Custom> {
   update(registration: OwnRegistration<Custom>, changes: Partial<AgentMetadata<Custom>>): Promise<void>;
   unregister(registration: OwnRegistration<Custom>): Promise<void>;
@@ -15,17 +15,17 @@ export interface RegistrationOwner<Custom> {
 export class OwnRegistration<Custom> implements Registration<Custom> {
   readonly id: AgentId;
   readonly handler: AgentHandler;
-  /** Set by the registry. The last record stays readable after the end. */
+  /** Set by the registry. The last record stays readable after the registration ends. */
   record: AgentRecord<Custom>;
   /** Set by the registry. */
   active = true;
-  /** Set by the registry. They check the messages of the agent. */
+  /** The schemas that validate the agent's messages. Set by the registry. */
   schemas: InputSchemas | undefined;
-  /** Its handlers hang, as messaging says; `record` is what the owner says. */
+  /** True while messaging reports that the handlers hang. This does not change `record`. */
   hanging = false;
   readonly #owner: RegistrationOwner<Custom>;
   readonly #onListenerError: (error: unknown, type: string) => void;
-  /** Made when somebody asks: nodes have thousands of registrations, and few of them have listeners. */
+  /** Created lazily: a node can have thousands of registrations, and few have listeners. */
   #events: Emitter<{ lost: LostEvent }> | undefined;
   #lost: LostEvent | undefined;
 
@@ -63,7 +63,7 @@ export class OwnRegistration<Custom> implements Registration<Custom> {
     return this.#events.on('lost', listener);
   }
 
-  /** Called by the registry, once. */
+  /** Ends the registration and notifies the `onLost` listeners. The registry calls this once. */
   lose(event: LostEvent): void {
     this.active = false;
     this.#lost = event;
@@ -106,7 +106,7 @@ export class OwnAgents<Custom> implements LocalHandlers {
     this.#events.emit('hanging', registration);
   }
 
-  /** Calls `listener` when the handlers of an agent begin or cease to hang. */
+  /** Calls `listener` when an agent is marked as hanging or as recovered. */
   onHanging(listener: (registration: OwnRegistration<Custom>) => void): () => void {
     return this.#events.on('hanging', listener);
   }
@@ -115,7 +115,7 @@ export class OwnAgents<Custom> implements LocalHandlers {
     return this.#registrations.get(id);
   }
 
-  /** Throws `NOT_REGISTERED`. */
+  /** Returns the registration of a local agent. Throws `NOT_REGISTERED`. */
   require(id: AgentId): OwnRegistration<Custom> {
     const registration = this.#registrations.get(id);
     if (registration !== undefined) return registration;
@@ -130,7 +130,7 @@ export class OwnAgents<Custom> implements LocalHandlers {
     this.#registrations.set(registration.id, registration);
   }
 
-  /** Takes the agent out; `announceGone` tells the others, so that an undone removal is never told. */
+  /** Removes the agent without notifying listeners. `announceGone` does that later, unless the removal is undone. */
   detach(registration: OwnRegistration<Custom>): void {
     if (this.#registrations.get(registration.id) === registration) this.#registrations.delete(registration.id);
   }

@@ -1,7 +1,6 @@
 /**
- * Claims stamped too far in the future to be taken over now. They are not dropped for good: a node that
- * hears of them later would accept them, and all must come to the same view. Bounded by the feeds, which
- * hold the entries themselves.
+ * Postpones claims whose timestamps are too far in the future. They cannot be dropped: a node that receives them later
+ * would accept them, and all nodes must converge. The feeds hold the entries themselves, which bounds this table.
  */
 import { Alarm } from '../../alarm.ts';
 import type { Clock } from '../../clock.ts';
@@ -9,19 +8,19 @@ import { defaultMaxAheadMs, stampToMs } from '../../hlc.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { AgentId } from '../../value.ts';
 
-/** Each look passes over all that waits, so not too often; and the wall clock may jump, so not too rarely. */
+/** Bounds of the check interval. Each check scans all postponed claims, but the wall clock may jump at any time. */
 const shortestSleepMs = 1_000;
 const longestSleepMs = 60_000;
 
 export class PrematureClaims {
   readonly #clock: Clock;
   readonly #offer: (author: NodeId, ids: readonly AgentId[]) => void;
-  /** When each claim is due, by author and id; wall clock here, milliseconds since 1970. */
+  /** When each claim is due, by author and id, in milliseconds since 1970 on the local wall clock. */
   readonly #claims = new Map<NodeId, Map<AgentId, number>>();
   /** Rings when a claim may be due. */
   readonly #alarm: Alarm;
 
-  /** `offer` is called with all claims of an author that are due, after they were taken out here. */
+  /** `offer` receives the due claims of an author, after they have been removed from this table. */
   constructor(clock: Clock, offer: (author: NodeId, ids: readonly AgentId[]) => void) {
     this.#clock = clock;
     this.#offer = offer;

@@ -1,7 +1,8 @@
 /**
- * The registry protocol: agents by name and by what they can do. Reads are local and synchronous in every
- * mode. Implementations: `LocalRegistry` (one process) and, on top of it, `ClusterRegistry` (the signed feeds of
- * all nodes); `quorate/conformance` holds any other to the same rules.
+ * The registry protocol: finds agents by id and by capability. Reads are local and synchronous in every mode.
+ *
+ * `LocalRegistry` implements it for one process. `ClusterRegistry` extends that with the signed feeds of all nodes.
+ * Other implementations can be tested with `quorate/conformance`.
  */
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { QueryOptions, ResolveOptions } from '../../crdt/registry-queries.ts';
@@ -14,21 +15,24 @@ import type { AgentTool } from './tools.ts';
 export interface LostEvent {
   readonly id: AgentId;
   /**
-   * `conflict`: somebody else's claim wins: an earlier one, after two sides of a split met, or one that the validators granted. `lease`: the validators' grant
-   * ended, because this process was paused or could not reach them for too long.
+   * Why the id was lost.
+   * - `conflict`: another node's claim won. It was either earlier (discovered when a partition healed) or granted by
+   *   the validators.
+   * - `lease`: the validators' grant expired, because this process was paused or could not reach them for too long.
    */
   readonly reason: 'conflict' | 'lease';
-  /** What was registered here and lost. */
+  /** The record of the lost registration. */
   readonly record: AgentRecord;
-  /** Whose claim wins; after `lease` there may be nobody yet. */
+  /** The record that now holds the id. After `lease`, there may be none yet. */
   readonly winner: AgentRecord | undefined;
 }
 
 export interface RegisterOptions {
   /**
-   * `eventual` (default): registers at once. If two nodes claim the same id, the earlier claim eventually wins. `strong`: the validators
-   * grant the id to one node at a time, even if some nodes are malicious. This needs a quorum. If the node falls silent, the grant ends
-   * with its lease (30 s).
+   * How the id is claimed. Default `eventual`.
+   * - `eventual`: registers immediately. If two nodes claim the same id, the earlier claim eventually wins.
+   * - `strong`: the validators grant the id to one node at a time, even if some nodes are malicious. This needs a
+   *   quorum. If the node stops responding, the grant expires with its lease (30 s).
    */
   readonly consistency?: 'eventual' | 'strong';
   /** Only for `consistency: 'strong'`. */
@@ -37,17 +41,23 @@ export interface RegisterOptions {
   readonly timeoutMs?: number;
 }
 
-/** The owner's hold on a registration. */
+/** A handle with which the owner updates or ends a registration. */
 export interface Registration<Custom = Record<string, Value>> {
   readonly id: AgentId;
   readonly record: AgentRecord<Custom>;
   /** False after `unregister`, after the mesh stopped, and after the id was lost. */
   readonly active: boolean;
-  /** Replaces the given fields of the metadata, keeps the others; what changes nothing is not sent. Throws `INVALID_METADATA`, `NOT_REGISTERED`. */
+  /**
+   * Replaces the given metadata fields and keeps the others. An update that changes nothing is not replicated. Rejects
+   * with `INVALID_METADATA` or `NOT_REGISTERED`.
+   */
   update(changes: Partial<AgentMetadata<Custom>>): Promise<void>;
-  /** Idempotent. Resolves when the entry is gone here and on its way to the others. */
+  /** Removes the agent. Idempotent. Resolves when it is removed locally. Other nodes learn of it shortly afterwards. */
   unregister(): Promise<void>;
-  /** Calls `listener` once when the id is lost to an earlier claim elsewhere; at once if it is lost already. */
+  /**
+   * Calls `listener` once when the id is lost (see `LostEvent`), or immediately if it is already lost. Returns a
+   * function that removes the listener.
+   */
   onLost(listener: (event: LostEvent) => void): () => void;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -72,22 +82,31 @@ export type BatchOperation<Custom = Record<string, Value>> =
   | { readonly op: 'unregister'; readonly id: AgentId };
 
 export interface BatchResult<Custom = Record<string, Value>> {
-  /** `partial`: at least one row failed or was skipped; `rolledBack`: one failed, and nothing of the batch stands. */
+  /**
+   * `partial`: at least one operation failed or was skipped. `rolledBack`: an operation failed, and none took effect.
+   */
   readonly status: 'complete' | 'partial' | 'rolledBack';
-  /** One per operation, in order. `skipped`: it did not fail itself, but was not tried or was undone because of another. */
+  /**
+   * One result per operation, in order. `skipped` means that the operation was not tried, or was undone, because
+   * another one failed.
+   */
   readonly results: readonly (
     | { readonly ok: true; readonly registration?: Registration<Custom> }
     | { readonly ok: false; readonly error: Error; readonly skipped: boolean }
   )[];
 }
 
-/** Once its mesh has stopped, every method throws `STOPPED`. */
+/** Registers agents, and finds them by id or by criteria. Once its mesh has stopped, every method throws `STOPPED`. */
 export interface Registry<Custom = Record<string, Value>> {
   /**
-   * Claims `id` for `handler` on this node. Visible here when the promise resolves, and on its way to the
-   * others. Throws `INVALID_ARGUMENT` and `INVALID_METADATA` naming every wrong field,
-   * `ALREADY_REGISTERED` (the original is untouched), `LIMIT_EXCEEDED`; with `consistency: 'strong'` also what coordination throws (`NO_QUORUM`,
-   * `UNKNOWN_OUTCOME` …), and an id that another node claims without a grant is taken from it.
+   * Registers `handler` under `id` on this node. The agent is visible locally when the promise resolves, and on other
+   * nodes shortly afterwards. A strong registration takes the id from any node that claims it without a grant.
+   *
+   * Rejects with:
+   * - `INVALID_ARGUMENT` or `INVALID_METADATA`, listing every invalid field.
+   * - `ALREADY_REGISTERED`. The existing agent is not affected.
+   * - `LIMIT_EXCEEDED`.
+   * - With `consistency: 'strong'`, also the errors of coordination, such as `NO_QUORUM` and `UNKNOWN_OUTCOME`.
    *
    * @example
    * const leader = await mesh.registry.register('billing', handler, { capabilities: ['billing'] }, { consistency: 'strong' });
@@ -100,9 +119,11 @@ export interface Registry<Custom = Record<string, Value>> {
     options?: RegisterOptions,
   ): Promise<Registration<Custom>>;
   /**
-   * Several operations in order. `continue` (default) goes on after a failure, `stop` skips the rest,
-   * `rollback` undoes all; then nothing is applied before every operation has been validated. Failures are
-   * reported in the result; throws only `INVALID_ARGUMENT`, for an argument that is not a valid batch.
+   * Applies several operations in order. `onError` determines what happens after a failure: `continue` (default) runs
+   * the rest, `stop` skips the rest, and `rollback` undoes everything. With `rollback`, all operations are validated
+   * before any is applied.
+   *
+   * Failures are reported in the result. Rejects with `INVALID_ARGUMENT` only if the arguments are not a valid batch.
    */
   batch(
     operations: readonly BatchOperation<Custom>[],
@@ -110,11 +131,15 @@ export interface Registry<Custom = Record<string, Value>> {
   ): Promise<BatchResult<Custom>>;
   /** Returns the agent with this id, wherever it runs. */
   lookup(id: AgentId): AgentRecord<Custom> | undefined;
-  /** Returns all records that match in a new list, ordered by id unless `orderBy` says otherwise. Throws `INVALID_CRITERIA` for criteria and options, `INVALID_ARGUMENT` for an option that it does not have. */
+  /**
+   * Returns a new array of all matching records, ordered by id unless `orderBy` is given. Throws `INVALID_CRITERIA` for
+   * invalid criteria or option values, and `INVALID_ARGUMENT` for an unknown option.
+   */
   query(criteria?: Criteria, options?: QueryOptions): AgentRecord<Custom>[];
   count(criteria?: Criteria, options?: Pick<QueryOptions, 'scope'>): number;
   /**
-   * The methods of all agents that match, as tools for an LLM: those that their agents describe, and agents whose handler is one function with an `input`. Throws like `query`.
+   * Returns the methods of all matching agents as tools for an LLM. It includes the methods that are described in the
+   * metadata, and function handlers that have an `input` schema. Throws like `query`.
    *
    * @example
    * const tools = mesh.registry.tools({ capabilities: 'research' });
@@ -124,20 +149,25 @@ export interface Registry<Custom = Record<string, Value>> {
    */
   tools(criteria?: Criteria, options?: QueryOptions): AgentTool[];
   /**
-   * Chooses one agent, or returns undefined when there is none. For an id, that is the agent with the id, whatever its health. For criteria, the strategy chooses among the agents that match, without the `unhealthy`, and without those on suspected
-   * nodes while there are others. Throws `INVALID_CRITERIA`, and `INVALID_ARGUMENT` for a strategy that is not valid.
+   * Chooses one agent, or returns undefined if there is none. For an id, it returns that agent regardless of its
+   * health.
+   *
+   * For criteria, the strategy chooses among the matching agents that are not `unhealthy`. Agents on suspect nodes are
+   * considered only if there are no others. Throws `INVALID_CRITERIA`, or `INVALID_ARGUMENT` for an invalid strategy.
    */
   resolve(target: AgentId | Criteria, options?: ResolveOptions<Custom>): AgentRecord<Custom> | undefined;
   /**
-   * Like `resolve`, but a node with `replicate: 'zone'` asks other nodes if it knows no such agent. The result is cached for `lookup` until
-   * newer results replace it. Also throws `NOT_DELIVERED` if it cannot reach a node to ask.
+   * Works like `resolve`, but a node with `replicate: 'zone'` asks other nodes if it has no matching record. The result
+   * is cached for `lookup` until newer results replace it. Also rejects with `NOT_DELIVERED` if no other node can be
+   * asked.
    */
   find(target: AgentId | Criteria, options?: ResolveOptions<Custom>): Promise<AgentRecord<Custom> | undefined>;
   /**
-   * Gives an `up` event for each agent that matches now, and then each change. An agent that stops
-   * matching gives a `down` with reason `no-match`, one that moves to another node a `down` and an `up`. Each loop over
-   * the iterable is a watch of its own, from the first step on. Ends when `signal` aborts or the mesh stops. A reader
-   * too slow for 10,000 events gets only the newest state of each agent.
+   * Yields an `up` event for each agent that currently matches, and then an event for each change. An agent that stops
+   * matching causes a `down` with reason `no-match`. An agent that moves to another node causes a `down` and an `up`.
+   *
+   * Each loop over the iterable starts a separate watch, which ends when `signal` aborts or the mesh stops. A reader
+   * that falls 10,000 events behind receives only the latest state of each agent.
    */
   watch(
     criteria?: Criteria,

@@ -1,4 +1,4 @@
-/** Ways to choose one of several agents. What each does is said at `BuiltInStrategy`. */
+/** The strategies for choosing one of several agents. They are documented at `BuiltInStrategy`. */
 import type { Test } from '../../crdt/registry-criteria.ts';
 import { type BuiltInStrategy, builtInStrategies, type ResolveContext } from '../../crdt/registry-queries.ts';
 import type { AgentRecord } from '../../crdt/registry-record.ts';
@@ -7,7 +7,7 @@ import type { AgentId } from '../../value.ts';
 
 type Candidates = readonly AgentRecord[];
 
-/** Criteria whose turn is remembered; the oldest is forgotten first. */
+/** Maximum number of criteria whose round-robin position is stored. The least recently used is evicted first. */
 const maxRotations = 1024;
 
 export class Strategies {
@@ -19,7 +19,10 @@ export class Strategies {
     this.#context = context;
   }
 
-  /** `candidates` is not empty and ordered by id; `tests` are what they passed. Throws `INVALID_ARGUMENT` for an unknown name. */
+  /**
+   * Chooses an agent. `candidates` must be non-empty and ordered by id, and `tests` are the criteria that they matched.
+   * Throws `INVALID_ARGUMENT` for an unknown strategy.
+   */
   choose(name: BuiltInStrategy, candidates: Candidates, tests: readonly Test[]): AgentRecord | undefined {
     switch (name) {
       case 'nearestHealthy':
@@ -53,7 +56,7 @@ export class Strategies {
       const order = bestDistance === undefined ? -1 : compareDistances(distance, bestDistance);
       if (order > 0) continue;
       equals = order < 0 ? 1 : equals + 1;
-      // One of equals at random, each with the same chance (reservoir sampling): nobody gets the whole load.
+      // Break ties uniformly at random (reservoir sampling), so that no agent gets the whole load.
       if (equals === 1 || this.#context.random() * equals < 1) best = candidate;
       bestDistance = distance;
     }
@@ -69,7 +72,10 @@ export class Strategies {
     };
   }
 
-  /** Power of two choices (Mitzenmacher 2001): nearly as even as asking all, and nobody herds to the same one. */
+  /**
+   * Picks the less loaded of two random agents (Mitzenmacher 2001). This is nearly as even as comparing all, and avoids
+   * herding.
+   */
   #leastLoaded(candidates: Candidates): AgentRecord | undefined {
     if (candidates.length < 2) return candidates[0];
     const first = Math.floor(this.#context.random() * candidates.length);
@@ -88,7 +94,7 @@ export class Strategies {
   #nextInTurn(candidates: Candidates, tests: readonly Test[]): AgentRecord | undefined {
     const key = rotationKey(tests);
     const last = this.#turns.get(key);
-    // After the one chosen last, whether it is still there or not.
+    // Continue after the id chosen last, even if that agent is gone.
     const next = candidates.find(({ id }) => last === undefined || id > last) ?? candidates[0];
     if (next === undefined) return undefined;
     this.#turns.delete(key);
@@ -110,7 +116,7 @@ function compareDistances(a: Distance, b: Distance): number {
   return a.rttMs < b.rttMs ? -1 : a.rttMs > b.rttMs ? 1 : 0;
 }
 
-/** Equal for equal criteria. Values JSON cannot tell apart share a turn, which harms nobody. */
+/** Returns a key that is equal for equal criteria. Values with the same JSON share a rotation, which is harmless. */
 function rotationKey(tests: readonly Test[]): string {
   const parts = tests.map(({ path, op, value }) => [path, op, value]);
   return JSON.stringify(parts, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value));

@@ -1,23 +1,26 @@
-/** Agents as an LLM uses them: functions with a name, a description and a JSON Schema. */
+/** Presents agents as tools for an LLM: functions with a name, a description and a JSON Schema. */
 import { hash } from 'node:crypto';
 import type { AgentRecord, JsonSchema } from '../../crdt/registry-record.ts';
 import type { AgentId } from '../../value.ts';
 
-/** A method of an agent, in the form that the APIs of LLMs and the Model Context Protocol take. */
+/** A method of an agent, in the form that LLM APIs and the Model Context Protocol accept. */
 export interface AgentTool {
-  /** As the APIs want it: 1 to 64 of `a-z A-Z 0-9 _ -`, and no two of a list alike. `ada_ask` for the method `ask` of `ada`. */
+  /**
+   * A name that LLM APIs accept: 1 to 64 characters of `a-z A-Z 0-9 _ -`, unique within its list. For example,
+   * `ada_ask` for the method `ask` of `ada`.
+   */
   readonly name: string;
-  /** What the agent says of itself, and on the next line what it says of the method. */
+  /** The description of the agent, followed on a new line by that of the method. */
   readonly description: string;
   readonly inputSchema: JsonSchema & { readonly type: 'object' };
-  /** Whom to call, and with which option `method`. */
+  /** The agent to call. Pass `method` as the `method` option of the call. */
   readonly agent: AgentId;
   readonly method: string;
 }
 
 const maxNameLength = 64;
 
-/** Leaves out what takes no object, because an LLM sends nothing else. */
+/** Returns the tools of these agents. It omits methods whose input is not an object, because LLMs send only objects. */
 export function toolsOf(records: readonly AgentRecord<unknown>[]): AgentTool[] {
   const tools = new Map<string, AgentTool>();
   for (const { id: agent, description: ofAgent, inputSchema: ofFunction, methods } of records) {

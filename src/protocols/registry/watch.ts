@@ -1,10 +1,10 @@
 /**
- * One reader's view of the changes of a matching set.
+ * Delivers the changes of the agents that match some criteria to one reader.
  *
- * Criteria are functions of the record alone, so whether an agent comes into the set, changes in it or
- * leaves it is known from a change by itself. What the reader has not taken yet waits in a bounded queue;
- * beyond the bound only the newest state of each agent is kept and told relative to what the reader
- * knows, so a slow reader costs memory by agents, never by changes, and still ends up right.
+ * Criteria depend only on the record, so a change alone shows whether an agent enters, stays in or leaves the set.
+ * Unread events are buffered in a bounded queue. When it overflows, only the latest state of each agent is kept, and is
+ * reported relative to what the reader has seen. So a slow reader uses memory per agent, not per change, and still
+ * converges to the correct state.
  */
 import type { Test } from '../../crdt/registry-criteria.ts';
 import type { AgentRecord } from '../../crdt/registry-record.ts';
@@ -13,7 +13,7 @@ import { Cursor } from '../../cursor.ts';
 import type { AgentId } from '../../value.ts';
 import type { RegistryEvent } from './registry.ts';
 
-/** Events that wait for a reader, besides those of the beginning. Guess: seconds of a busy mesh, a few MB. */
+/** Maximum buffered events, in addition to the initial ones. An estimate: seconds of a busy mesh, or a few MB. */
 const maxWaiting = 10_000;
 
 function matches(record: AgentRecord, tests: readonly Test[]): boolean {
@@ -21,7 +21,7 @@ function matches(record: AgentRecord, tests: readonly Test[]): boolean {
   return true;
 }
 
-/** What a change means to somebody who watches only records that pass the tests. */
+/** Returns the event that a change causes for a watch with these tests, if any. */
 function eventOf(change: ViewChange, tests: readonly Test[]): RegistryEvent | undefined {
   const { record } = change;
   const is = matches(record, tests);
@@ -36,12 +36,12 @@ export class WatchCursor extends Cursor<RegistryEvent> {
   readonly #limit: number;
   #queue: RegistryEvent[];
   #taken = 0;
-  /** The newest event of each agent, once the queue was full; undefined before. */
+  /** The latest event of each agent after the queue has overflowed. Otherwise undefined. */
   #newest: Map<AgentId, RegistryEvent> | undefined;
-  /** What the reader was told is there. */
+  /** The agents that are up, according to the events delivered so far. */
   readonly #known = new Map<AgentId, AgentRecord>();
 
-  /** Begins with an `up` for each of `present`, which must pass the tests. `onEnd` is called once. */
+  /** Starts with an `up` event for each record in `present`, which must pass the tests. `onEnd` is called once. */
   constructor(present: readonly AgentRecord[], tests: readonly Test[], onEnd: () => void) {
     super(onEnd);
     this.#tests = tests;
@@ -49,7 +49,7 @@ export class WatchCursor extends Cursor<RegistryEvent> {
     this.#limit = maxWaiting + present.length;
   }
 
-  /** Events that wait to be read; bounded. */
+  /** The number of buffered events. */
   get waiting(): number {
     return this.#queue.length - this.#taken + (this.#newest?.size ?? 0);
   }
@@ -102,7 +102,9 @@ export class WatchCursor extends Cursor<RegistryEvent> {
     return undefined;
   }
 
-  /** The step from what the reader knows to the newest state; undefined where there is none. */
+  /**
+   * Returns the event that takes the reader from its last seen state to the latest one, or undefined if they are equal.
+   */
   #relativeToKnown(newest: RegistryEvent): RegistryEvent | undefined {
     const { record } = newest;
     const known = this.#known.get(record.id);

@@ -1,8 +1,10 @@
 /**
- * Changes to the agents of this node, each in two steps: `accept` checks what was given, which may have to
- * wait for the user's schema, and gives a step that is applied at once or not at all. Nothing can come between the
- * check that an id is free and its claim, so of two racers exactly one wins. An applied step can be
- * undone until it is committed; only then are handlers' ends told, so an undone step was never seen.
+ * Changes to the agents of this node. Each change has two phases. `accept` validates the input, which may wait for the
+ * application's schema, and returns a step. The step is then applied synchronously and atomically. So if two
+ * registrations race for an id, exactly one wins.
+ *
+ * An applied step can be undone until it is committed. Messaging is notified of a removed handler only on commit, so it
+ * never observes an undone step.
  */
 import { equalValues } from '../../crdt/registry-criteria.ts';
 import { type AgentRecord, makeRecord, type RecordFields, type StrongClaim } from '../../crdt/registry-record.ts';
@@ -14,18 +16,18 @@ import { type Accepted, acceptChanges, acceptRegistration, type CustomSchema } f
 import { type OwnAgents, OwnRegistration, type RegistrationOwner } from './own-agents.ts';
 import type { BatchOperation } from './registry.ts';
 
-/** A change that stands, and can still be taken back. */
+/** A change that has been applied and can still be undone. */
 export interface Applied<Custom> {
   readonly registration?: OwnRegistration<Custom>;
   undo(): void;
-  /** Tells it to others at once; what it gives back of the outside is given back when the promise ends. */
+  /** Makes the change final and notifies listeners. If it releases a grant, it returns a promise for the release. */
   commit(): Promise<void> | undefined;
 }
 
-/** Applies the change. Throws what stands against it, and then has changed nothing. */
+/** Applies the change. If it throws, nothing has changed. */
 export type Step<Custom> = () => Applied<Custom>;
 
-/** Where the agents of this node are written for everybody. Each either does all or throws and does nothing. */
+/** Publishes the records of this node. Each method is atomic: if it throws, nothing has changed. */
 export interface RecordSink {
   write(record: AgentRecord): void;
   erase(id: AgentId): void;
@@ -40,21 +42,21 @@ export interface WritesOptions<Custom> {
   readonly own: OwnAgents<Custom>;
   readonly owner: RegistrationOwner<Custom>;
   readonly assertRunning: () => void;
-  /** Gives back a name that the validators granted. */
+  /** Releases a name that the validators granted. */
   readonly releaseName: (id: AgentId) => Promise<void>;
   readonly find: (id: AgentId) => AgentRecord | undefined;
-  /** What people read for a node. */
+  /** Returns the display name of a node. */
   readonly nameOf: (node: NodeId) => string;
-  /** A stamp later than all before. */
+  /** Returns a timestamp that is later than all previous ones. */
   readonly stamp: () => number;
   readonly onListenerError: (error: unknown, type: string) => void;
 }
 
 /** How an id is claimed. */
 export interface IdClaim {
-  /** The validators have granted it. */
+  /** The validators' grant, if there is one. */
   readonly strong?: StrongClaim | undefined;
-  /** A stamp. Of two claims that are not granted the earlier one wins. Default: now. */
+  /** The timestamp of the claim. Of two claims without a grant, the earlier one wins. Default: now. */
   readonly at?: number;
 }
 
@@ -80,7 +82,7 @@ export class Writes<Custom> {
     }
   }
 
-  /** `claim` is asked when the step is applied. */
+  /** Validates a registration. `claim` is called when the returned step is applied. */
   async register(
     id: AgentId,
     handler: AgentHandler,
@@ -111,7 +113,7 @@ export class Writes<Custom> {
     const { own, sink, self, maxAgents, owner, onListenerError } = this.#options;
     this.#options.assertRunning();
     const holder = this.#options.find(id);
-    // What the validators granted stands against any claim of another node that they did not grant, or granted earlier.
+    // A grant overrides another node's claim that has no grant, or an older grant.
     const isGranted = strong !== undefined && (holder?.strong?.token ?? 0) < strong.token;
     const isEarlier = at !== undefined && holder !== undefined && holder.strong === undefined && at < holder.claimedAt;
     if (holder !== undefined && (holder.node === self || !(isGranted || isEarlier))) {
@@ -131,7 +133,7 @@ export class Writes<Custom> {
     const record = makeRecord(id, self, fields, at ?? this.#options.stamp(), strong);
     const registration = new OwnRegistration(asCustom<Custom>(record), handler, owner, onListenerError);
     registration.schemas = schemas;
-    own.attach(registration); // Before anybody can see the record and call.
+    own.attach(registration); // The handler must exist before the record becomes visible.
     try {
       sink.write(record);
     } catch (error) {
@@ -141,7 +143,7 @@ export class Writes<Custom> {
     const undo = (): void => {
       sink.erase(id);
       own.detach(registration);
-      registration.active = false; // Nobody can have called it: no step of others came between.
+      registration.active = false; // No call can have reached it, because the batch ran synchronously.
     };
     return { registration, undo, commit: nothingToDo };
   }
@@ -184,7 +186,7 @@ export class Writes<Custom> {
   }
 }
 
-/** The user's schema, where there is one, has made `custom` what its type says; elsewhere the type is the user's word. */
+/** Casts a record to the application's `Custom` type. The type is checked only if the application gave a schema. */
 export function asCustom<Custom>(record: AgentRecord): AgentRecord<Custom> {
   return record as AgentRecord<unknown> as AgentRecord<Custom>;
 }
