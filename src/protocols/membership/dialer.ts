@@ -57,7 +57,7 @@ export class Dialer {
   readonly #addressesOf: (peer: NodeId) => readonly string[];
   readonly #dials = new Map<NodeId, Dial>();
   readonly #attempts = new Set<Attempt>();
-  /** Why each could not be reached when it was tried last. */
+  /** The error of the last dial, for each peer that was unreachable. */
   readonly #lost = new Map<NodeId, QuorateError>();
   readonly #stop = new AbortController();
 

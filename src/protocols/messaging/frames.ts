@@ -1,4 +1,35 @@
-/** On `/quorate/stream/1` there is one channel per stream. After `open`, both directions work the same way: */
+/**
+ * The wire format of messaging. All numbers are big-endian. `text` is UTF-8 with a 16-bit length prefix. `value` is one
+ * CBOR item (see `PayloadWriter`) that fills the rest of the frame.
+ *
+ * On `/quorate/call/1` and, for frames above `bulkThresholdBytes`, `/quorate/bulk/1`, opened by the caller:
+ *
+ * | type | from | fields after the type byte |
+ * |---|---|---|
+ * | 1 request | opener | id u32, remaining ms u32, flags u8, agent text, [method], [key], [from], [trace], value |
+ * | 2 cast | opener | as request; the reply comes when it is in the mailbox, remaining ms bound its handler |
+ * | 3 cancel | opener | id u32 |
+ * | 4 reply | either | id u32, flags u8, [head], value |
+ * | 5 error | either | id u32, flags u8, [head], code u8, value `{message, …data}` |
+ * | 6 moved | acceptor | id u32, node text: the agent runs there now, nothing was done here |
+ * | 7 draining | acceptor | nothing: send no more requests on any channel of this node |
+ *
+ * A reply or error that is too large for the request's channel is sent on the replying node's own bulk channel. Ids are
+ * scoped to the pair of nodes and the direction of the request.
+ *
+ * On `/quorate/stream/1` there is one channel per stream. After `open`, both directions work the same way:
+ *
+ * | 16 open | opener | remaining ms u32 (all ones: no limit), credit u32, then as request from its flags on |
+ * | 17 item | either | value; costs `itemCost` of the credit its receiver gave |
+ * | 18 end | either | nothing: no more items this way |
+ * | 19 failed | either | code u8, value `{message, …data}`: no more items this way, and why |
+ * | 20 credit | either | u32 more bytes of items may come |
+ * | 21 accepted | acceptor | credit u32 for the items of the opener |
+ *
+ * Flags of 1, 2 and 16: 1 method, 2 key, 4 from, 8 trace (two texts), 16 forwarded. Flags of 4 and 5: 1 head (epoch u64
+ * and seq u64 of the sender's registry feed). The caller waits for that position to replicate before it settles the
+ * call.
+ */
 import { type ErrorCode, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { MalformedFrame, PayloadReader } from '../../payload-reader.ts';

@@ -30,7 +30,7 @@ export class Mailbox<Item extends MailboxItem> {
     return this.#running;
   }
 
-  /** Without the withdrawn ones. */
+  /** The number of queued items, excluding withdrawn ones. */
   get queued(): number {
     return this.#queued;
   }
@@ -39,7 +39,7 @@ export class Mailbox<Item extends MailboxItem> {
     return this.#running === 0 && this.#queued === 0;
   }
 
-  /** Where an arriving item goes: it runs now, waits, or is refused. */
+  /** Accepts an item, and returns whether it runs now, is queued, or is rejected. */
   offer(item: Item): 'run' | 'wait' | 'full' {
     if (!this.isHeld && this.#running < this.concurrency) {
       this.#running += 1;

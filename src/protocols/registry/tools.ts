@@ -36,7 +36,7 @@ export function toolsOf(records: readonly AgentRecord<unknown>[]): AgentTool[] {
   return [...tools.values()];
 }
 
-/** The same for the same method, whatever else is in the list, unless two names are alike. */
+/** Returns the name of a tool. It depends on the other tools only if two names collide. */
 function nameOf(agent: AgentId, method: string, taken: ReadonlyMap<string, unknown>): string {
   const name = (method === '' ? agent : `${agent}_${method}`).replace(/[^\w-]/g, '_');
   if (name.length <= maxNameLength && !taken.has(name)) return name;
