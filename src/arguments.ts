@@ -63,7 +63,8 @@ type Known<Options, Entries> = Options & { readonly [Name in Exclude<keyof Optio
  * Throws `INVALID_ARGUMENT`, which lists the unknown options or, if there are none, all invalid values.
  *
  * @example
- * checkCall('lock', lockArguments, { leaseMS: 5_000 }, { name }); // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
+ * checkCall('lock', lockArguments, { leaseMS: 5_000 }, { name });
+ * // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
  */
 export function checkCall<const Entries extends v.ObjectEntries, Options extends object>(
   call: string,

@@ -12,7 +12,8 @@ export type OptionNames<Options> = { readonly [Name in keyof Options]-?: true };
  * which calls this function and then validates the values.
  *
  * @example
- * refuseUnknown('lock', { leaseMS: 5_000 }, { leaseMs: true }); // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
+ * refuseUnknown('lock', { leaseMS: 5_000 }, { leaseMs: true });
+ * // lock has no option 'leaseMS' (Did you mean 'leaseMs'?).
  */
 export function refuseUnknown(taker: string, options: object | undefined, known: Readonly<Record<string, true>>): void {
   if (options === undefined) return;

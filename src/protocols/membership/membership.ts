@@ -86,8 +86,8 @@ export interface Membership {
   /** Returns the accusations that are valid now: all, or those against one node. */
   accusations(of?: NodeId): readonly Accusation[];
   /**
-   * Asks some neighbours whether this node's clock is right and whether they can reach its port. Takes a few seconds if they cannot. Never
-   * rejects.
+   * Asks a few neighbours whether this node's clock is correct and whether they can reach its port. Takes a few seconds
+   * if they cannot. Never rejects.
    */
   checkups(): Promise<readonly Checkup[]>;
   on<K extends keyof MembershipEvents>(type: K, listener: (event: MembershipEvents[K]) => void): () => void;

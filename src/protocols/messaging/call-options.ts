@@ -9,7 +9,10 @@ export interface CastOptions {
   readonly method?: string;
   /** How to choose the agent if the target is criteria. */
   readonly resolve?: ResolveOptions;
-  /** The trace context. Default: the active span if an OpenTelemetry SDK is running, otherwise the context of the enclosing call. */
+  /**
+   * The trace context. Default: the active span if an OpenTelemetry SDK is running, and otherwise the context of the
+   * enclosing call.
+   */
   readonly trace?: TraceContext | undefined;
   /** The agent id that the handler receives as `context.callerAgent`. */
   readonly from?: AgentId;

@@ -16,7 +16,10 @@ export interface AgentKeeper {
    * Returns a managed agent that is down but matches the criteria. Only its id, kind and capabilities can be matched.
    */
   awaited(criteria: Criteria, exclude: readonly AgentId[]): AgentId | undefined;
-  /** Resolves when the agent can be called, or has ended. Rejects with `TIMED_OUT`, `AGENT_FAILED`, or the reason of `signal`. */
+  /**
+   * Resolves when the agent can be called, or has ended. Rejects with `TIMED_OUT`, `AGENT_FAILED`, or the reason of
+   * `signal`.
+   */
   whenBack(agent: AgentId, patience: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
 }
 

@@ -40,7 +40,10 @@ export interface CallContext {
   /** Returns the milliseconds until the caller's deadline, or Infinity for a stream that is not part of a call. */
   remainingMs(): number;
   readonly idempotencyKey: string | undefined;
-  /** The trace context: the span of this call if an OpenTelemetry SDK is running, otherwise the one that the caller sent. */
+  /**
+   * The trace context: the span of this call if an OpenTelemetry SDK is running, and otherwise the context that the
+   * caller sent.
+   */
   readonly trace: TraceContext | undefined;
   /** The items that the caller streams to the handler. Empty for `call` and `cast`. */
   readonly input: AsyncIterable<Value>;

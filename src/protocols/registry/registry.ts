@@ -110,7 +110,7 @@ export interface Registry<Custom = Record<string, Value>> {
    *
    * @example
    * const leader = await mesh.registry.register('billing', handler, { capabilities: ['billing'] }, { consistency: 'strong' });
-   * leader.record.strong?.token; // for what billing writes to
+   * leader.record.strong?.token; // A fencing token for the storage that billing writes to.
    */
   register(
     id: AgentId,
