@@ -255,6 +255,8 @@ class InboundCall extends InboundInvocation {
 
 class InboundCast extends InboundInvocation {
   #acknowledged = false;
+  /** The payload as it arrived. `message` may be the output of a schema, and is cleared before a rejection. */
+  #received = this.message;
 
   /** Confirms that the mailbox accepted the cast, which resolves the sender's promise. */
   acknowledge(): void {
@@ -262,6 +264,11 @@ class InboundCast extends InboundInvocation {
     this.#acknowledged = true;
     if (!this.answered) this.inbound.handedOver(this);
     this.inbound.answer(encodeReply(this.id, undefined, undefined, this.host.limits.maxMessageBytes), this);
+  }
+
+  override runHandler(): unknown {
+    this.#received = undefined; // A cast that has run is never forwarded.
+    return super.runHandler();
   }
 
   protected override sendReply(): void {
@@ -286,9 +293,9 @@ class InboundCast extends InboundInvocation {
 
   /** Forwards the cast to the agent's new node. The sender has its acknowledgement and will not send it again. */
   #sendOn(): boolean {
-    const { agent, message, beganAt, deadlineAt, method, callerAgent, trace } = this;
+    const { agent, beganAt, deadlineAt, method, callerAgent, trace } = this;
     const options = { method, ...(callerAgent && { from: callerAgent }), ...(trace && { trace }) };
-    const outgoing = new Outgoing(this.callerNode, agent, message, beganAt, deadlineAt, options, undefined);
+    const outgoing = new Outgoing(this.callerNode, agent, this.#received, beganAt, deadlineAt, options, undefined);
     outgoing.isForwarded = true;
     const onError = (error: QuorateError): void => this.dispatcher.report(error, agent);
     return this.host.dispatcher.sendOn(outgoing, true, () => undefined, onError);

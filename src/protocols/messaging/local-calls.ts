@@ -67,6 +67,8 @@ class LocalCast extends Invocation {
 
   constructor(dispatcher: Dispatcher, outgoing: Outgoing) {
     super(dispatcher, outgoing.agent, copyPayload(outgoing.message), outgoing.deadlineAt, outgoing);
+    // If the cast has to follow its agent, the sender may have modified its own object by then.
+    outgoing.message = this.message;
     this.#outgoing = outgoing;
     this.#sendOn = dispatcher.sendOn;
     this.nested = outgoing.scope !== undefined;

@@ -11,7 +11,7 @@ import { maxAgentIdBytes, maxKeyBytes, maxMethodBytes, maxTimeoutMs, maxTraceByt
 
 export class Outgoing implements TimedHeader {
   readonly agent: AgentId;
-  readonly message: unknown;
+  message: unknown;
   readonly method: string;
   readonly callerNode: CallerNode;
   /** True if this node only forwards a message that another node wrote. */

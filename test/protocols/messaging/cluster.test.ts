@@ -327,6 +327,30 @@ describe('stale routes', () => {
     expect(await collect(a.messaging.stream('agent', 1, { method: 'items' }))).toEqual(['a']);
   });
 
+  test('a queued cast follows its agent with the message as it was sent', async () => {
+    const { a, b, c } = nodes({ a: {}, b: {}, c: {} });
+    const unregister = b.register('agent', () => undefined);
+    const validate = (text: unknown) => ({ value: `checked ${text}` });
+    b.schemas.set('agent', { input: { '~standard': { version: 1, vendor: 'test', validate } } });
+    await b.messaging.hold('agent');
+    await a.messaging.cast('agent', 'hello');
+    const received = new Promise((resolve) => c.register('agent', resolve));
+    unregister();
+    expect(await received).toBe('hello');
+  });
+
+  test('a queued local cast follows its agent unchanged, although its sender reuses the object', async () => {
+    const { a, b } = nodes({ a: {}, b: {} });
+    const unregister = a.register('agent', () => undefined);
+    await a.messaging.hold('agent');
+    const message = { count: 1 };
+    await a.messaging.cast('agent', message);
+    message.count = 2;
+    const received = new Promise((resolve) => b.register('agent', resolve));
+    unregister();
+    expect(await received).toEqual({ count: 1 });
+  });
+
   test('an agent that came to the caller itself is called there', async () => {
     const { a, b } = nodes({ a: {}, b: {} });
     a.stale.set('agent', b.self);
