@@ -438,7 +438,10 @@ export class Dispatcher implements RunHost {
     if (!this.has(agent)) this.#agentLimits.delete(agent);
     const box = this.#boxes.get(agent);
     if (box === undefined) return;
+    // A handler that still runs keeps the box alive, and the next registration of this id inherits it.
     box.hanging = undefined;
+    box.mailbox.isHeld = false;
+    box.stale = true;
     for (const waiting of box.mailbox.clear()) {
       this.#refuse(waiting, rejected(agent, 'agent-gone'));
       this.#ended();

@@ -267,6 +267,19 @@ describe('the rest', () => {
     for (let round = 0; round < 100; round++) expect(await mostOf(`agent-${round}`)).toBe(2);
   });
 
+  test('an agent that was held while a handler hung takes messages when it is registered again', async () => {
+    const { node, world } = process();
+    const unregister = node.register('agent', () => new Promise(() => undefined));
+    void codeOf(node.messaging.call('agent', 'hangs'));
+    await world.run(1);
+    void node.messaging.hold('agent');
+    unregister();
+    node.register('agent', () => 'back');
+    const answer = codeOf(node.messaging.call('agent', null, { timeoutMs: 100 }));
+    await world.run(200);
+    expect(await answer).toBe('reply');
+  });
+
   test('an agent registered anew does not get the messages of the one before', async () => {
     const { node } = process();
     const unregister = node.register('agent', () => 'old');
