@@ -25,6 +25,10 @@ type KeptOutcome = { readonly reply: Uint8Array } | { readonly error: QuorateErr
 /** Estimated size of a stored outcome, excluding its reply. */
 const entryBytes = 256;
 
+/** Encodes a reply into its own memory. A small buffer is otherwise a slice of a pool, and would retain all of it. */
+const encodeReply = (value: unknown, mostBytes: number): Uint8Array =>
+  new Uint8Array(encoded(value, mostBytes, false, true));
+
 export class KeyedRuns {
   readonly #window: DedupWindow<KeyedRun, KeptOutcome>;
   readonly #dispatcher: RunHost;
@@ -145,7 +149,7 @@ export class KeyedRun extends Invocation {
     if (this.#entry === undefined) return;
     let kept: KeptOutcome;
     try {
-      kept = 'value' in outcome ? { reply: encoded(outcome.value, this.#mostBytes, false, true) } : outcome;
+      kept = 'value' in outcome ? { reply: encodeReply(outcome.value, this.#mostBytes) } : outcome;
     } catch (error) {
       kept = { error: handlerFailed(this.agent, this.method, error) };
     }

@@ -1,7 +1,8 @@
 /** What one process alone decides: limits of agents, keys, deadlines in the queue, failures nobody waits for. */
-import { afterEach, describe, expect, expectTypeOf, test } from 'vitest';
+import { afterEach, describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import type { QuorateError } from '../../../src/errors.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
+import { DedupWindow } from '../../../src/protocols/messaging/dedup.ts';
 import type { MessagingLimits } from '../../../src/protocols/messaging/limits.ts';
 import type { AgentHandler, CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { MemoryCluster, type MemoryNode } from './harness.ts';
@@ -135,6 +136,16 @@ describe('idempotency keys', () => {
     expect(await node.messaging.call('agent', 3, key)).toBe(3);
     expect(await node.messaging.call('agent', 3, key)).toBe(3);
     expect(runs).toBe(3);
+  });
+
+  test('a stored reply retains no more memory than its own bytes', async () => {
+    const { node } = process();
+    const settle = vi.spyOn(DedupWindow.prototype, 'settle');
+    onTestFinished(() => settle.mockRestore());
+    node.register('agent', () => 'small');
+    await node.messaging.call('agent', null, { idempotencyKey: 'key' });
+    const stored = settle.mock.calls.map(([, outcome]) => (outcome as { reply: Uint8Array }).reply.buffer.byteLength);
+    expect(stored).toEqual([6]);
   });
 
   test('who joins a run has its own deadline, and the run lasts for the latest', async () => {
