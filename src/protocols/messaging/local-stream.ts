@@ -103,6 +103,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
     if (!this.#over) {
       this.#end();
       this.#run.giveUp('cancelled');
+      this.#waiting?.resolve({ done: true, value: undefined });
     }
     return { done: true, value: undefined };
   }
@@ -147,6 +148,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
     this.#waiting = undefined;
     if (waiting === undefined) this.#failure = error;
     else waiting.reject(error);
+    if (this.#run.phase === 'waiting') this.#dispatcher.withdraw(this.#run);
     this.#run.abort(error);
     this.#run.answered = true;
   }

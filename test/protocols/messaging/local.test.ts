@@ -291,6 +291,29 @@ describe('the rest', () => {
     expect(await answer).toBe('reply');
   });
 
+  test('leaving a stream ends the wait for its next item', async () => {
+    const { node, world } = process();
+    node.register('agent', () => new Promise(() => undefined));
+    const items = node.messaging.stream('agent', null)[Symbol.asyncIterator]();
+    let result: unknown;
+    void items.next().then((next) => {
+      result = next;
+    });
+    await world.run(1);
+    await items.return?.();
+    await world.run(1);
+    expect(result).toEqual({ done: true, value: undefined });
+  });
+
+  test('a stream that times out in the mailbox frees its place', async () => {
+    const { node, world } = process({ concurrency: 1 });
+    node.register('agent', () => new Promise(() => undefined));
+    void codeOf(node.messaging.call('agent', 'hangs'));
+    void codeOf(node.messaging.stream('agent', null, { timeoutMs: 100 })[Symbol.asyncIterator]().next());
+    await world.run(200);
+    expect(node.messaging.status().mailboxes).toEqual([{ agent: 'agent', running: 1, queued: 0 }]);
+  });
+
   test('an agent registered anew does not get the messages of the one before', async () => {
     const { node } = process();
     const unregister = node.register('agent', () => 'old');
