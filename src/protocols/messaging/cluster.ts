@@ -291,8 +291,7 @@ export class ClusterMessaging extends LocalMessaging {
     const known = this.registry.lookup(agent)?.node;
     const node = known !== undefined && known !== from ? known : (hint as NodeId | undefined);
     if (node === undefined || node === from || node === this.self) return undefined;
-    const member = this.#options.membership.get(node);
-    return member === undefined || gone.has(member.state) ? undefined : node;
+    return this.#isLive(node) ? node : undefined;
   }
 
   #runHere(call: RemoteCall): void {
@@ -332,6 +331,14 @@ export class ClusterMessaging extends LocalMessaging {
       this.#links.get(peer)?.abort(reason);
       for (const stream of [...this.#streams]) if (stream.peer === peer) stream.onPeerGone('unreachable', reason);
     }
-    if (this.#links.get(peer)?.size === 0) this.#links.delete(peer);
+    // Check all links: those of nodes that left earlier may still have had calls in flight at the time.
+    for (const [id, link] of this.#links) {
+      if (link.size === 0 && (id === peer || !this.#isLive(id))) this.#links.delete(id);
+    }
+  }
+
+  #isLive(node: NodeId): boolean {
+    const member = this.#options.membership.get(node);
+    return member !== undefined && !gone.has(member.state);
   }
 }

@@ -126,6 +126,21 @@ describe('the outcomes of a call', () => {
     await next;
   });
 
+  test('links to nodes that left with calls in flight do not accumulate', async () => {
+    const { a, b, c, cluster } = nodes({ a: {}, b: {}, c: {} });
+    for (const node of [b, c]) {
+      const { handler, began, letGo } = held();
+      node.register(node.self, handler);
+      const reply = a.messaging.call(node.self, null);
+      await began;
+      cluster.members.set(node.self, { id: node.self, state: 'left' });
+      a.announce(node.self, 'left');
+      letGo();
+      await reply;
+    }
+    expect((a.messaging.status() as ClusterMessagingStatus).links).toBeLessThan(2);
+  });
+
   test('a suspected node keeps its calls', async () => {
     const { a, b } = nodes({ a: {}, b: {} });
     const { handler, began, letGo } = held();
