@@ -415,7 +415,7 @@ export class Dispatcher implements RunHost {
     const next = box.mailbox.finish();
     if (box.mailbox.running === 0) for (const resolve of box.onRest.splice(0)) resolve();
     if (next !== undefined) this.#schedule(next);
-    else if (box.mailbox.idle && (box.stale || this.#handlers.get(invocation.agent) === undefined)) {
+    else if (box.mailbox.idle && ((box.stale && !box.mailbox.isHeld) || !this.has(invocation.agent))) {
       this.#forget(invocation.agent, box);
     }
   }

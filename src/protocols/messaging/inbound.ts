@@ -278,8 +278,10 @@ class InboundCast extends InboundInvocation {
 
   protected override sendFailure(error: QuorateError): void {
     this.release();
+    const received = this.#received;
+    this.#received = undefined;
     if (this.#acknowledged) {
-      if (error.data['reason'] !== 'cancelled' && !(isGone(error) && this.#sendOn()))
+      if (error.data['reason'] !== 'cancelled' && !(isGone(error) && this.#sendOn(received)))
         this.dispatcher.report(error, this.agent);
       return;
     }
@@ -292,10 +294,10 @@ class InboundCast extends InboundInvocation {
   }
 
   /** Forwards the cast to the agent's new node. The sender has its acknowledgement and will not send it again. */
-  #sendOn(): boolean {
+  #sendOn(message: unknown): boolean {
     const { agent, beganAt, deadlineAt, method, callerAgent, trace } = this;
     const options = { method, ...(callerAgent && { from: callerAgent }), ...(trace && { trace }) };
-    const outgoing = new Outgoing(this.callerNode, agent, this.#received, beganAt, deadlineAt, options, undefined);
+    const outgoing = new Outgoing(this.callerNode, agent, message, beganAt, deadlineAt, options, undefined);
     outgoing.isForwarded = true;
     const onError = (error: QuorateError): void => this.dispatcher.report(error, agent);
     return this.host.dispatcher.sendOn(outgoing, true, () => undefined, onError);
