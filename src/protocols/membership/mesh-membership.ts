@@ -8,30 +8,20 @@
 import type { Clock, Rng, Timer } from '../../clock.ts';
 import type { Feeds } from '../../crdt/feeds.ts';
 import { Emitter } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
-import type { Logger } from '../../log.ts';
+import { type QuorateError, stopped } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
-import { Rings } from '../../p2p/detector/rings.ts';
 import type { Network } from '../../p2p/network.ts';
-import { relayOf } from '../../relayed-address.ts';
-import { untilAborted, within } from '../../waiting.ts';
+import { untilAborted } from '../../waiting.ts';
 import { Accuser } from './accuser.ts';
-import { Bootstrap, type BootstrapStatus } from './bootstrap.ts';
+import type { BootstrapStatus } from './bootstrap.ts';
 import { askForCheckups } from './checkup.ts';
 import { DetectorDriver, type Finding, type ProbeOptions } from './detector-driver.ts';
 import { Dialer } from './dialer.ts';
-import type { SelfEntry } from './entries.ts';
 import { Healer } from './healer.ts';
+import { Joiner, type JoinOptions } from './joiner.ts';
 import { Links } from './links.ts';
-import {
-  type Accusation,
-  type Checkup,
-  holdsAll,
-  type Member,
-  type MemberInfo,
-  type Membership,
-  type MembershipEvents,
-} from './membership.ts';
+import type { Accusation, Checkup, Member, MemberInfo, Membership, MembershipEvents } from './membership.ts';
+import { gossipPeers, relayPeers } from './needed-peers.ts';
 import { type Announcement, OwnMember } from './own-member.ts';
 import { MembershipView, type ViewChange } from './view.ts';
 import { ViewKeeper } from './view-keeper.ts';
@@ -55,34 +45,18 @@ export interface MeshMembershipDependencies {
 
 export interface MeshMembershipOptions
   extends ProbeOptions,
+    JoinOptions,
     Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity' | 'version'> {
-  readonly bootstrap: readonly string[];
-  /** Addresses of members that are running now. They are used only until this node has joined. Default: none. */
-  readonly neighbours?: readonly string[];
-  /** True if this node also works offline. While it has no connection, it then retries more often. Default false. */
-  readonly isOptional?: boolean;
-  /** The other members as they were when this node last ran. Default: none. */
-  readonly former?: ReadonlyMap<NodeId, SelfEntry>;
-  readonly logger: Logger;
   /** Default 1. */
   readonly liars?: number;
   /** Default 30,000 ms. */
   readonly removeAfterMs?: number;
-  /**
-   * Resolves when the first exchange of feeds with a new peer is done. Default: when the peer's `self` entry has
-   * arrived.
-   */
-  readonly synced?: (peer: NodeId) => Promise<void>;
   /** Returns peers whose connections other parts need, so that they are kept open. */
   readonly neededPeers?: () => Iterable<NodeId>;
   /** Resolves when all writes to the feeds have been sent. */
   readonly flush?: () => Promise<void>;
 }
 
-/** How many former members are dialled concurrently at startup. */
-const firstLooks = 8;
-/** How long startup waits for former members, in milliseconds. A machine that is switched off never answers. */
-const formerPatienceMs = 1_000;
 /** The interval at which connections and accusations are maintained. */
 const maintenanceMs = 5_000;
 /** Minimum time between two rechecks of this node's accusations. Each accusation against this node triggers one. */
@@ -97,48 +71,29 @@ export class MeshMembership implements Membership {
   readonly #view: MembershipView;
   readonly #driver: DetectorDriver;
   readonly #dialer: Dialer;
-  readonly #bootstrap: Bootstrap;
+  readonly #joiner: Joiner;
   readonly #healer: Healer;
   readonly #links: Links;
   readonly #watchList: WatchList;
   readonly #own: OwnMember;
   readonly #accuser: Accuser;
   readonly #keeper: ViewKeeper;
-  readonly #joined = Promise.withResolvers<void>();
-  /** Members from the previous run that this run has not reached yet. */
-  readonly #former: Map<NodeId, SelfEntry>;
-  #noFormer: Promise<unknown> = Promise.resolve();
   readonly #unsubscribe: (() => void)[] = [];
   #state: 'new' | 'started' | 'left' | 'stopped' = 'new';
   #maintenance: Timer | undefined;
   #recheckedAt = Number.NEGATIVE_INFINITY;
-  /** True once the first exchange of feeds has completed. */
-  #hasMet = false;
 
   /** Construct it before `network.start`. */
   constructor(dependencies: MeshMembershipDependencies, options: MeshMembershipOptions) {
     const { feeds, network, clock, rng } = dependencies;
     this.#options = options;
-    const {
-      name,
-      zone,
-      roles,
-      capacity,
-      version,
-      logger,
-      liars = 1,
-      removeAfterMs = 30_000,
-      isOptional = false,
-    } = options;
+    const { name, zone, roles, capacity, version, logger, liars = 1, removeAfterMs = 30_000 } = options;
     this.self = network.self;
     this.#network = network;
     this.#clock = clock;
-    this.#former = new Map(options.former);
     this.#events = new Emitter((error, type) =>
       logger.error(`A listener of membership event ${type} failed.`, { error }),
     );
-    // Avoid an unhandled rejection if joining fails while no caller is waiting.
-    this.#joined.promise.catch(() => undefined);
     const startedAt = Math.floor(clock.wallNow());
     const write = (one: () => void): void => this.#write(one);
     this.#own = new OwnMember(
@@ -151,7 +106,7 @@ export class MeshMembership implements Membership {
       network,
       clock,
       (peer) => this.nameOf(peer),
-      (peer) => this.get(peer)?.addresses ?? this.#former.get(peer)?.info.addresses ?? [],
+      (peer) => this.get(peer)?.addresses ?? this.#joiner.former.get(peer)?.info.addresses ?? [],
     );
     this.#driver = new DetectorDriver({
       network,
@@ -187,23 +142,23 @@ export class MeshMembership implements Membership {
       onSettled: () => this.#watchList.refresh(),
     });
     this.#links = new Links(clock.now());
-    const isMember = (peer: NodeId): boolean => {
-      const state = this.get(peer)?.state;
-      return this.#links.size > 0 && (state === 'alive' || state === 'suspect');
-    };
-    const { bootstrap, neighbours = [] } = options;
-    this.#bootstrap = new Bootstrap(
-      bootstrap,
-      neighbours,
-      { network, clock, rng, isMember, isOptional },
+    this.#joiner = new Joiner(
       {
-        joined: (address, peer) => this.#onJoined(address, peer),
-        failed: (address, error, final) => this.#onJoinFailed(address, error, final),
-        nobody: () => this.#joined.resolve(),
+        ...{ network, clock, rng },
+        dialer: this.#dialer,
+        membership: this,
+        hasLinks: () => this.#links.size > 0,
+        onJoined: (address, peer) => this.#events.emit('joined', { address, peer }),
+        onJoinFailed: (address, error, final) => this.#events.emit('joinFailed', { address, error, final }),
+        onFirstSync: () => {
+          this.#view.believe();
+          this.#keeper.settle();
+        },
       },
+      options,
     );
     const lost = (): NodeId[] => this.#lost();
-    this.#healer = new Healer(clock, rng, lost, (peer) => void this.#lookFor(peer));
+    this.#healer = new Healer(clock, rng, lost, (peer) => void this.#joiner.lookFor(peer));
     this.#watchList = new WatchList(this.#view, this.self, clock, (subjects) =>
       this.#driver.step({ type: 'subjects', subjects }),
     );
@@ -253,7 +208,7 @@ export class MeshMembership implements Membership {
     readonly control: DetectorDriver['counters'];
   } {
     const { detector, counters: control } = this.#driver;
-    return { bootstrap: this.#bootstrap.status(), localHealth: detector.health, lagMs: detector.lagMs, control };
+    return { bootstrap: this.#joiner.bootstrap.status(), localHealth: detector.health, lagMs: detector.lagMs, control };
   }
 
   // Lifecycle.
@@ -272,9 +227,8 @@ export class MeshMembership implements Membership {
     this.#keeper.start();
     if (!this.#own.announceAddresses()) this.#own.announce({});
     this.#keeper.settle();
-    this.#bootstrap.start();
-    this.#noFormer = Promise.all([...this.#former.keys()].slice(0, firstLooks).map((peer) => this.#lookFor(peer)));
-    if (this.#former.size > 0) this.#healer.hurry();
+    this.#joiner.start();
+    if (this.#joiner.former.size > 0) this.#healer.hurry();
     this.#driver.step({ type: 'tick', lateMs: 0 });
     this.#armMaintenance();
   }
@@ -287,7 +241,7 @@ export class MeshMembership implements Membership {
     if (this.#state !== 'started' || !this.#own.announceAddresses()) return;
     this.#driver.step({ type: 'recheck' });
     this.#healer.hurry();
-    this.#bootstrap.hurry();
+    this.#joiner.bootstrap.hurry();
   }
 
   /** Updates this node's member information. */
@@ -299,13 +253,13 @@ export class MeshMembership implements Membership {
    * Resolves when this node has connected to a member and received the membership from it. Without addresses to join
    * through, it resolves within a second. Rejects with `IDENTITY_IN_USE`, `STOPPED` or the reason of `signal`.
    */
-  async whenJoined(signal?: AbortSignal): Promise<void> {
-    const { bootstrap, neighbours = [] } = this.#options;
-    const joined =
-      bootstrap.length + neighbours.length > 0
-        ? this.#joined.promise
-        : within(this.#clock, formerPatienceMs, Promise.race([this.#joined.promise, this.#noFormer]));
-    await untilAborted<unknown>(joined, signal);
+  whenJoined(signal?: AbortSignal): Promise<void> {
+    return this.#joiner.whenJoined(signal);
+  }
+
+  /** The number of members from the previous run that are neither reachable nor known to have ended. 0 once joined. */
+  get missing(): number {
+    return [...this.#joiner.former.values()].filter(({ left }) => !left).length;
   }
 
   /**
@@ -323,14 +277,13 @@ export class MeshMembership implements Membership {
     if (this.#state === 'stopped') return;
     this.#state = 'stopped';
     for (const unsubscribe of this.#unsubscribe.splice(0)) unsubscribe();
-    this.#bootstrap.stop();
+    this.#joiner.stop();
     this.#healer.stop();
     this.#dialer.stop();
     this.#watchList.stop();
     this.#driver.stop();
     this.#keeper.stop();
     this.#maintenance?.cancel();
-    this.#joined.reject(stopped());
   }
 
   /**
@@ -361,68 +314,13 @@ export class MeshMembership implements Membership {
     const state = this.get(peer)?.state;
     if (state === 'unreachable' || state === 'removed') this.#healer.hurry();
     this.#keeper.settle();
-    // All bootstrap addresses have failed, but a member has connected to this node.
-    const addresses = this.#bootstrap.status();
-    if (addresses.length > 0 && addresses.every(({ error }) => error !== undefined)) this.#meet(peer);
+    this.#joiner.onConnected(peer);
   }
 
   #onDisconnected(peer: NodeId): void {
     this.#links.disconnected(peer);
     this.#driver.step({ type: 'disconnected', peer });
-    if (this.#links.size === 0) this.#bootstrap.hurry();
-  }
-
-  #onJoined(address: string, peer: NodeId): void {
-    this.#events.emit('joined', { address, peer });
-    if (this.#options.synced !== undefined) this.#meet(peer);
-    else if (this.get(peer) !== undefined) this.#joined.resolve();
-  }
-
-  /** Dials a lost or former member. For a former member that answers, it resolves only once this node has joined. */
-  async #lookFor(peer: NodeId): Promise<void> {
-    const { ok, ...failure } = await this.#dialer.dial(peer);
-    if (!this.#former.has(peer)) return;
-    if (!ok) {
-      if ('refused' in failure && failure.refused) this.#former.delete(peer);
-      return;
-    }
-    this.#meet(peer);
-    await this.#joined.promise.catch(() => undefined);
-  }
-
-  /**
-   * The number of members from the previous run that are neither reachable nor known to have ended. 0 once this node
-   * has joined.
-   */
-  get missing(): number {
-    return [...this.#former.values()].filter(({ left }) => !left).length;
-  }
-
-  /** Completes the join once the first exchange of feeds with that member is done. */
-  #meet(peer: NodeId): void {
-    const { synced, logger } = this.#options;
-    synced?.(peer).then(
-      () => {
-        this.#bootstrap.forgetNeighbours();
-        this.#former.clear(); // The member's information is more recent.
-        if (!this.#hasMet) {
-          this.#hasMet = true;
-          this.#view.believe();
-          this.#keeper.settle();
-        }
-        this.#joined.resolve();
-      },
-      (error: unknown) => {
-        logger.debug(`The first exchange with ${this.nameOf(peer)} failed; the next one may join.`, { error });
-        // The peer may have just ended. A retry drops its address or tries another one.
-        this.#bootstrap.hurry();
-      },
-    );
-  }
-
-  #onJoinFailed(address: string, error: QuorateError, final: boolean): void {
-    if (final) this.#joined.reject(error);
-    this.#events.emit('joinFailed', { address, error, final });
+    if (this.#links.size === 0) this.#joiner.bootstrap.hurry();
   }
 
   // The detector.
@@ -447,7 +345,7 @@ export class MeshMembership implements Membership {
   #onViewChange({ member, previous, renewed }: ViewChange): void {
     const { id, state } = member;
     if (previous === undefined || this.get(id) === undefined) this.#driver.noteMember(id);
-    if (previous === undefined) this.#settleJoin(id);
+    if (previous === undefined) this.#joiner.onNewMember(id);
     this.#dialer.moved(id);
     const isBack = (state === 'alive' || state === 'suspect') && (previous === 'unreachable' || previous === 'removed');
     // Callers wait for the full dial timeout again.
@@ -456,16 +354,11 @@ export class MeshMembership implements Membership {
       this.#links.ringsChanged(this.#clock.now());
       if (state === 'unreachable' || previous === 'unreachable' || previous === 'removed') this.#healer.hurry();
       // The lost member may be one that listens at a bootstrap address.
-      if (state !== 'alive' && state !== 'suspect') this.#bootstrap.hurry();
+      if (state !== 'alive' && state !== 'suspect') this.#joiner.bootstrap.hurry();
     }
     if (renewed && id !== this.self) this.#driver.step({ type: 'refuted', peer: id });
     if (state === 'left' || this.get(id) === undefined) this.#accuser.pardon(id);
     this.#events.emit('change', { member, previous });
-  }
-
-  #settleJoin(id: NodeId): void {
-    if (this.#options.synced !== undefined) return;
-    if (this.#bootstrap.status().some(({ peer }) => peer === id)) this.#joined.resolve();
   }
 
   /**
@@ -509,7 +402,7 @@ export class MeshMembership implements Membership {
   #maintain(): void {
     this.#noticeMove();
     const observers = this.#view.rings.observersOf(this.self);
-    const gossiping = this.#gossiping();
+    const gossiping = gossipPeers(this.#view, this.self);
     // Observers normally dial this node. It dials them too, in case it cannot be reached from outside.
     for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
     this.#accuser.tidy();
@@ -519,38 +412,11 @@ export class MeshMembership implements Membership {
       ...observers,
       ...this.#view.rings.subjectsOf(this.self),
       ...this.#driver.detector.watched(),
-      ...this.#relayed(),
+      ...relayPeers(this.#view, this.self, this.#network.peers()),
       ...gossiping,
       ...(this.#options.neededPeers?.() ?? []),
     ]);
     for (const peer of this.#links.takeSurplus(needed, this.#clock.now())) this.#disconnect(peer);
-  }
-
-  /**
-   * Returns the peers needed for gossip. Only nodes that replicate everything relay gossip. If the mesh also has other
-   * nodes, the full replicas form separate rings, so that they stay connected to each other.
-   */
-  #gossiping(): readonly NodeId[] {
-    const live = this.#view.members().filter(({ state }) => state === 'alive' || state === 'suspect');
-    const whole = live.filter(holdsAll);
-    if (whole.length === live.length || !whole.some(({ id }) => id === this.self)) return [];
-    const rings = new Rings();
-    for (const { id } of whole) rings.add(id);
-    return [...rings.observersOf(this.self), ...rings.subjectsOf(this.self)];
-  }
-
-  /**
-   * Yields this node's relays, and the members for which it is a relay. Relayed nodes are reachable only over these
-   * connections.
-   */
-  *#relayed(): Iterable<NodeId> {
-    for (const address of this.get(this.self)?.addresses ?? []) {
-      const relay = relayOf(address);
-      if (relay !== undefined) yield relay;
-    }
-    for (const peer of this.#network.peers()) {
-      if (this.get(peer)?.addresses.some((address) => relayOf(address) === this.self)) yield peer;
-    }
   }
 
   #disconnect(peer: NodeId): void {
@@ -566,10 +432,6 @@ export class MeshMembership implements Membership {
       .members()
       .filter(({ id, state }) => (state === 'unreachable' || state === 'removed') && !this.#links.has(id))
       .map(({ id }) => id);
-    return [...lost, ...this.#former.keys()];
+    return [...lost, ...this.#joiner.former.keys()];
   }
-}
-
-function stopped(): QuorateError {
-  return new QuorateError('STOPPED', 'This mesh has stopped.');
 }

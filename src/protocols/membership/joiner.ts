@@ -1,0 +1,164 @@
+/**
+ * Joins a mesh by whichever way works first: a bootstrap address, a member from this node's previous run, or a member
+ * that connects to this node. The join is complete when the first exchange of feeds with that member is done.
+ */
+import type { Clock, Rng } from '../../clock.ts';
+import { type QuorateError, stopped } from '../../errors.ts';
+import type { Logger } from '../../log.ts';
+import type { NodeId } from '../../node-id.ts';
+import type { Network } from '../../p2p/network.ts';
+import { untilAborted, within } from '../../waiting.ts';
+import { Bootstrap } from './bootstrap.ts';
+import type { Dialer } from './dialer.ts';
+import type { SelfEntry } from './entries.ts';
+import type { Membership } from './membership.ts';
+
+export interface JoinOptions {
+  readonly bootstrap: readonly string[];
+  /** Addresses of members that are running now. They are used only until this node has joined. Default: none. */
+  readonly neighbours?: readonly string[];
+  /** True if this node also works offline. While it has no connection, it then retries more often. Default false. */
+  readonly isOptional?: boolean;
+  /** The other members as they were when this node last ran. Default: none. */
+  readonly former?: ReadonlyMap<NodeId, SelfEntry>;
+  /**
+   * Resolves when the first exchange of feeds with a new peer is done. Default: when the peer's `self` entry has
+   * arrived.
+   */
+  readonly synced?: (peer: NodeId) => Promise<void>;
+  readonly logger: Logger;
+}
+
+export interface JoinerHost {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly dialer: Dialer;
+  readonly membership: Pick<Membership, 'get' | 'nameOf'>;
+  /** Reports whether this node has any connection. */
+  readonly hasLinks: () => boolean;
+  readonly onJoined: (address: string, peer: NodeId) => void;
+  readonly onJoinFailed: (address: string, error: QuorateError, final: boolean) => void;
+  /** Called once, after the first exchange of feeds. */
+  readonly onFirstSync: () => void;
+}
+
+/** How many former members are dialled concurrently at startup. */
+const firstDials = 8;
+/** How long startup waits for former members, in milliseconds. A machine that is switched off never answers. */
+const formerPatienceMs = 1_000;
+
+export class Joiner {
+  readonly bootstrap: Bootstrap;
+  readonly #host: JoinerHost;
+  readonly #options: JoinOptions;
+  readonly #joined = Promise.withResolvers<void>();
+  readonly #former: Map<NodeId, SelfEntry>;
+  /** Resolves when the first dials of former members have ended. */
+  #formerDialled: Promise<unknown> = Promise.resolve();
+  #hasSynced = false;
+
+  constructor(host: JoinerHost, options: JoinOptions) {
+    const { network, clock, rng, membership } = host;
+    const { bootstrap, neighbours = [], isOptional = false } = options;
+    this.#host = host;
+    this.#options = options;
+    this.#former = new Map(options.former);
+    // Avoid an unhandled rejection if joining fails while no caller is waiting.
+    this.#joined.promise.catch(() => undefined);
+    const isMember = (peer: NodeId): boolean => {
+      const state = membership.get(peer)?.state;
+      return host.hasLinks() && (state === 'alive' || state === 'suspect');
+    };
+    this.bootstrap = new Bootstrap(
+      bootstrap,
+      neighbours,
+      { network, clock, rng, isMember, isOptional },
+      {
+        joined: (address, peer) => this.#onJoined(address, peer),
+        failed: (address, error, final) => {
+          if (final) this.#joined.reject(error);
+          host.onJoinFailed(address, error, final);
+        },
+        nobody: () => this.#joined.resolve(),
+      },
+    );
+  }
+
+  /** The members from the previous run that are not known to have ended. Empty once this node has joined. */
+  get former(): ReadonlyMap<NodeId, SelfEntry> {
+    return this.#former;
+  }
+
+  start(): void {
+    this.bootstrap.start();
+    this.#formerDialled = Promise.all([...this.#former.keys()].slice(0, firstDials).map((peer) => this.lookFor(peer)));
+  }
+
+  stop(): void {
+    this.bootstrap.stop();
+    this.#joined.reject(stopped());
+  }
+
+  /** See `MeshMembership.whenJoined`. */
+  async whenJoined(signal?: AbortSignal): Promise<void> {
+    const { bootstrap, neighbours = [] } = this.#options;
+    const joined =
+      bootstrap.length + neighbours.length > 0
+        ? this.#joined.promise
+        : within(this.#host.clock, formerPatienceMs, Promise.race([this.#joined.promise, this.#formerDialled]));
+    await untilAborted<unknown>(joined, signal);
+  }
+
+  /** Dials a lost or former member. For a former member that answers, it resolves only once this node has joined. */
+  async lookFor(peer: NodeId): Promise<void> {
+    const outcome = await this.#host.dialer.dial(peer);
+    if (!this.#former.has(peer)) return;
+    if (!outcome.ok) {
+      if (outcome.refused) this.#former.delete(peer);
+      return;
+    }
+    this.#joinThrough(peer);
+    await this.#joined.promise.catch(() => undefined);
+  }
+
+  /** Joins through a member that has connected to this node, if all bootstrap addresses have failed. */
+  onConnected(peer: NodeId): void {
+    const addresses = this.bootstrap.status();
+    if (addresses.length > 0 && addresses.every(({ error }) => error !== undefined)) this.#joinThrough(peer);
+  }
+
+  /** Completes the join if there is no `synced` option and the new member is a bootstrap peer. */
+  onNewMember(id: NodeId): void {
+    if (this.#options.synced !== undefined) return;
+    if (this.bootstrap.status().some(({ peer }) => peer === id)) this.#joined.resolve();
+  }
+
+  #onJoined(address: string, peer: NodeId): void {
+    this.#host.onJoined(address, peer);
+    if (this.#options.synced !== undefined) this.#joinThrough(peer);
+    else if (this.#host.membership.get(peer) !== undefined) this.#joined.resolve();
+  }
+
+  /** Completes the join once the first exchange of feeds with that member is done. */
+  #joinThrough(peer: NodeId): void {
+    const { synced, logger } = this.#options;
+    synced?.(peer).then(
+      () => {
+        this.bootstrap.forgetNeighbours();
+        this.#former.clear(); // The member's information is more recent.
+        if (!this.#hasSynced) {
+          this.#hasSynced = true;
+          this.#host.onFirstSync();
+        }
+        this.#joined.resolve();
+      },
+      (error: unknown) => {
+        const name = this.#host.membership.nameOf(peer);
+        logger.debug(`The first exchange of feeds with ${name} failed. This node keeps trying to join.`, { error });
+        // The peer may have just ended. A retry drops its address or tries another one.
+        this.bootstrap.hurry();
+      },
+    );
+  }
+}
