@@ -3,7 +3,8 @@
  */
 
 import type { Clock } from '../../clock.ts';
-import { isQuorateError, messageOf, QuorateError } from '../../errors.ts';
+import { isQuorateError, messageOf, QuorateError, stopped } from '../../errors.ts';
+import { keepNewest } from '../../newest.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { Network } from '../../p2p/network.ts';
 import { relayOf, throughRelay } from '../../relayed-address.ts';
@@ -111,7 +112,7 @@ export class Dialer {
   }
 
   stop(): void {
-    this.#stop.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
+    this.#stop.abort(stopped());
   }
 
   #dial(peer: NodeId): Dial {
@@ -199,10 +200,7 @@ export class Dialer {
   }
 
   #remember(peer: NodeId, error: QuorateError): void {
-    this.#lost.delete(peer);
-    this.#lost.set(peer, error);
-    const [oldest] = this.#lost.keys();
-    if (this.#lost.size > maxLost && oldest !== undefined) this.#lost.delete(oldest);
+    keepNewest(this.#lost, peer, error, maxLost);
   }
 }
 

@@ -18,7 +18,7 @@ import type { AgentMetadata } from '../../crdt/registry-record.ts';
 import { type AgentRecord, makeRecord, type StrongClaim } from '../../crdt/registry-record.ts';
 import { RegistryView, type ViewChange } from '../../crdt/registry-view.ts';
 import { ignorePromise } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
+import { QuorateError, stopped } from '../../errors.ts';
 import type { HybridClock } from '../../hlc.ts';
 import { type OptionNames, refuseUnknown } from '../../known-names.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -395,10 +395,6 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   #assertRunning(): void {
     if (this.#stopped) throw stopped();
   }
-}
-
-function stopped(): QuorateError {
-  return new QuorateError('STOPPED', 'The mesh of this registry has stopped. Create another mesh to continue.');
 }
 
 function notRegistered(id: AgentId): QuorateError {

@@ -3,6 +3,7 @@ import type { Test } from '../../crdt/registry-criteria.ts';
 import { type BuiltInStrategy, builtInStrategies, type ResolveContext } from '../../crdt/registry-queries.ts';
 import type { AgentRecord } from '../../crdt/registry-record.ts';
 import { QuorateError } from '../../errors.ts';
+import { keepNewest } from '../../newest.ts';
 import type { AgentId } from '../../value.ts';
 
 type Candidates = readonly AgentRecord[];
@@ -97,9 +98,7 @@ export class Strategies {
     // Continue after the id chosen last, even if that agent is gone.
     const next = candidates.find(({ id }) => last === undefined || id > last) ?? candidates[0];
     if (next === undefined) return undefined;
-    this.#turns.delete(key);
-    this.#turns.set(key, next.id);
-    if (this.#turns.size > maxRotations) this.#turns.delete(this.#turns.keys().next().value as string);
+    keepNewest(this.#turns, key, next.id, maxRotations);
     return next;
   }
 }
