@@ -1,7 +1,7 @@
 /** Makes values immutable before they are handed to the application. Byte arrays and dates cannot be protected. */
 
 const refuse = (): never => {
-  throw new TypeError('This Map cannot be changed; make a new one of it.');
+  throw new TypeError('This Map is read-only. Copy it with new Map(map) to change it.');
 };
 const closed = { set: { value: refuse }, delete: { value: refuse }, clear: { value: refuse } };
 

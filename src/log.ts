@@ -55,7 +55,7 @@ type Level = keyof Logger;
 export class Log {
   readonly #options: LogOptions;
   /** For each recent message: how often it was repeated, and the timer that logs this count. */
-  readonly #known = new Map<string, { count: number; say(): void; readonly timer: Timer }>();
+  readonly #known = new Map<string, { count: number; report(): void; readonly timer: Timer }>();
 
   constructor(options: LogOptions) {
     this.#options = options;
@@ -68,7 +68,7 @@ export class Log {
     const at =
       (level: Level): Logger[Level] =>
       (message, data) => {
-        if (logLevels.indexOf(level) >= least) this.#say(part, level, message, data);
+        if (logLevels.indexOf(level) >= least) this.#write(part, level, message, data);
       };
     return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
   }
@@ -82,14 +82,14 @@ export class Log {
 
   /** Logs the pending repeat counts and cancels their timers. */
   stop(): void {
-    for (const { count, say, timer } of this.#known.values()) {
+    for (const { count, report, timer } of this.#known.values()) {
       timer.cancel();
-      if (count > 0) say();
+      if (count > 0) report();
     }
     this.#known.clear();
   }
 
-  #say(part: string, level: Level, message: string, data: Readonly<Record<string, unknown>> = {}): void {
+  #write(part: string, level: Level, message: string, data: Readonly<Record<string, unknown>> = {}): void {
     const readable = { part, ...(this.#named(data, 3) as object) };
     const key = `${level} ${message} ${Object.values(data).filter((value) => typeof value === 'string')}`;
     const known = this.#known.get(key);
@@ -99,29 +99,29 @@ export class Log {
     }
     this.#options.logger[level](message, readable);
     const [oldest] = this.#known;
-    if (this.#known.size >= maxKnown && oldest !== undefined) this.#tell(oldest[0]);
+    if (this.#known.size >= maxKnown && oldest !== undefined) this.#flush(oldest[0]);
     this.#count(key, (count) => this.#options.logger[level](message, { ...readable, repeated: count }));
   }
 
-  #count(key: string, say: (count: number) => void): void {
+  #count(key: string, report: (count: number) => void): void {
     const counted = {
       count: 0,
-      say: () => say(counted.count),
+      report: () => report(counted.count),
       timer: this.#options.clock.after(quietMs, () => {
         // If the message was repeated, keep counting for another period.
-        if (this.#tell(key)) this.#count(key, say);
+        if (this.#flush(key)) this.#count(key, report);
       }),
     };
     this.#known.set(key, counted);
   }
 
   /** Logs the repeat count of a message and stops tracking it. Returns false if it was not repeated. */
-  #tell(key: string): boolean {
+  #flush(key: string): boolean {
     const known = this.#known.get(key);
     this.#known.delete(key);
     known?.timer.cancel();
     if (known === undefined || known.count === 0) return false;
-    known.say();
+    known.report();
     return true;
   }
 

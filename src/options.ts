@@ -337,7 +337,7 @@ const listenAddresses = v.pipe(
   addresses(16),
   v.check(
     (given) => !given.some((address) => /\/(wss|tls)(\/|$)/.test(address)),
-    'must not have TLS of its own: listen on /ws, and let a proxy add it',
+    'must not use TLS: listen on /ws, and terminate TLS in a proxy',
   ),
 );
 const hasMethods = (...names: string[]) =>
@@ -389,7 +389,7 @@ const coordination = v.object({
   machines: v.optional(
     v.array(
       hasMethods('start', 'checkCommand', 'checkQuery') as v.GenericSchema<unknown, DefinedStateMachine>,
-      'must be a list of what defineStateMachine gives',
+      'must be a list of state machines from defineStateMachine',
     ),
     [],
   ),
@@ -492,7 +492,7 @@ export function resolveOptions<Custom>(options: MeshOptions<Custom>): ResolvedOp
   }
   if (options?.replicate === 'zone' && options.mode !== 'hybrid') {
     fields['replicate'] ??=
-      "can be 'zone' with mode: 'hybrid' only; others decide for the whole mesh, and must know it";
+      "can be 'zone' only with mode: 'hybrid'; other nodes decide for the whole mesh, so they must replicate all of it";
   }
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
   const {

@@ -70,7 +70,7 @@ export async function tryFallbacks<Result>(
   const tried = errors.map(({ agent }) => agent).join(', ');
   throw new QuorateError(
     refusal.code,
-    `${refusal.message} Nor could its fallbacks take the message (${tried}).`,
+    `${refusal.message} Its fallbacks could not take the message either (${tried}).`,
     { ...refusal.data, fallbackErrors: errors },
     { cause: refusal },
   );

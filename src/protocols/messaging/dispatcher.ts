@@ -353,7 +353,7 @@ export class Dispatcher implements RunHost {
     this.counters.invocations += 1;
     try {
       const { begin } = this.#options;
-      const result = begin === undefined ? invocation.runHandler() : runTold(invocation, begin(invocation));
+      const result = begin === undefined ? invocation.runHandler() : runTraced(invocation, begin(invocation));
       if (!isThenable(result)) {
         this.#succeeded(box, invocation, result);
         return;
@@ -456,7 +456,7 @@ export class Dispatcher implements RunHost {
 }
 
 /** Runs the handler inside its telemetry span. */
-function runTold(invocation: Invocation, activity: Activity): unknown {
+function runTraced(invocation: Invocation, activity: Activity): unknown {
   invocation.activity = activity;
   invocation.trace = activity.trace ?? invocation.trace;
   return activity.within(() => invocation.runHandler());

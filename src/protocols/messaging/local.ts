@@ -24,11 +24,11 @@ import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
 import { isUndelivered, notDelivered, rejected } from './outcome.ts';
-import { checkAgentId, checkOptions, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
+import { checkAgentId, checkMessageOptions, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef } from './ref.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
-import { sending, serving, toldStream, withTrace } from './told-calls.ts';
+import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
 
 /** The location of an agent. Every agent record satisfies this interface. */
 export interface Located {
@@ -128,7 +128,7 @@ export class LocalMessaging implements Messaging {
       scoped: (invocation) => this.#scoped(invocation),
       sendOn: (...message) => this.#sendOn(...message),
       receipts: options.receipts,
-      begin: telemetry && ((invocation) => telemetry.begin(serving(invocation, this.#kindOf))),
+      begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),
       onError: (error, agent) => options.onError(error, `agent ${agent}`),
     });
   }
@@ -271,7 +271,7 @@ export class LocalMessaging implements Messaging {
     options: CallOptions | undefined,
   ): Promise<Reply> {
     if (this.#telemetry === undefined) return this.#callNow(scope, target, message, options);
-    const work = () => sending(target, options, scope, this.#kindOf);
+    const work = () => clientSpan(target, options, scope, this.#kindOf);
     return during(this.#telemetry, work, (trace) => this.#callNow(scope, target, message, withTrace(options, trace)));
   }
 
@@ -284,7 +284,7 @@ export class LocalMessaging implements Messaging {
   ): Promise<Reply> {
     if (options !== undefined) {
       try {
-        checkOptions('call', options);
+        checkMessageOptions('call', options);
       } catch (error) {
         return Promise.reject(error);
       }
@@ -311,7 +311,7 @@ export class LocalMessaging implements Messaging {
       options: CastOptions | undefined,
     ): Promise<void> => {
       if (this.#telemetry === undefined) return this.#castNow(scope, target, message, options);
-      const work = () => sending(target, options, scope, this.#kindOf);
+      const work = () => clientSpan(target, options, scope, this.#kindOf);
       return during(this.#telemetry, work, (trace) => this.#castNow(scope, target, message, withTrace(options, trace)));
     },
   );
@@ -323,7 +323,7 @@ export class LocalMessaging implements Messaging {
     options: CastOptions | undefined,
     soughtAt?: number,
   ): Promise<void> {
-    if (options !== undefined) checkOptions('cast', options);
+    if (options !== undefined) checkMessageOptions('cast', options);
     if (this.seek !== undefined && soughtAt === undefined) {
       return this.#sought(target, message, options, (sent, at) => this.#castNow(scope, target, sent, options, at));
     }
@@ -348,12 +348,12 @@ export class LocalMessaging implements Messaging {
     message: unknown,
     options: StreamOptions | undefined,
   ): AsyncIterable<Item> {
-    if (options !== undefined) checkOptions('stream', options);
+    if (options !== undefined) checkMessageOptions('stream', options);
     const telemetry = this.#telemetry;
     const open = (sent: unknown) => {
       if (telemetry === undefined) return this.#openStream<Item>(scope, target, sent, options ?? {});
-      const work = sending(target, options, scope, this.#kindOf);
-      return toldStream(telemetry, work, (trace) =>
+      const work = clientSpan(target, options, scope, this.#kindOf);
+      return tracedStream(telemetry, work, (trace) =>
         this.#openStream<Item>(scope, target, sent, withTrace(options, trace) ?? {}),
       );
     };

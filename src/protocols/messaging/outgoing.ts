@@ -109,7 +109,7 @@ const optionNames = {
 /**
  * Throws `INVALID_ARGUMENT`, listing every invalid option. Written by hand, because a schema is too slow for each call.
  */
-export function checkOptions(sort: keyof typeof optionNames, options: CallOptions & CallAllOptions): void {
+export function checkMessageOptions(sort: keyof typeof optionNames, options: CallOptions & CallAllOptions): void {
   refuseUnknown(sort, options, optionNames[sort]);
   const wrong: Problems = {};
   const { timeoutMs } = options;

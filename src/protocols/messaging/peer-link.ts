@@ -145,7 +145,7 @@ export class PeerLink {
         this.#closeIfIdle();
         return;
       default:
-        this.#options.onMalformed(this.peer, channel, `frame ${frame.type} is no answer`);
+        this.#options.onMalformed(this.peer, channel, `frame ${frame.type} is not an answer`);
     }
   }
 

@@ -7,7 +7,7 @@ import type { AgentId } from '../../value.ts';
 import { firstOf } from '../../waiting.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions } from './call-options.ts';
 import type { Answer, Answers, CastResult, Messaging, Unanswered } from './messaging.ts';
-import { checkOptions } from './outgoing.ts';
+import { checkMessageOptions } from './outgoing.ts';
 
 const defaultConcurrency = 100;
 
@@ -50,7 +50,7 @@ export function callAll<Reply>(
   message: unknown,
   options: CallAllOptions = {},
 ): Answers<Reply> {
-  checkOptions('callAll', options);
+  checkMessageOptions('callAll', options);
   return toAll<Reply>((...call) => messaging.call<Reply>(...call), registry, target, message, options);
 }
 
@@ -61,7 +61,7 @@ export async function castAll(
   message: unknown,
   options: CastAllOptions = {},
 ): Promise<CastResult> {
-  checkOptions('castAll', options);
+  checkMessageOptions('castAll', options);
   const sent: AgentId[] = [];
   const failed: Unanswered[] = [];
   for await (const answer of toAll((...cast) => messaging.cast(...cast), registry, target, message, options)) {

@@ -62,10 +62,10 @@ export function answerFinds(parts: AnsweringParts): void {
         try {
           const allowance = allowances.of(channel.peer);
           const asked = allowance.allows() ? parse(question, frame) : undefined;
-          if (asked === undefined) throw new Error('Not a question, or one too many.');
+          if (asked === undefined) throw new Error('The query is invalid, or the peer has sent too many.');
           if ('ids' in asked) channel.send(encodeValue(ownersOf(registry, asked.ids, channel.peer)));
           else {
-            if (frame.length > maxCriteriaBytes) throw new Error('Criteria that are too long.');
+            if (frame.length > maxCriteriaBytes) throw new Error('The criteria are too long.');
             const began = clock.now();
             channel.send(encodeValue(nodesWith(parts, asked.criteria, channel.peer)));
             allowance.take(Math.max(0, clock.now() - began - 1));
@@ -144,7 +144,7 @@ export class Finds {
     const { registry } = this.#parts;
     if (typeof target !== 'string') {
       const known = registry.resolve(target, { strategy: 'random' });
-      return known === undefined ? this.#ask({ criteria: target }, 'such agents') : undefined;
+      return known === undefined ? this.#ask({ criteria: target }, 'matching agents') : undefined;
     }
     if (registry.lookup(target) !== undefined) return undefined;
     const running = this.#running.get(target);
@@ -191,7 +191,7 @@ export class Finds {
     if ('criteria' in asked && frame.length > maxCriteriaBytes) {
       throw new QuorateError(
         'PAYLOAD_TOO_LARGE',
-        `This node knows only the agents of its zone (replicate: 'zone'), and asks others for more. Criteria for that can have about ${maxCriteriaBytes} bytes; these have ${frame.length}. Use fewer or shorter ones.`,
+        `This node knows only the agents of its zone (replicate: 'zone'), so it must send these criteria to other nodes. They take ${frame.length} bytes, and the limit is ${maxCriteriaBytes}. Use fewer or shorter criteria.`,
         { bytes: frame.length, limit: maxCriteriaBytes },
       );
     }
@@ -209,7 +209,7 @@ export class Finds {
     if (!answers.some(({ status }) => status === 'fulfilled')) {
       throw new QuorateError(
         'NOT_DELIVERED',
-        `This node knows only the agents of its zone (replicate: 'zone'), and reaches no member that could tell it of ${what}. Nothing was sent, so trying again is safe.`,
+        `This node knows only the agents of its zone (replicate: 'zone'), and cannot reach any member to look up ${what}. Nothing was sent, so trying again is safe.`,
         { reason: 'unreachable' },
       );
     }

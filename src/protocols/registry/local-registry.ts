@@ -400,7 +400,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
 function notRegistered(id: AgentId): QuorateError {
   return new QuorateError(
     'NOT_REGISTERED',
-    `This registration of '${id}' has ended: it was unregistered, or lost to an earlier claim.`,
+    `This registration of '${id}' has ended: it was unregistered, or its id was lost. Register the agent again.`,
     { id },
   );
 }

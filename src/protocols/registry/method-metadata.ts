@@ -53,7 +53,7 @@ export function splitMetadata(
   const { methods, ...own } = parsed.output;
   const schemas: { -readonly [Field in keyof InputSchemas]: InputSchemas[Field] } = {};
   if (own.input !== undefined || own.inputSchema !== undefined) {
-    if (typeof handler === 'object') problems.set('input', 'is of a handler that is one function; use `methods`');
+    if (typeof handler === 'object') problems.set('input', 'applies only to a handler that is a function; use `methods`');
     record['inputSchema'] = jsonSchemaOf(own, 'input', problems);
     if (own.input !== undefined) schemas.input = own.input;
   }
@@ -81,7 +81,7 @@ function jsonSchemaOf(given: v.InferOutput<typeof method>, path: string, problem
     const { $schema: _, ...schema } = jsonSchema?.input({ target: 'draft-2020-12', libraryOptions }) ?? {};
     return schema;
   } catch (error) {
-    problems.set(path, `has no JSON Schema (${messageOf(error)}); write one as \`inputSchema\` beside it`);
+    problems.set(path, `has no JSON Schema (${messageOf(error)}); provide one as \`inputSchema\``);
     return undefined;
   }
 }

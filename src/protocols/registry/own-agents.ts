@@ -121,7 +121,7 @@ export class OwnAgents<Custom> implements LocalHandlers {
     if (registration !== undefined) return registration;
     throw new QuorateError(
       'NOT_REGISTERED',
-      `Agent '${id}' is not registered by this node, or no longer; only the node that registered it can change it.`,
+      `Agent '${id}' is not registered on this node. Only the node that registered an agent can change it.`,
       { id },
     );
   }

@@ -119,7 +119,7 @@ export class Writes<Custom> {
     if (holder !== undefined && (holder.node === self || !(isGranted || isEarlier))) {
       throw new QuorateError(
         'ALREADY_REGISTERED',
-        `Agent '${id}' is registered already, on ${holder.node === self ? 'this node' : `node ${this.#options.nameOf(holder.node)}`}. Choose another id, or unregister that one first.`,
+        `Agent '${id}' is already registered on ${holder.node === self ? 'this node' : `node ${this.#options.nameOf(holder.node)}`}. Choose another id, or unregister that one first.`,
         { id, node: holder.node },
       );
     }

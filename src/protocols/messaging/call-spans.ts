@@ -21,7 +21,7 @@ function workOf(side: 'client' | 'server', method: string): Pick<Work, 'name' | 
   };
 }
 
-export function sending(
+export function clientSpan(
   target: AgentId | Criteria,
   options: CastOptions | undefined,
   scope: Invocation | undefined,
@@ -39,7 +39,7 @@ export function sending(
   };
 }
 
-export function serving({ agent, method, handler, trace, callerAgent }: Invocation, kindOf: KindOf): Work {
+export function serverSpan({ agent, method, handler, trace, callerAgent }: Invocation, kindOf: KindOf): Work {
   const kind = kindOf(agent);
   // A function handler accepts any method name, so callers could otherwise create unlimited metric labels.
   const isKnown = method === '' || typeof handler !== 'function';
@@ -57,13 +57,13 @@ export const withTrace = <Options extends CastOptions>(
 ): Options | undefined => (trace === undefined ? options : ({ ...options, trace } as Options));
 
 /** Records a span that lasts from the opening of a stream to its end. */
-export function toldStream<Item>(
+export function tracedStream<Item>(
   telemetry: Telemetry,
   work: Work,
   open: (trace: TraceContext | undefined) => AsyncIterator<Item>,
 ): AsyncIterator<Item> {
   const activity: Activity = telemetry.begin(work);
-  const told = async <Result>(step: () => Promise<Result>, isEnd: (result: Result) => boolean): Promise<Result> => {
+  const traced = async <Result>(step: () => Promise<Result>, isEnd: (result: Result) => boolean): Promise<Result> => {
     try {
       const result = await activity.within(step);
       if (isEnd(result)) activity.end();
@@ -82,12 +82,12 @@ export function toldStream<Item>(
   }
   return {
     next: () =>
-      told(
+      traced(
         () => items.next(),
         ({ done }) => done === true,
       ),
     return: () =>
-      told(
+      traced(
         async () => (await items.return?.()) ?? { done: true, value: undefined },
         () => true,
       ),
