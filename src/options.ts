@@ -399,6 +399,9 @@ const isTelemetry = (input: unknown): boolean =>
   input === false ||
   ['trace', 'metrics', 'context'].every((name) => typeof (input as OpenTelemetryApi)?.[name as 'trace'] === 'object');
 
+/** Other nodes reject a member entry with more capacities. */
+const maxCapacities = 32;
+
 const level = v.picklist(logLevels);
 
 const groups = { calls, membership, registry, coordination };
@@ -418,7 +421,7 @@ const schema = v.object({
   capacity: v.optional(
     v.pipe(
       v.record(label, v.pipe(v.number('must be a number'), v.finite('must be finite'))),
-      v.maxEntries(32, 'must have at most 32 entries'),
+      v.maxEntries(maxCapacities, `must have at most ${maxCapacities} entries`),
     ),
     {},
   ),
@@ -493,6 +496,9 @@ export function resolveOptions<Custom>(options: MeshOptions<Custom>): ResolvedOp
   if (options?.replicate === 'zone' && options.mode !== 'hybrid') {
     fields['replicate'] ??=
       "can be 'zone' only with mode: 'hybrid'; other nodes decide for the whole mesh, so they must replicate all of it";
+  }
+  if (options?.measureCapacity && Object.keys({ ...options.capacity, cpu: 0, memoryMB: 0 }).length > maxCapacities) {
+    fields['capacity'] ??= `must have at most ${maxCapacities} entries, including the measured cpu and memoryMB`;
   }
   if (Object.keys(fields).length > 0) throw wrongOptions(fields);
   const {

@@ -88,6 +88,13 @@ describe('options', () => {
     expect(problems({ mode: 'cluster', allow: [createIdentity().id] })).toEqual({});
   });
 
+  it('leaves room for the measured capacities, because other nodes would reject a longer entry', () => {
+    const capacity = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, n) => [`gpu${n}`, 1]));
+    expect(Object.keys(problems({ capacity: capacity(31), measureCapacity: true }))).toEqual(['capacity']);
+    expect(problems({ capacity: { ...capacity(30), cpu: 1 }, measureCapacity: true })).toEqual({});
+    expect(problems({ capacity: capacity(32) })).toEqual({});
+  });
+
   it('a logger that throws stops nothing, and is told of', () => {
     const written: string[] = [];
     const write = vi.spyOn(process.stderr, 'write').mockImplementation((text) => written.push(String(text)) > 0);
