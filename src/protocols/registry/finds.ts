@@ -129,10 +129,13 @@ export class Finds {
   /** Lookups in flight, so that concurrent calls to the same agent share one query. */
   readonly #running = new Map<AgentId, Promise<void>>();
   #timer: Timer | undefined;
+  /** When the periodic check of this node's ids is due. Registrations cannot postpone it any further. */
+  #checkBy: number;
   #hasStopped = false;
 
   constructor(parts: FindsParts) {
     this.#parts = parts;
+    this.#checkBy = parts.clock.now() + ownEveryMs;
     this.#arm(ownEveryMs);
   }
 
@@ -159,7 +162,7 @@ export class Finds {
    * id.
    */
   onRegistered(): void {
-    this.#arm(ownSoonMs);
+    this.#arm(Math.max(0, Math.min(ownSoonMs, this.#checkBy - this.#parts.clock.now())));
   }
 
   stop(): void {
@@ -171,6 +174,7 @@ export class Finds {
     if (this.#hasStopped) return;
     this.#timer?.cancel();
     this.#timer = this.#parts.clock.after(ms, () => {
+      this.#checkBy = this.#parts.clock.now() + ownEveryMs;
       this.#arm(ownEveryMs);
       return this.#checkOwn();
     });

@@ -1,5 +1,5 @@
 /** What a question for agents may cost the node that answers it, and what a false answer does. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { seededRng } from '../../../src/clock.ts';
 import { decodeValue, encodeValue } from '../../../src/codec.ts';
 import { compileCriteria } from '../../../src/crdt/registry-criteria.ts';
@@ -115,4 +115,16 @@ it('a source that lies or is silent does not keep the asker from what another on
   await sought;
   expect(held).toEqual([[owner, honest, false]]);
   finds.stop();
+});
+
+it('a node that keeps registering agents still checks whether others claim its ids', () => {
+  const clock = new ManualClock();
+  const query = vi.fn(() => []);
+  const finds = new Finds({ clock, registry: { query } } as unknown as FindsParts);
+  for (let ms = 0; ms <= 60_000; ms += 500) {
+    finds.onRegistered();
+    clock.advance(500);
+  }
+  finds.stop();
+  expect(query).toHaveBeenCalledTimes(1);
 });
