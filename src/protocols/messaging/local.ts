@@ -16,6 +16,7 @@ import { Attempts } from './attempts.ts';
 import { RetryBudget } from './budget.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallPolicy } from './call-policy.ts';
+import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
 import { KeptAgents } from './kept-agents.ts';
@@ -28,7 +29,6 @@ import { checkAgentId, checkMessageOptions, isCancelled, Outgoing, type SendOn }
 import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef } from './ref.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
-import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
 
 /** The location of an agent. Every agent record satisfies this interface. */
 export interface Located {

@@ -53,7 +53,8 @@ export function splitMetadata(
   const { methods, ...own } = parsed.output;
   const schemas: { -readonly [Field in keyof InputSchemas]: InputSchemas[Field] } = {};
   if (own.input !== undefined || own.inputSchema !== undefined) {
-    if (typeof handler === 'object') problems.set('input', 'applies only to a handler that is a function; use `methods`');
+    if (typeof handler === 'object')
+      problems.set('input', 'applies only to a handler that is a function; use `methods`');
     record['inputSchema'] = jsonSchemaOf(own, 'input', problems);
     if (own.input !== undefined) schemas.input = own.input;
   }
