@@ -15,7 +15,7 @@ import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts'
 import type { AttemptEnd, CallPolicy } from './call-policy.ts';
 import { GuardedStream } from './guarded-stream.ts';
 import type { Invocation } from './invocation.ts';
-import { isRetryable } from './outcome.ts';
+import { invitesRetry } from './outcome.ts';
 import { Outgoing } from './outgoing.ts';
 
 export interface AttemptsHost {
@@ -189,7 +189,7 @@ export class Attempts {
           continue;
         }
         const hasKey = options?.idempotencyKey !== undefined;
-        if (attempt >= retries || !isRetryable(error, hasKey) || !host.budget.take()) throw lastError;
+        if (attempt >= retries || !invitesRetry(error, hasKey) || !host.budget.take()) throw lastError;
         host.onRetry();
         if (mayMove) {
           failed.push(agent);

@@ -217,7 +217,7 @@ const retryableRejections: ReadonlySet<unknown> = new Set<RejectedReason>([
 ]);
 
 /** Reports whether a failure is retryable. An unknown outcome is retryable only with an idempotency key. */
-export function isRetryable(error: unknown, hasKey: boolean): boolean {
+export function invitesRetry(error: unknown, hasKey: boolean): boolean {
   if (!isQuorateError(error)) return false;
   const reason = error.data['reason'];
   if (error.code === 'NOT_DELIVERED') return reason === 'unreachable' || reason === 'connection-lost';

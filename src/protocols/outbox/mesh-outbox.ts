@@ -27,7 +27,7 @@ import { sentences } from '../coordination/tasks/reading.ts';
 import type { NewTask, Task } from '../coordination/tasks/tasks.ts';
 import type { CoordinationTools } from '../coordination/tools.ts';
 import type { LocalMessaging } from '../messaging/local.ts';
-import { isRetryable, unknownOutcome } from '../messaging/outcome.ts';
+import { invitesRetry, unknownOutcome } from '../messaging/outcome.ts';
 import { maxFormer, ticketText } from '../messaging/receipts.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
@@ -434,7 +434,7 @@ export class MeshOutbox implements Outbox {
         const last = String(error.data['node']);
         sending.reached = [...new Set([...former, isNodeId(last) ? last : node])];
       }
-      if (isUnknown || isQuorateError(error, 'NOT_DELIVERED') || isRetryable(error, false)) return false;
+      if (isUnknown || isQuorateError(error, 'NOT_DELIVERED') || invitesRetry(error, false)) return false;
       throw error;
     }
   }
