@@ -252,6 +252,7 @@ class Node<Custom> implements Mesh<Custom> {
     } catch (error) {
       await this.#lifecycle.stop(); // Releases resources such as the lock on the data directory.
       this.#log.stop();
+      this.#supervisor.stop();
       throw error;
     }
     if (this.#failure !== undefined) {
