@@ -1,33 +1,35 @@
 /**
- * The clock whose time is agreed with each batch.
+ * The clock whose time the replicas agree on with each batch.
  *
- * Intuition: it goes on as the steady clock does, and is led to the wall clock by a tenth of what has passed at most. So it neither stands still nor jumps when a wall clock
- * is set, and nobody loses a lease by it: holders leave a tenth unused. A replica that judges a proposed time uses the same clock.
+ * Intuition: the clock advances with the monotonic clock, and slews toward the wall clock by at most a tenth of the
+ * elapsed time. So it neither stops nor jumps when a wall clock is set. No lease is lost to slewing, because holders
+ * leave a tenth of their lease unused. A replica that checks a proposed time uses the same clock.
  *
- * A view begins with the time that was agreed last, at every replica. So what a lying primary can gain, as much as a backup tolerates, it gains once and not with each batch; and another
- * primary goes on where the one before it was. A replica that has just started knows only the wall clock and what is in its log, and takes the later.
+ * At every replica, a view starts from the last agreed time. So a malicious primary can gain the skew that backups
+ * tolerate only once, not with each batch, and a new primary continues from the time of the previous one.
+ * A replica that has just started uses the later of its wall clock and the time in its log.
  */
 import type { Now } from './effects.ts';
 import type { Batch } from './messages.ts';
 
-/** A time, and the reading of the steady clock at which it was right. */
+/** A time, and the reading of the monotonic clock at which it was correct. */
 export interface ClockReading {
   readonly time: number;
   readonly at: number;
 }
 
-/** What a replica knows of time. */
+/** The time-related state of a replica. */
 export interface Timekeeping {
   readonly replicated: { readonly time: number };
-  /** What was last agreed on in this life. */
+  /** The last time agreed on since this replica started. */
   agreed: ClockReading | undefined;
-  /** Its own idea of agreed time, which each view begins from that. */
+  /** This replica's estimate of the agreed time. Each view resets it to `agreed`. */
   clock: ClockReading | undefined;
 }
 
-/** How much faster or slower than the steady clock. */
+/** The fraction by which the clock may run faster or slower than the monotonic clock. */
 const slew = 0.1;
-/** Further behind the wall clock it is set: the machine has slept, or its clock was not right when it started. */
+/** A clock that lags the wall clock by more than this jumps to it: the machine slept, or started with a wrong time. */
 const stepMs = 3_600_000;
 
 export function readClock({ time, at }: ClockReading, { monotonicMs, wallMs }: Now): ClockReading {
@@ -38,14 +40,14 @@ export function readClock({ time, at }: ClockReading, { monotonicMs, wallMs }: N
   return { time: time + passed + correction, at: monotonicMs };
 }
 
-/** What this replica would propose now. */
+/** Returns the time that this replica would propose now. */
 export function proposedTime(known: Timekeeping, now: Now): number {
   const from = known.clock ?? known.agreed;
   if (from !== undefined) known.clock = readClock(from, now);
   return Math.max(known.replicated.time, Math.floor(known.clock?.time ?? now.wallMs));
 }
 
-/** To be told of each batch that was proposed in this view and has been executed. */
+/** Records the agreed time. Call it for each executed batch that was proposed in this view. */
 export function noteAgreed(known: Timekeeping, { requests }: Batch, { monotonicMs }: Now): void {
   if (requests.length > 0) known.agreed = { time: known.replicated.time, at: monotonicMs };
 }

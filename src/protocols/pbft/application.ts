@@ -2,40 +2,40 @@
 import type { NodeId } from '../../node-id.ts';
 
 export interface CommandContext {
-  /** Sequence of the batch; the same everywhere. */
+  /** Sequence number of the batch; the same at every replica. */
   readonly seq: number;
-  /** Agreed time: milliseconds since 1970, never going back. Never use another clock. */
+  /** Agreed time in milliseconds since 1970. It never decreases. Never use another clock. */
   readonly time: number;
-  /** Who signed the command. */
+  /** The node that signed the command. */
   readonly client: NodeId;
-  /** Who decides at this sequence, in the order of their configuration; the same everywhere. */
+  /** The validators at this sequence number, in their configured order; the same at every replica. */
   readonly validators: readonly NodeId[];
 }
 
 /**
- * This replica cannot execute what all others can, say because it lacks the code for it. It must stop: to answer like a
- * command that failed would be to differ from the others.
+ * Thrown when this replica cannot execute a command that the others can, for example because it lacks the code.
+ * The replica must stop: if it reported the command as failed, it would diverge from the others.
  */
 export class FatalApplicationError extends Error {
   override readonly name = 'FatalApplicationError';
 }
 
 /**
- * Deterministic: equal commands in equal order give equal results and equal snapshots, byte for byte, at
- * every replica. No clock, no randomness, no iteration over anything whose order is not fixed.
+ * Must be deterministic: equal commands in equal order give byte-identical results and snapshots at every replica.
+ * Use no clock and no randomness, and do not iterate over anything whose order is not fixed.
  */
 export interface Application {
   /**
-   * Executes one command. What it throws is answered as a failure, so it must throw before it changes anything; but a
-   * `FatalApplicationError` reaches the code that runs the replica, which has to stop.
+   * Executes one command. An exception is reported to the client as a failure, so throw before changing any state.
+   * A `FatalApplicationError` instead propagates to the driver, which must stop the replica.
    */
   apply(command: Uint8Array, context: CommandContext): Uint8Array;
-  /** What the last command cost besides its result: as much as a result of so many bytes. The same at every replica. Default 0. */
+  /** The cost of the last command besides its result, in equivalent result bytes. Deterministic. Default 0. */
   readonly work?: number;
-  /** Answers without changing anything, and gives every asker the same answer. */
+  /** Answers a query without changing state. Every replica must give the same answer. */
   query(query: Uint8Array, asker?: NodeId): Uint8Array;
-  /** The whole state. */
+  /** Serializes the whole state. */
   snapshot(): Uint8Array;
-  /** Replaces the whole state by one that `snapshot` gave. */
+  /** Replaces the whole state with one that `snapshot` returned. */
   restore(snapshot: Uint8Array): void;
 }

@@ -1,11 +1,12 @@
 /**
- * Checkpoints and garbage collection (OSDI '99 section 4.3): every so many sequences each replica signs the
- * digest of its state; a quorum of equal ones makes the checkpoint stable, and everything up to it is dropped.
+ * Checkpoints and garbage collection (OSDI '99 section 4.3). At fixed intervals each replica signs the digest of its
+ * state. A quorum of equal digests makes the checkpoint stable, and the log up to it is dropped.
  *
- * Invariant: the low watermark moves only to a state this replica holds and has on disk. (Moving it on proof
- * alone would drop promises while perhaps no replica that survives holds the state.) And a checkpoint is signed only
- * once what was executed is on disk, so that a proof always has f + 1 honest signers that can compute the state
- * again after a crash: new views start from it, and drop what came before.
+ * Invariants:
+ * - The low watermark moves only to a state that this replica has on disk. Moving it on a proof alone would drop
+ *   votes while perhaps no surviving replica holds the state.
+ * - A replica signs a checkpoint only after the executed batches are on disk. So every proof has f + 1 honest signers
+ *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
 import type { NodeId } from '../../node-id.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
@@ -26,7 +27,7 @@ import {
   votes,
 } from './state.ts';
 
-/** After executing the sequence of a checkpoint. */
+/** Takes a checkpoint. Call it after executing the last sequence of a checkpoint interval. */
 export function makeCheckpoint(turn: Turn): void {
   const { state } = turn;
   const snapshot = freeze(state);
@@ -37,7 +38,7 @@ export function makeCheckpoint(turn: Turn): void {
   checkStable(turn, snapshot.head.seq);
 }
 
-/** Keeps the state as it is now, to be served and perhaps to become stable. */
+/** Takes and keeps a snapshot of the current state, which peers can fetch and which may become stable. */
 function freeze(state: ReplicaState): Snapshot {
   const snapshot = takeSnapshot(state.replicated, parametersOf(state));
   if (snapshot.bytes.length > parametersOf(state).maxStateBytes) {
@@ -60,7 +61,7 @@ function voteFor(state: ReplicaState, { head }: Snapshot): Checkpoint {
   return vote;
 }
 
-/** Which batches led from the checkpoint before to this one; their contents too where no proposal on disk has them. */
+/** Persists the digests of the batches since the previous checkpoint, and any batch that no persisted proposal holds. */
 function persistExecuted(turn: Turn, checkpoint: number): void {
   const { state, effects } = turn;
   const { epoch } = state.group;
@@ -80,7 +81,7 @@ export function restoreCheckpointVote(state: ReplicaState): void {
   voteFor(state, freeze(state));
 }
 
-/** After a start: the own vote may be all that was missing. */
+/** Rechecks the checkpoints after a restart: this replica's own vote may be the only one that was missing. */
 export function resumeCheckpoints(turn: Turn): void {
   for (const seq of [...turn.state.snapshots.keys()]) checkStable(turn, seq);
 }
@@ -129,7 +130,7 @@ function checkStable(turn: Turn, seq: number): void {
   makeStable(turn, { epoch: state.group.epoch, head: snapshot.head, votes: signed }, snapshot, []);
 }
 
-/** The state of `proof` is here: keep it on disk, forget what came before, pass into the next epoch if it ends one. */
+/** Persists the state of `proof`, drops everything before it, and enters the next epoch if `proof` ends one. */
 export function makeStable(
   turn: Turn,
   proof: CheckpointProof,
@@ -156,7 +157,7 @@ export function makeStable(
   if (group.epoch > state.group.epoch) enterEpoch(turn, group);
 }
 
-/** Other validators, view 0, nothing voted: all that was promised lies at or below the checkpoint. */
+/** Starts view 0 with the new validators and no votes. All earlier votes are at or below the checkpoint. */
 function enterEpoch(turn: Turn, group: Group): void {
   const { state, now } = turn;
   const { low } = state.log;
@@ -178,7 +179,7 @@ function enterEpoch(turn: Turn, group: Group): void {
     if (!isValidator(group, id) && state.peers.size > state.options.maxObservers) state.peers.delete(id);
   }
   startOver(state.pending, now.monotonicMs);
-  // A replica in an earlier epoch gets the proof from others, so this one says at once where it is.
+  // Send a status at once. Replicas in an earlier epoch get the proof from their peers.
   state.statusAt = now.monotonicMs;
   report(turn, { kind: 'epoch', group, validator: isValidator(group, state.self) });
 }

@@ -1,23 +1,26 @@
-/** What goes into a client's core and what comes out; client.ts is the core. */
+/** The inputs and effects of the client core (client.ts). */
 import type { NodeId } from '../../node-id.ts';
 import type { Message } from './messages.ts';
 import type { CommandResult } from './outcome.ts';
 import type { Accepted } from './validate.ts';
 
 export interface ClientOptions {
-  /** An unanswered request goes to all validators after this, or twice the usual time if that is longer; then again, doubling up to four times as long. */
+  /**
+   * An unanswered request is resent to all validators after this time, or after twice the usual latency if that is
+   * longer. The delay then doubles, up to four times its first value.
+   */
   readonly retryMs: number;
-  /** However long requests usually take, the first repetition waits no longer. */
+  /** The longest delay before the first retry, whatever the usual latency is. */
   readonly maxRetryMs: number;
-  /** So often a request is shown to a backup as well. */
+  /** The interval at which a request is also sent to one backup. */
   readonly showMs: number;
-  /** A command without result by then is given up, its outcome unknown. */
+  /** A command that has no result after this time is abandoned, and its outcome is unknown. */
   readonly deadlineMs: number;
-  /** A read without quorum by then is ordered instead; later where requests usually take longer. */
+  /** A read that has no quorum after this time is ordered instead. The timeout grows with the usual latency. */
   readonly readTimeoutMs: number;
-  /** Requests outstanding at once; commands beyond gather into bundles. */
+  /** The most requests in flight. Further commands are queued and bundled. */
   readonly maxOutstanding: number;
-  /** Commands that may wait for their turn. */
+  /** The most commands in the queue. */
   readonly maxQueued: number;
 }
 
@@ -36,17 +39,17 @@ export type CommandOutcome =
   | { readonly kind: 'result'; readonly result: CommandResult }
   | { readonly kind: 'voted'; readonly effective: number }
   | { readonly kind: 'refused' }
-  /** Never sent: it has certainly not run, and will not. `silent` are the validators that said nothing meanwhile. */
+  /** The command was never sent, so it has not run and never will. `silent` lists the validators that sent nothing. */
   | { readonly kind: 'unsent'; readonly silent: readonly NodeId[] }
-  /** It may or may not have run, or may still; `silent` are the validators that said nothing since it was sent. */
+  /** The command may have run, or may still run. `silent` lists the validators that sent nothing since it was sent. */
   | { readonly kind: 'unknown'; readonly silent: readonly NodeId[] }
-  /** The validators have forgotten this client, and with it whether the command ran. */
+  /** The validators evicted this client's session, and with it the record of whether the command ran. */
   | { readonly kind: 'forgotten' }
-  /** Too much waits here; it was not sent. */
+  /** The queue is full, so the command was not sent. */
   | { readonly kind: 'overloaded' };
 
 export type ClientInput =
-  /** `timeoutMs` in place of `deadlineMs` of the options. */
+  /** `timeoutMs` overrides the option `deadlineMs`. */
   | { readonly type: 'submit'; readonly id: number; readonly command: Uint8Array; readonly timeoutMs?: number }
   | {
       readonly type: 'reconfigure';
@@ -56,8 +59,8 @@ export type ClientInput =
       readonly timeoutMs?: number;
     }
   /**
-   * `ordered` is the command that gives the same answer through the log, where a quorum does not; without it, f + 1 equal answers
-   * suffice: a true state, but perhaps an old one.
+   * `ordered` is a command that gets the same answer through the log. It is used when no quorum agrees.
+   * Without it, f + 1 equal answers suffice: the state is then genuine, but may be stale.
    */
   | {
       readonly type: 'read';
@@ -66,9 +69,9 @@ export type ClientInput =
       readonly ordered?: Uint8Array;
       readonly timeoutMs?: number;
     }
-  /** Nobody waits for it any more; it is not sent if it was not yet, and nothing is said of it. */
+  /** Cancels a command. If it is still queued, it is not sent and no outcome is reported. */
   | { readonly type: 'forget'; readonly id: number }
-  /** Inputs of one moment: commands among them share a request. */
+  /** Inputs that arrived together. Their commands share a request. */
   | { readonly type: 'together'; readonly inputs: readonly ClientInput[] }
   | { readonly type: 'message'; readonly accepted: Accepted }
   /** A channel to the peer was opened, or could not be. */

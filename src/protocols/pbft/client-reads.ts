@@ -1,4 +1,4 @@
-/** Reads of a client: asked of all validators at once, and ordered where no quorum of them agrees. */
+/** A client's reads. They go to all validators at once, and are ordered if no quorum agrees. */
 import type { NodeId } from '../../node-id.ts';
 import type { ClientInput } from './client-contract.ts';
 import { agreed, type ClientTurn, patienceOf, settle, silentSince } from './client-state.ts';
@@ -15,7 +15,7 @@ export function startRead(turn: ClientTurn, input: Extract<ClientInput, { type: 
   const number = state.nextRead++;
   const { deadlineMs, readTimeoutMs } = state.options;
   const deadline = now + (input.timeoutMs ?? deadlineMs);
-  // What cannot be ordered instead has the whole time.
+  // A read with no ordered fallback gets the whole timeout.
   const orderAt = ordered === undefined ? deadline : Math.min(deadline, now + patienceOf(state, readTimeoutMs));
   state.reads.set(number, { number, id, ordered, replies: new Map(), since: now, deadline, orderAt });
   turn.effects.push({ type: 'send', to: state.group.validators, message: { type: 'read', number, query } });
@@ -32,7 +32,7 @@ export function onReadReply(turn: ClientTurn, from: NodeId, { number, result }: 
   settle(turn, read.id, { kind: 'result', result: { ok: true, value: result } });
 }
 
-/** Ends reads whose time is up, and orders those that found no quorum. */
+/** Fails reads that have timed out, and orders reads that found no quorum. */
 export function expireReads(turn: ClientTurn): void {
   const { state, now } = turn;
   for (const [number, { id, since, deadline, orderAt, ordered }] of state.reads) {

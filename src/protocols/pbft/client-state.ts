@@ -1,11 +1,11 @@
-/** The whole state of a client, and the questions asked of it everywhere. */
+/** The state of a client, and common queries on it. */
 import type { NodeId } from '../../node-id.ts';
 import { type ClientEffect, type ClientOptions, type CommandOutcome, defaultClientOptions } from './client-contract.ts';
 import { type Group, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import type { Digest, Operation, Request } from './messages.ts';
 import type { ValidationContext } from './validate.ts';
 
-/** A command that somebody waits for. */
+/** A command that a caller is waiting for. */
 export interface Waiting {
   readonly id: number;
   readonly since: number;
@@ -18,9 +18,9 @@ export interface Queued extends Waiting {
 
 export interface Outstanding {
   readonly request: Request;
-  /** Who waits for each of its commands; undefined: was told that time is up. */
+  /** The waiter for each command of the request; undefined once that command has timed out. */
   readonly waiting: (Waiting | undefined)[];
-  /** The first deadline among them. */
+  /** The earliest deadline among the waiters. */
   deadline: number;
   readonly sentAt: number;
   readonly replies: Map<NodeId, Digest>;
@@ -41,14 +41,14 @@ export interface ClientState {
   readonly options: ClientOptions;
   readonly context: ValidationContext & { readonly groups: Map<number, Group> };
   group: Group;
-  /** The last view each validator spoke of. */
+  /** The last view that each validator reported. */
   readonly views: Map<NodeId, number>;
-  /** When each validator was last heard. */
+  /** When each validator's last message arrived. */
   readonly heardAt: Map<NodeId, number>;
   /** Validators that no channel can be opened to. */
   readonly unreachable: Set<NodeId>;
   incarnation: number;
-  /** How far to raise the incarnation when it was too low: doubled each time, so that a clock set back by a day costs a few tries. */
+  /** How much to raise an incarnation that was too low. It doubles, so a clock set back by a day costs few tries. */
   incarnationStep: number;
   session: number | undefined;
   nextNumber: number;
@@ -57,14 +57,14 @@ export interface ClientState {
   opening: Outstanding | undefined;
   readonly reads: Map<number, OutstandingRead>;
   nextRead: number;
-  /** When all validators, and when any node, were last asked who rules. */
+  /** When this client last asked all validators, and when a single node, for the current group. */
   askedAllAt: number;
   askedOneAt: number;
-  /** What a request takes from sending to its result, a running average in milliseconds. */
+  /** Moving average of the time from sending a request to its result, in milliseconds. */
   usualMs: number;
-  /** The last result came only after its request was repeated: then the next goes to everybody from the start. */
+  /** True if the last request needed a retry. The next request then goes to all validators at once. */
   stumbled: boolean;
-  /** When a request was last shown to a backup. */
+  /** When a request was last also sent to a backup. */
   shownAt: number;
 }
 
@@ -72,9 +72,9 @@ export interface ClientSetup {
   readonly self: NodeId;
   readonly sign: (bytes: Uint8Array) => Uint8Array;
   readonly context: ValidationContext & { readonly groups: Map<number, Group> };
-  /** The validators as this client knows them; later ones are learnt by proof. */
+  /** The validators known at the start. The client learns later ones from proofs. */
   readonly group: Group;
-  /** Higher at each start of this client than at all before; the wall clock will do. */
+  /** Must be higher at each start of this client than at all earlier starts. The wall clock is sufficient. */
   readonly incarnation: number;
   readonly options?: Partial<ClientOptions>;
 }
@@ -117,7 +117,7 @@ export function settle(turn: ClientTurn, id: number, outcome: CommandOutcome): v
   turn.effects.push({ type: 'settled', id, outcome });
 }
 
-/** Whether what `from` just said has been said by `needed` validators. */
+/** Returns true if at least `needed` validators sent the same reply as `from`. */
 export function agreed(replies: ReadonlyMap<NodeId, Digest>, from: NodeId, needed: number): boolean {
   const digest = replies.get(from);
   let same = 0;
@@ -125,24 +125,27 @@ export function agreed(replies: ReadonlyMap<NodeId, Digest>, from: NodeId, neede
   return same >= needed;
 }
 
-/** Validators that have said nothing since; or lately, if that is long ago: one that lives is heard with every other repetition. */
+/**
+ * Returns the validators that have sent nothing since `since`. It looks back only two retry intervals, because a live
+ * validator answers each retry.
+ */
 export function silentSince({ state, now }: ClientTurn, since: number): NodeId[] {
   const from = Math.max(since, now - 8 * patienceOf(state, state.options.retryMs));
   return state.group.validators.filter((id) => (state.heardAt.get(id) ?? Number.NEGATIVE_INFINITY) < from);
 }
 
-/** False when so few can be reached that nothing can be ordered. */
+/** Returns false if too few validators are reachable to order anything. */
 export function isQuorumInReach({ group, unreachable }: ClientState): boolean {
   const reachable = group.validators.filter((id) => !unreachable.has(id));
   return reachable.length >= quorumOf(group);
 }
 
-/** The primary of the highest view that f + 1 validators speak of: no liar alone can misdirect requests. */
+/** Returns the primary of the highest view that f + 1 validators report, so that f cannot misdirect requests. */
 export function likelyPrimary({ group, views }: ClientState): NodeId {
   const sorted = group.validators.map((id) => views.get(id) ?? 0).sort((a, b) => b - a);
   return primaryOf(group, sorted[weakQuorumOf(group) - 1] ?? 0);
 }
 
-/** How long to wait before something else is tried: longer where everything takes longer. */
+/** Returns how long to wait before a retry or fallback. It grows with the usual latency. */
 export const patienceOf = ({ usualMs, options }: ClientState, shortestMs: number): number =>
   Math.max(shortestMs, Math.min(2 * usualMs, options.maxRetryMs));

@@ -1,15 +1,17 @@
 /**
- * A client's side of the protocol, pure like the replica's: `stepClient(state, input, now) → effects`.
+ * The client side of the protocol, pure like the replica: `stepClient(state, input, now) → effects`.
  *
- * Intuition: commands submitted while others are under way are bundled into one signed request. A result
- * counts once f + 1 validators report it alike, since one of them is honest. Requests go to the primary
- * first and, unanswered, to everybody, so that a primary which ignores them is noticed. Now and then one is shown to a backup from the
- * start, so that a primary which is merely slow is noticed too (patience.ts).
+ * Intuition: commands submitted while others are in flight are bundled into one signed request. A result counts once
+ * f + 1 validators report it, since one of them is honest. A request goes to the primary first. If it is unanswered,
+ * it goes to all validators, so that they detect a primary that ignores it. Occasionally a request also goes to one
+ * backup from the start, so that a primary that is merely slow is detected too (patience.ts).
  *
- * Invariants: a number is used for one content only; at most a session's window of requests is outstanding;
- * nothing is sent while fewer validators than a quorum can be reached, so that it certainly has not run;
- * a command given up at its deadline is acknowledged, so that if it has not run by then it never will run
- * later than the next request, and its outcome is reported as unknown.
+ * Invariants:
+ * - A request number is never reused for different content.
+ * - At most a session window of requests is in flight.
+ * - No new request is sent while fewer than a quorum of validators are reachable, so its commands have not run.
+ * - A command abandoned at its deadline is acknowledged, so it cannot run after the next request.
+ *   Its outcome is reported as unknown.
  */
 import type { NodeId } from '../../node-id.ts';
 import type { ClientEffect, ClientInput } from './client-contract.ts';
@@ -93,7 +95,7 @@ function sendQueued(turn: ClientTurn): void {
   const { state } = turn;
   if (state.queue.length === 0) return;
   if (!isQuorumInReach(state)) {
-    // Asking opens a channel where that is possible again.
+    // The query also reopens channels to validators that are reachable again.
     askValidators(turn);
     return;
   }
@@ -110,7 +112,7 @@ function sendQueued(turn: ClientTurn): void {
   }
 }
 
-/** Room among the outstanding, and in the session's window, which the oldest of them holds back. */
+/** Returns true if another request fits in flight and in the session window, which starts at the oldest request. */
 function mayIssue(state: ClientState): boolean {
   const { maxOutstanding } = state.options;
   const oldest = state.outstanding.keys().next().value ?? state.nextNumber;
@@ -118,7 +120,7 @@ function mayIssue(state: ClientState): boolean {
   return state.outstanding.size < maxOutstanding && state.nextNumber < oldest + sessionWindow;
 }
 
-/** Takes the next commands, as many as one request may carry; a vote travels alone. */
+/** Dequeues as many commands as fit in one request. A reconfiguration vote is sent alone. */
 function bundle(queue: Queued[], limits: GroupParameters): { operation: Operation; taken: Queued[] } {
   const first = (queue[0] as Queued).operation;
   if (!(first instanceof Uint8Array)) return { operation: first, taken: queue.splice(0, 1) };
@@ -156,10 +158,13 @@ function issue(
   };
 }
 
-/** Longer ones go to the primary alone at first, bytes. */
+/** Requests of more bytes than this go only to the primary at first. */
 const maxShownBytes = 4 << 10;
 
-/** The primary; on links that stumble everybody, who pass it on; and now and then a backup, which sees how long the primary takes. */
+/**
+ * Returns the first recipients of a request: usually the primary alone. After a retry, all validators get it and
+ * forward it. Occasionally one backup gets it too, and measures how long the primary takes.
+ */
 function addressees({ state, now }: ClientTurn, { number, bytes }: Request): readonly NodeId[] {
   const { validators } = state.group;
   const primary = likelyPrimary(state);
@@ -219,7 +224,7 @@ function onOpened(turn: ClientTurn, outcome: Outcome): void {
   state.opening = undefined;
   if (outcome.kind === 'opened') state.session = outcome.session;
   else {
-    // Opened before with this or a later number: by an earlier start of this client.
+    // An earlier run of this client already opened a session with a higher incarnation.
     state.incarnation += state.incarnationStep;
     state.incarnationStep *= 2;
   }
@@ -246,7 +251,7 @@ function finish(turn: ClientTurn, entry: Outstanding, outcome: Outcome): void {
   if (outcome.kind === 'no-session') loseSession(turn);
 }
 
-/** The validators forgot this client; whether what is outstanding ran before that, nobody can say. */
+/** Handles the eviction of this client's session. It is unknown whether the requests in flight ran before that. */
 function loseSession(turn: ClientTurn): void {
   const { state } = turn;
   for (const { waiting } of state.outstanding.values()) {
@@ -274,7 +279,7 @@ function expire(turn: ClientTurn): void {
   for (const { id, since } of late) settle(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
 }
 
-/** Those whose time is up hear that they do not know; others may still wait for the same request. */
+/** Reports an unknown outcome for the commands that timed out. Other commands of the request keep waiting. */
 function giveUp(turn: ClientTurn, entry: Outstanding): void {
   const silent = silentSince(turn, entry.sentAt);
   entry.waiting.forEach((waiting, index) => {
@@ -288,7 +293,7 @@ function giveUp(turn: ClientTurn, entry: Outstanding): void {
 function retry(turn: ClientTurn, entry: Outstanding): void {
   const { state, now } = turn;
   turn.effects.push({ type: 'send', to: state.group.validators, message: entry.request });
-  // Perhaps nobody answers because the validators have changed. Any of them answers this at once.
+  // The validators may have changed. Any validator answers this query at once.
   askValidators(turn);
   entry.retries = Math.min(entry.retries + 1, 2);
   entry.retryAt = now + patienceOf(state, state.options.retryMs) * 2 ** entry.retries;
@@ -313,7 +318,10 @@ function askValidators(turn: ClientTurn): void {
   askForGroup(turn, state.group.validators);
 }
 
-/** Asks, as a replica that is behind would, for the proof that leads to the present validators. Who has no such proof to give says where it is. */
+/**
+ * Requests the proofs that lead to the current validators, as a lagging replica would. A validator that has no such
+ * proof replies with its status.
+ */
 function askForGroup({ state, effects }: ClientTurn, whom: readonly NodeId[]): void {
   const { epoch } = state.group;
   const nothing = { active: true, suspects: false, stable: 0, executed: 0, viewChanges: [], slots: [] };

@@ -1,16 +1,16 @@
 /**
- * What goes in and what comes out of the core.
+ * The inputs and effects of the replica core.
  *
  * The driver's contract:
- * 1. Feed one input at a time; carry out the returned effects strictly in order.
- * 2. A `send` may leave, and an `event` be shown, only when every `persist` that stood before it, in this array
- *    or an earlier one, is on disk. That alone makes promises survive a crash; several records may share one
- *    sync. (A replica counts its own vote at once: what it executed is settled only when that vote is on disk.)
- * 3. `wake` replaces the wish before it: feed `{ type: 'wake' }` at that time of the monotonic clock or later.
- * 4. After a start, give `restore` the records of the log in order, then feed `{ type: 'start' }`.
- * 5. A record `checkpoint` makes every record before it about sequences up to its own obsolete, as
- *    `recordsToKeep` says; the driver may rewrite its log then.
- * 6. What throws is a broken invariant: stop this replica, keep its log.
+ * 1. Feed one input at a time, and carry out the returned effects strictly in order.
+ * 2. Release a `send` or an `event` only when every earlier `persist`, in this array or an earlier one, is on disk.
+ *    This rule alone makes votes survive a crash. Several records may share one sync. (A replica counts its own vote
+ *    at once, so what it executed is final only when that vote is on disk.)
+ * 3. A `wake` replaces the previous one. Feed `{ type: 'wake' }` at or after that time on the monotonic clock.
+ * 4. At startup, pass the log's records to `restore` in order, then feed `{ type: 'start' }`.
+ * 5. A `checkpoint` record makes earlier records about sequences up to its own obsolete (see `recordsToKeep`).
+ *    The driver may then rewrite its log.
+ * 6. An exception means a broken invariant: stop this replica and keep its log.
  */
 import type { NodeId } from '../../node-id.ts';
 import type { Group } from './group.ts';
@@ -19,18 +19,18 @@ import type { RequestResult } from './replicated.ts';
 import type { Accepted } from './validate.ts';
 
 export interface Now {
-  /** Milliseconds on a clock that never goes back; for timeouts. */
+  /** Milliseconds on a monotonic clock; used for timeouts. */
   readonly monotonicMs: number;
-  /** Milliseconds since 1970 as this machine believes; only ever proposed or compared as agreed time. */
+  /** Milliseconds since 1970 on this machine's clock; used only to propose or check the agreed time. */
   readonly wallMs: number;
 }
 
 export type Input =
-  /** Once, first. */
+  /** Must be the first input, and is fed only once. */
   | { readonly type: 'start' }
   | { readonly type: 'message'; readonly accepted: Accepted }
   | { readonly type: 'wake' }
-  /** A hint that this peer does not answer: nobody waits out a time-out for a primary known to be gone. Only liveness depends on it. */
+  /** A hint that the peer is down, which saves the timeout if it is the primary. Only liveness depends on it. */
   | { readonly type: 'unreachable'; readonly peer: NodeId };
 
 /** One entry of the write-ahead log; `bytes` are read back by recovery.ts only. */
@@ -43,7 +43,7 @@ export interface LogRecord {
   readonly bytes: Uint8Array;
 }
 
-/** Two contradicting statements signed by one replica. Anybody who has its public key can check them. */
+/** Two contradictory statements signed by one replica. Its public key is enough to verify them. */
 export interface Evidence {
   readonly offender: NodeId;
   readonly kind: 'prePrepare' | 'prepare' | 'checkpoint' | 'viewChange';
@@ -51,7 +51,7 @@ export interface Evidence {
   readonly second: Uint8Array;
 }
 
-/** What happened, for people and for the layers above; carries no duty. */
+/** A notification for operators and higher layers. The protocol does not depend on how it is handled. */
 export type ReplicaEvent =
   | {
       readonly kind: 'executed';
@@ -70,7 +70,7 @@ export type ReplicaEvent =
       readonly peer?: NodeId;
     }
   | { readonly kind: 'evidence'; readonly evidence: Evidence }
-  /** A quorum certified another state than this replica computed: it fetches theirs. Look for non-determinism. */
+  /** A quorum certified a state that differs from this replica's, so it fetches theirs. Look for non-determinism. */
   | { readonly kind: 'diverged'; readonly seq: number; readonly own: Digest; readonly certified: Digest };
 
 export type Effect =

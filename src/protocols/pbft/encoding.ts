@@ -44,7 +44,7 @@ function decoded<T>(field: Field<T>, bytes: Uint8Array): T | undefined {
   return reader.complete ? value : undefined;
 }
 
-/** What checkpoint messages name. */
+/** Returns the digest that checkpoint messages carry. */
 export const headDigest = (value: CheckpointHead): Digest => digestOf(encoded(head, value));
 
 export const viewChangeBody = (content: ValueOf<typeof viewChangeContent>): Uint8Array =>
@@ -55,7 +55,7 @@ export const { write: writeProof, read: readProof } = proof;
 
 // What the log holds besides messages.
 
-/** A stable checkpoint with its proof, its state and the way there from the founders. */
+/** A stable checkpoint: its proof, the proofs of all epochs since the founders, and its state. */
 const stable = record({ proof, epochs: list(maxEpochs, proof), state: rest });
 type Stable = ValueOf<typeof stable>;
 
@@ -66,7 +66,7 @@ export const decodeCertificate = (bytes: Uint8Array): PreparedCertificate | unde
 
 // Requests and batches.
 
-/** The signed part of a request. */
+/** Encodes the signed part of a request. */
 export function requestBody(request: Omit<Request, 'type' | 'signature' | 'bytes'>): Uint8Array {
   const w = new Writer().text(request.client).uint(request.session).uint(request.number).uint(request.acknowledged);
   const operation = request.operation;
@@ -79,12 +79,12 @@ export function requestBody(request: Omit<Request, 'type' | 'signature' | 'bytes
   return w.finish();
 }
 
-/** The whole encoding of a request (without the message number), as batches carry it. */
+/** Encodes a whole request without the message number, as batches carry it. */
 export function requestBytes(body: Uint8Array, bytes: Uint8Array): Uint8Array {
   return new Writer().fixed(body).bytes(bytes).finish();
 }
 
-/** A request and the part of it that is signed, or undefined. */
+/** Decodes a request and its signed part. Returns undefined if it is not valid. */
 function decodeRequest(
   bytes: Uint8Array,
   limits: GroupParameters,
@@ -111,7 +111,7 @@ function readOperation(r: Reader, limits: GroupParameters): Operation {
   return { kind: 'reconfigure', f, validators: list(maxValidators, nodeId).read(r) };
 }
 
-/** A batch, and each request's signed part in order. */
+/** Decodes a batch and the signed part of each request, in order. */
 function decodeBatch(
   bytes: Uint8Array,
   limits: GroupParameters,
@@ -134,7 +134,7 @@ function decodeBatch(
 
 // Whole messages.
 
-/** The most bytes a message of this type can have; anything larger is refused before it is read. */
+/** Returns the maximum size in bytes of a message of this type. Larger messages are rejected before decoding. */
 export function messageLimit(type: MessageType, limits: GroupParameters): number {
   const endorsementBytes = idLength + signatureLength + 4;
   const proofBytes = 256 + maxValidators * (idLength + 1 + endorsementBytes);
@@ -180,7 +180,7 @@ export function encodeMessage(message: Message): Uint8Array {
   }
 }
 
-/** What decoding yields: the message, and the signed parts of the requests inside it. */
+/** A decoded message, and the signed parts of the requests inside it. */
 export interface Decoded {
   readonly message: Message;
   readonly requestBodies: readonly Uint8Array[];

@@ -1,18 +1,18 @@
 /**
- * Proof that a replica lied: two statements it signed that no honest replica makes both of. An honest one
- * never does, because each promise is on disk before it is sent and is sent again unchanged. Anybody who
- * knows the group can check the pair offline.
+ * Proof that a replica equivocated: two contradictory statements that it signed. An honest replica never signs both,
+ * because it persists each vote before sending it, and resends it unchanged. Anyone who knows the group can verify
+ * the pair offline.
  */
 import { encodeMessage } from './encoding.ts';
 import type { Checkpoint, PrePrepare, Prepare, ViewChange } from './messages.ts';
 import { type ReplicaState, report, type Turn } from './state.ts';
 
-/** Offences of which the own record is kept; a liar cannot fill memory with more. */
+/** The most offences recorded, so that a malicious replica cannot exhaust memory. */
 const maxAccused = 256;
 
 type Statement = PrePrepare | Prepare | Checkpoint | ViewChange;
 
-/** What a statement is about: one replica may sign one content for each. */
+/** Returns a key for the subject of a statement. A replica may sign only one statement for each key. */
 function subject(statement: Statement): string {
   const { type, epoch, replica } = statement;
   if (type === 'checkpoint') return `${type}/${epoch}/${statement.seq}/${replica}`;
@@ -20,7 +20,7 @@ function subject(statement: Statement): string {
   return `${type}/${epoch}/${statement.view}/${statement.seq}/${replica}`;
 }
 
-/** Whether a statement that contradicts an earlier one would still be news. */
+/** Returns true if a contradiction about this statement's subject would still be reported. */
 export function isNews({ accused }: ReplicaState, statement: Statement): boolean {
   return accused.size < maxAccused && !accused.has(subject(statement));
 }

@@ -1,6 +1,6 @@
 /**
- * Committed batches run in order, without gaps, exactly once; clients get their replies, and reads that
- * waited for a sequence are answered.
+ * Executes committed batches in order, without gaps, exactly once. Sends replies to clients, and answers reads that
+ * were waiting for a sequence.
  */
 import type { NodeId } from '../../node-id.ts';
 import { noteAgreed } from './agreed-time.ts';
@@ -31,7 +31,7 @@ import {
   type Turn,
 } from './state.ts';
 
-/** Runs what can run now. True when anything did. */
+/** Executes all batches that are ready. Returns true if it executed any. */
 export function executeReady(turn: Turn): boolean {
   const { state, now } = turn;
   let last: Slot | undefined;
@@ -43,14 +43,14 @@ export function executeReady(turn: Turn): boolean {
       break;
     }
     run(turn, batch);
-    // An older batch carries the time of an earlier moment.
+    // The timestamp of an old batch does not reflect the current time.
     const isOld = next.seq <= Math.max(state.viewFloor, state.readFromLog);
     if (!isOld && !next.byClaims) noteAgreed(state, batch, now);
     last = next;
     next = state.log.slots.get(executedBy(state) + 1);
   }
   if (last === undefined) return false;
-  // One that learns from others asks for more at once, instead of waiting for its next turn to ask.
+  // A replica that is catching up asks for more at once, instead of waiting for its next status.
   if (last.byClaims && next?.committed === undefined) state.statusAt = now.monotonicMs;
   answerWaitingReads(turn);
   return true;
@@ -68,7 +68,7 @@ function run(turn: Turn, batch: Batch): void {
   if (seq % parametersOf(state).checkpointInterval === 0) makeCheckpoint(turn);
 }
 
-/** Times of `requestTimeoutMs` that a view serves until one that was left before it is forgotten. */
+/** A view must work for this many `requestTimeoutMs` before one doubling of the timeout is undone. */
 const easingTurns = 20;
 
 function easeUp({ state, now }: Turn): void {
@@ -90,8 +90,8 @@ function answer(turn: Turn, client: NodeId, message: Reply | ReadReply): void {
 }
 
 /**
- * Handles a request from its client, or passed on by another replica. If it was executed before, the client gets the
- * cached reply, and a peer that replays the request gets none. Otherwise it waits for its turn, and a backup passes it on.
+ * Handles a request from its client, or forwarded by another replica. If it was already executed, the client gets the
+ * cached reply, but a peer that replays it gets none. Otherwise it is queued, and a backup forwards it to the primary.
  */
 export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   const { state, now } = turn;
@@ -100,7 +100,7 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
     if (from === request.client) reply(turn, request, standing.result);
     return;
   }
-  // Only a client's own word is ordered for a session that is not known: others could replay it for ever.
+  // A request for an unknown session is ordered only if its client sent it: other peers could replay it forever.
   if (standing.kind === 'unknown-session' && from !== request.client) return;
   if (!admit(state.pending, request, standing, state.options, now.monotonicMs)) return;
   armSuspicion(turn);
@@ -110,12 +110,14 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
 }
 
 /**
- * A read without ordering. The client accepts a result that a quorum of replicas gives alike, and each replica
- * answers only once it has executed everything it has voted to commit. A write that was acknowledged before
- * the read began has a quorum of such votes behind it, and two quorums share an honest replica; so that
- * replica's answer, which all the others must match, contains the write. Writes need no more than their
- * f + 1 replies: that is where the optimisation of OSDI '99 section 5.1.3 lets a primary block them
- * (arXiv 2107.11144). A read that finds no quorum is ordered by its client instead.
+ * Handles a read without ordering it. The client accepts a result that a quorum of replicas agree on. Each replica
+ * answers only after it has executed everything that it voted to commit.
+ *
+ * A write acknowledged before the read began has a quorum of commit votes, and two quorums share an honest replica.
+ * That replica's answer includes the write, and all the other answers must match it.
+ *
+ * Writes still need only f + 1 replies. The optimisation of OSDI '99 section 5.1.3 needs more, which lets a primary
+ * block them (arXiv 2107.11144). If a read finds no quorum, its client orders it instead.
  */
 export function onRead(turn: Turn, from: NodeId, read: Read): void {
   const { state } = turn;
@@ -146,8 +148,8 @@ export function answerWaitingReads(turn: Turn): void {
 }
 
 /**
- * Asks for the batches that are known by digest only: decided ones, and those a new view proposes again. Asks one node
- * at a time, and the next when it does not answer.
+ * Fetches batches of which only the digest is known: committed ones, and those that a new view proposes again.
+ * Asks one node at a time, and tries the next if it does not answer.
  */
 export function fetchMissing(turn: Turn): void {
   const { state, now } = turn;
@@ -165,7 +167,7 @@ export function fetchMissing(turn: Turn): void {
   }
 }
 
-/** Batches asked for at once, so that answers do not pile up. */
+/** The most batches requested at once, so that responses do not pile up. */
 const maxFetches = 8;
 
 function missingDigest(state: ReplicaState, slot: Slot): string | undefined {
@@ -177,7 +179,7 @@ function missingDigest(state: ReplicaState, slot: Slot): string | undefined {
   return undefined;
 }
 
-/** Returns the validators that said they have the batch, or else all, the primary first. Any of them may lie. */
+/** Returns the validators that claim to have the batch, or else all, the primary first. Any may be malicious. */
 function holders(state: ReplicaState, slot: Slot): NodeId[] {
   const digest = missingDigest(state, slot);
   const said = [...slot.claims].filter(([, claim]) => claim === digest).map(([id]) => id);

@@ -1,10 +1,9 @@
 /**
  * The validators of one epoch, and the constants that all of them must share.
  *
- * An epoch is a span of sequence numbers with one validator set: epoch e rules the sequences above its
- * `since` up to the next epoch's. Every message names its epoch and every promise is made within one, so
- * (epoch, node id) is what is never reused: a node that was removed and comes back later shares nothing
- * with its former self.
+ * An epoch is a range of sequence numbers with one validator set: it covers the sequences above its `since`, up to
+ * the next epoch's `since`. Every message names its epoch, and every vote belongs to one epoch. So the pair
+ * (epoch, node id) is never reused: a node that is removed and later added again inherits no earlier votes.
  */
 import { hash } from 'node:crypto';
 import { Writer } from '../../byte-fields.ts';
@@ -13,50 +12,50 @@ import { QuorateError } from '../../errors.ts';
 import { isNodeId, type NodeId } from '../../node-id.ts';
 import { maxValidators, preparesNeeded, quorum, requireResilience, weakQuorum } from './quorum.ts';
 
-/** Longest node id. */
+/** The maximum length of a node id. */
 export const idLength = 64;
 export const nodeId = text<NodeId>(idLength);
 export const groupFields = record({
   /** 0 for the founders; one more at each change. */
   epoch: uint,
-  /** The last sequence of the epoch before; this one rules the sequences above. */
+  /** The last sequence of the previous epoch. This epoch covers the sequences above it. */
   since: uint,
   /** How many malicious validators are tolerated. */
   f: uint,
-  /** In an order that is part of the configuration: the primary of view v is number v mod n. */
+  /** The order is part of the configuration: the primary of view v is validator v mod n. */
   validators: list(maxValidators, nodeId),
 });
 export type Group = ValueOf<typeof groupFields>;
 
 /** Constants of a group. All validators must use the same: they are hashed into the group's id. */
 export interface GroupParameters {
-  /** A checkpoint every so many batches. Each costs a snapshot, and each view change the certificates since. */
+  /** Batches between checkpoints. Each checkpoint costs a snapshot; a view change carries the certificates since. */
   readonly checkpointInterval: number;
-  /** Batches beyond the last stable checkpoint that may be under way; a multiple of the interval, at least two. */
+  /** The most batches beyond the last stable checkpoint. A multiple of the interval, and at least twice it. */
   readonly window: number;
   readonly maxBatchRequests: number;
   readonly maxBatchBytes: number;
-  /** One signed bundle of a client's commands. */
+  /** The maximum size of a request, which is one signed bundle of a client's commands. */
   readonly maxRequestBytes: number;
   readonly maxCommands: number;
-  /** Larger results are replaced by a refusal, the same at every replica. */
+  /** Larger results are replaced by an error, identically at every replica. */
   readonly maxResultBytes: number;
-  /** Clients remembered at once; the one unused for longest is forgotten first. */
+  /** The most client sessions. The least recently used one is evicted first. */
   readonly maxSessions: number;
   /** Requests of one client that may be unacknowledged at once. */
   readonly sessionWindow: number;
-  /** Cached replies of one session, in bytes; older ones are then forgotten (not executed again). */
+  /** The most bytes of cached replies per session. Older replies are dropped, but their requests never run again. */
   readonly maxSessionBytes: number;
-  /** Size of the pieces in which state travels. */
+  /** The chunk size for state transfer. */
   readonly chunkBytes: number;
-  /** State larger than this cannot be transferred, so a replica that grows it stops. */
+  /** A larger state cannot be transferred, so a replica stops if its state exceeds this size. */
   readonly maxStateBytes: number;
 }
 
 export const defaultParameters: GroupParameters = {
   // A guess between snapshot cost and the size of view changes (128 certificates of n = 4 are 40 kB).
   checkpointInterval: 128,
-  // Twice the interval, as in OSDI '99 section 4.3, so that work goes on while a checkpoint becomes stable.
+  // Twice the interval, as in OSDI '99 section 4.3, so that work continues while a checkpoint becomes stable.
   window: 256,
   maxBatchRequests: 256,
   maxBatchBytes: 1 << 20,
@@ -70,7 +69,7 @@ export const defaultParameters: GroupParameters = {
   maxStateBytes: 256 << 20,
 };
 
-/** The founding group. Throws `INVALID_ARGUMENT` for ids that are not valid or repeat, and for n < 3f + 1. */
+/** Returns the founding group. Throws `INVALID_ARGUMENT` for invalid or duplicate ids, and for n < 3f + 1. */
 export function foundingGroup(validators: readonly NodeId[], f: number): Group {
   const problem = validatorsProblem(validators);
   if (problem !== undefined) {
@@ -80,7 +79,7 @@ export function foundingGroup(validators: readonly NodeId[], f: number): Group {
   return { epoch: 0, since: 0, validators: [...validators], f };
 }
 
-/** What is wrong with a list of validators, or undefined. */
+/** Returns what is wrong with a list of validators, or undefined if it is valid. */
 export function validatorsProblem(validators: readonly NodeId[]): string | undefined {
   if (new Set(validators).size !== validators.length) return 'a validator is named twice';
   const wrong = validators.find((id) => !isNodeId(id));
@@ -103,7 +102,7 @@ export function requireParameters(parameters: GroupParameters): void {
   }
 }
 
-/** The name under which everything of this group is signed; another group's signatures mean nothing here. */
+/** Returns the id that every signature of this group covers, so that another group's signatures are invalid here. */
 export function groupId(name: string, founders: Group, parameters: GroupParameters): Uint8Array {
   const writer = new Writer().bytes(Buffer.from(`quorate/pbft/1/${name}`));
   groupFields.write(writer, founders);

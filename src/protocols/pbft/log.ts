@@ -1,37 +1,37 @@
 /**
- * The slots between the watermarks: for each sequence h < seq ≤ h + L what was proposed, voted and decided.
+ * The slots between the watermarks: the proposal, votes and decision for each sequence h < seq ≤ h + L.
  *
- * Bounds: at most L slots; in each, one vote of each kind per validator (a newer view replaces an older one)
- * and the few batches that the proposal, the certificate and the decision name.
+ * Bounds: at most L slots. Each holds one vote of each kind per validator (a newer view replaces an older one),
+ * and the few batches that the proposal, the certificate and the decision refer to.
  */
 import type { NodeId } from '../../node-id.ts';
 import type { Batch, Digest, PrePrepare, Prepare, PreparedCertificate, Proposal } from './messages.ts';
 
 export interface Slot {
   readonly seq: number;
-  /** Accepted, in the view it names; kept when the view is left. */
+  /** The accepted proposal, from the view that it names. It is kept after that view ends. */
   proposal: Proposal | undefined;
-  /** When, by the monotonic clock; what is this young is under way, not lost. */
+  /** When the proposal was accepted, on the monotonic clock. A recent one is assumed to be in flight, not lost. */
   acceptedAt: number;
-  /** Demanded by a new view, not accepted yet because its batch is missing. */
+  /** A proposal that a new view requires, not yet accepted because its batch is missing. */
   awaiting: Proposal | undefined;
-  /** Refused because of its time, unless enough others accept it. */
+  /** A proposal rejected for its timestamp. It is reconsidered if enough other replicas accept it. */
   doubted: PrePrepare | undefined;
   readonly batches: Map<Digest, Batch>;
   readonly prepares: Map<NodeId, Prepare>;
   readonly commits: Map<NodeId, { readonly view: number; readonly digest: Digest }>;
   readonly claims: Map<NodeId, Digest>;
-  /** Of the highest view in which it was prepared here; shown in view changes. */
+  /** The certificate of the highest view in which this replica prepared the slot. View changes include it. */
   certificate: PreparedCertificate | undefined;
-  /** View of this replica's own commit, −1 before. */
+  /** The view in which this replica voted to commit, or −1 if it has not. */
   commitView: number;
   committed: Digest | undefined;
-  /** Learnt from claims, not from votes: this replica was behind. */
+  /** True if the decision came from `committed` claims rather than votes, because this replica was behind. */
   byClaims: boolean;
-  /** When its batch was last asked for, and how often. */
+  /** When the batch was last requested, and how many times. */
   fetchedAt: number;
   fetches: number;
-  /** Who was shown the primary's other proposal; once each. */
+  /** The replicas that were sent the primary's conflicting proposal. Each gets it only once. */
   readonly shown: Set<NodeId>;
 }
 
@@ -45,7 +45,7 @@ export interface Log {
 
 export const createLog = (): Log => ({ low: 0, highest: 0, slots: new Map() });
 
-/** The slot of a sequence, made if need be; the caller has checked the window. */
+/** Returns the slot of a sequence, creating it if needed. The caller must check the window. */
 export function slotAt(log: Log, seq: number): Slot {
   const known = log.slots.get(seq);
   if (known !== undefined) return known;
@@ -79,7 +79,7 @@ export function collectGarbage(log: Log, stable: number): void {
   if (log.highest < stable) log.highest = stable;
 }
 
-/** The batches a slot still needs: anything else was proposed in views that are over. */
+/** Drops the batches that the slot no longer refers to. They were proposed in earlier views. */
 export function dropUnneededBatches(slot: Slot): void {
   const needed = [slot.proposal?.digest, slot.awaiting?.digest, slot.certificate?.digest, slot.committed];
   for (const digest of slot.batches.keys()) if (!needed.includes(digest)) slot.batches.delete(digest);

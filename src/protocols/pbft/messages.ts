@@ -1,11 +1,10 @@
 /**
- * Every message of the protocol, its number on the wire (append only: a number is never given to another
- * message), its fields in the order in which they travel, and what is signed of it.
+ * Every message of the protocol: its number on the wire, its fields in wire order, and the part that is signed.
+ * Numbers are append-only and never reused.
  *
- * Signed is only what must convince a third party: requests, pre-prepares, prepares, checkpoints, view
- * changes and new views. All else (commits, claims, status, transfers, replies) counts only as the word of
- * the peer at the other end of an authenticated channel, which costs no signature. TOCS 2002 section 3 makes
- * the same split between public-key signatures and authenticators.
+ * Only messages that must convince a third party are signed: requests, pre-prepares, prepares, checkpoints, view
+ * changes and new views. The others (commits, claims, status, transfers, replies) rely on the authenticated channel,
+ * which saves a signature. TOCS 2002 section 3 makes the same split between public-key signatures and authenticators.
  */
 import { hash } from 'node:crypto';
 import { Reader, Writer } from '../../byte-fields.ts';
@@ -51,20 +50,20 @@ export type Operation =
 export interface Request {
   readonly type: 'request';
   readonly client: NodeId;
-  /** As given by the open; 0 in the open itself. */
+  /** The session id that the `open` request returned; 0 in the `open` request itself. */
   readonly session: number;
   readonly number: number;
-  /** The client has the replies up to here; replicas may forget them. */
+  /** The client has the replies up to this number, so replicas may drop them. */
   readonly acknowledged: number;
   readonly operation: Operation;
   readonly signature: Uint8Array;
-  /** The whole encoding, as received or first made. */
+  /** The whole encoding, as received or created. */
   readonly bytes: Uint8Array;
 }
 
 /** What one sequence number orders. An empty batch is the null request of OSDI '99 section 4.4. */
 export interface Batch {
-  /** Wall clock of the primary that made it, milliseconds since 1970; 0 in the null batch. */
+  /** The time that the primary proposed, in milliseconds since 1970; 0 in the null batch. */
   readonly time: number;
   readonly requests: readonly Request[];
   readonly bytes: Uint8Array;
@@ -75,7 +74,7 @@ export interface Batch {
 
 export const signatureLength = 64;
 export const signature = blob(signatureLength);
-/** No longer than the message it is in, which has a limit. */
+/** A blob that only the size limit of its message bounds. */
 export const rest = blob(Number.POSITIVE_INFINITY);
 
 /** A pre-prepare without its payload: what a primary signs. */
@@ -87,22 +86,22 @@ export type Endorsement = ValueOf<typeof endorsement>;
 const endorsements = list(maxValidators, endorsement);
 
 /**
- * What a checkpoint's digest covers: the state by its root, the SHA-256 over the digests of its chunks, and the validators that
- * rule from here on.
+ * What a checkpoint's digest covers: the root of the state (the SHA-256 of its chunk digests), and the validators
+ * from this sequence on.
  */
 export const head = record({ seq: uint, root: digest, bytes: uint, group: groupFields });
 export type CheckpointHead = ValueOf<typeof head>;
 
 /**
- * A quorum's checkpoints with one digest: the proof C of OSDI '99 section 4.4. `epoch` is that of the validators who signed.
- * Founding state needs no votes.
+ * A quorum of checkpoint votes for one digest: the proof C of OSDI '99 section 4.4. `epoch` is the signers' epoch.
+ * The founding state needs no votes.
  */
 export const proof = record({ epoch: uint, head, votes: endorsements });
 export type CheckpointProof = ValueOf<typeof proof>;
 
 /**
- * A pre-prepare, with the primary's signature, and the prepares of 2f (in general: quorum − 1) others: an element P_m of OSDI '99
- * section 4.4.
+ * A pre-prepare with the primary's signature, and the prepares of 2f (in general: quorum − 1) backups.
+ * This is an element P_m of OSDI '99 section 4.4.
  */
 export const certificate = record({ view: uint, seq: uint, digest, signature, prepares: endorsements });
 export type PreparedCertificate = ValueOf<typeof certificate>;
@@ -112,7 +111,7 @@ export type PreparedCertificate = ValueOf<typeof certificate>;
 interface Signed<Type> {
   readonly type: Type;
   readonly signature: Uint8Array;
-  /** The signed part, as received or first made. */
+  /** The signed part, as received or created. */
   readonly body: Uint8Array;
 }
 
@@ -140,7 +139,7 @@ export const viewChangeContent = record({
   view: uint,
   replica: nodeId,
   checkpoint: proof,
-  /** By rising sequence within the window, all above the checkpoint; `validate.ts` sees to it, and so to their number. */
+  /** In ascending order, above the checkpoint and within the window. `validate.ts` checks this, which bounds them. */
   prepared: list(Number.POSITIVE_INFINITY, certificate),
 });
 const viewChange = signedBody('viewChange', viewChangeContent);
@@ -162,7 +161,7 @@ export type NewView = ValueOf<typeof newView>;
 
 export interface PrePrepare extends Proposal {
   readonly type: 'prePrepare';
-  /** Absent when shown only to prove what the primary signed. */
+  /** Absent when the message only proves what the primary signed. */
   readonly batch: Batch | undefined;
 }
 export interface BatchMessage {
@@ -172,7 +171,7 @@ export interface BatchMessage {
 }
 
 export const slotBits = { proposal: 1, prepared: 2, committed: 4 } as const;
-/** Sequences a status speaks of, and is answered about, at once. */
+/** How many sequences one status, and the answer to it, covers. */
 export const statusSlots = 16;
 const slot: Field<number> = {
   write: uint.write,
@@ -182,7 +181,7 @@ const slot: Field<number> = {
     return bits;
   },
 };
-/** Changes of validators in the life of a group, so that one message proves them all to a newcomer. */
+/** The most changes of validators in the life of a group, so that one message can prove them all to a newcomer. */
 export const maxEpochs = 1_024;
 
 /** The messages that carry no requests. */
@@ -197,21 +196,21 @@ export const plainMessages = {
   status: record({
     epoch: uint,
     view: uint,
-    /** False while it waits for the new view. */
+    /** False while the sender waits for the new view. */
     active: bool,
-    /** It wants to leave this view. */
+    /** True if the sender wants to leave this view. */
     suspects: bool,
     stable: uint,
     executed: uint,
-    /** Whose view changes for this view it has. */
+    /** The validators whose view changes for this view the sender has. */
     viewChanges: list(maxValidators, nodeId),
-    /** What it has of the sequences after `executed`, bits as in `slotBits`. */
+    /** What the sender has for each sequence after `executed`, as `slotBits`. */
     slots: list(statusSlots, slot),
   }),
   fetchBatch: record({ seq: uint, digest }),
-  /** "I know that this was committed": f + 1 of these are proof (a weak certificate, TOCS 2002 section 3.2). */
+  /** A claim that the batch was committed. f + 1 claims prove it (a weak certificate, TOCS 2002 section 3.2). */
   committed: record({ epoch: uint, seq: uint, digest }),
-  /** How to get from an epoch to a stable checkpoint: one proof for each change of validators, then the checkpoint. */
+  /** The path from an epoch to a stable checkpoint: one proof for each change of validators, then the checkpoint. */
   catchUp: record({ epochs: list(maxEpochs, proof), checkpoint: proof }),
   /** Part 0 is the list of chunk digests, part i the i-th chunk. */
   fetchState: record({ seq: uint, part: uint }),
@@ -242,7 +241,7 @@ export function digestOf(bytes: Uint8Array): Digest {
   return hash('sha256', bytes, 'hex');
 }
 
-/** Makes a batch and its digest from what it holds. */
+/** Builds a batch and computes its digest. */
 export function makeBatch(time: number, requests: readonly Request[]): Batch {
   const bytes = new Writer()
     .uint(time)
@@ -254,7 +253,7 @@ export function makeBatch(time: number, requests: readonly Request[]): Batch {
 /** Ordered where a view change leaves a gap; executing it does nothing. */
 export const nullBatch: Batch = makeBatch(0, []);
 
-/** What a signature on a pre-prepare or prepare covers. */
+/** Returns the bytes that the signature of a pre-prepare or prepare covers. */
 export function proposalBytes(
   group: Uint8Array,
   type: 'prePrepare' | 'prepare',
@@ -267,12 +266,12 @@ export function proposalBytes(
   return writer.digest(digest).finish();
 }
 
-/** What a signature on a checkpoint covers. */
+/** Returns the bytes that the signature of a checkpoint covers. */
 export function checkpointBytes(group: Uint8Array, epoch: number, seq: number, digest: Digest): Uint8Array {
   return new Writer().fixed(group).uint(messageNumbers.checkpoint).uint(epoch).uint(seq).digest(digest).finish();
 }
 
-/** What a signature on a request, view change or new view covers, given its encoded body. */
+/** Returns the bytes that the signature of a request, view change or new view covers. */
 export function bodyBytes(group: Uint8Array, type: 'request' | 'viewChange' | 'newView', body: Uint8Array): Uint8Array {
   return new Writer().fixed(group).uint(messageNumbers[type]).fixed(body).finish();
 }

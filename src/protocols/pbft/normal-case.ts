@@ -1,15 +1,15 @@
 /**
- * Three phases in one view (OSDI '99 section 4.2): the primary orders a batch by a pre-prepare, prepares make
- * sure that no other batch can be prepared in that slot of that view, commits make sure that every later
- * view learns of it.
+ * The three phases within one view (OSDI '99 section 4.2). The primary orders a batch with a pre-prepare.
+ * Prepares ensure that no other batch can be prepared in that slot and view. Commits ensure that every later view
+ * keeps the batch.
  *
  * Invariants:
- * - One proposal is accepted per (view, sequence), only in the present view, only inside the window, and only
- *   with its batch in hand: a certificate then implies that enough honest replicas hold the batch.
- * - A proposal is persisted before its prepare is sent, a certificate before its commit is. Only the primary's own pre-prepare may leave before it is on
- *   disk: a primary that restarts gives up its view, so it never proposes twice in one slot.
- * - In a view that began with a new view, the sequences it speaks of take exactly what it says, and fresh
- *   proposals lie above them.
+ * - A replica accepts one proposal per (view, sequence): only in the current view, only inside the window, and only
+ *   if it has the batch. So a certificate implies that enough honest replicas hold the batch.
+ * - A proposal is persisted before its prepare is sent, and a certificate before its commit is sent.
+ *   Only the primary's own pre-prepare may be sent before it is on disk. A primary that restarts gives up its view,
+ *   so it never proposes twice in one slot.
+ * - After a new-view message, the sequences that it covers get exactly its proposals. Fresh proposals go above them.
  */
 import type { NodeId } from '../../node-id.ts';
 import { proposedTime } from './agreed-time.ts';
@@ -51,9 +51,9 @@ import {
 } from './state.ts';
 
 /**
- * Proposes while there is something to propose and room in flight. The first request of a quiet time goes out
- * at once; under load requests gather while `maxInFlight` batches are under way, so batches grow by themselves.
- * Where a commit takes long they do not wait for it.
+ * Proposes batches while requests are pending and there is room in flight. After an idle period, the first request is
+ * proposed at once. Under load, requests accumulate while `maxInFlight` batches are in flight, so batches grow.
+ * If a commit is slow, the next batch does not wait for it.
  */
 export function propose(turn: Turn): void {
   const { state } = turn;
@@ -61,7 +61,7 @@ export function propose(turn: Turn): void {
   state.nextSeq = Math.max(state.nextSeq, state.log.low + 1, state.viewFloor + 1);
   while (state.nextSeq <= highWatermark(state) && hasRoom(turn)) {
     const requests = takeRequests(state.pending, parametersOf(state));
-    // With nothing to order, null batches lead to the end of an epoch that is decided.
+    // If a change of validators is decided and no requests are pending, null batches fill the rest of the epoch.
     if (requests.length === 0 && epochEnd(state) === Number.POSITIVE_INFINITY) return;
     const batch = requests.length === 0 ? nullBatch : makeBatch(proposedTime(state, turn.now), requests);
     const seq = state.nextSeq++;
@@ -75,7 +75,7 @@ function hasRoom({ state, now }: Turn): boolean {
   if (state.nextSeq - executed <= maxInFlight) return true;
   const last = state.log.slots.get(state.nextSeq - 1);
   if (last === undefined || now.monotonicMs - last.acceptedAt < statusIntervalMs) return false;
-  // Unless it is the amount that takes long.
+  // The commit is slow. Propose more, unless the volume in flight is the cause.
   let bytes = 0;
   for (let seq = executed + 1; seq < state.nextSeq; seq++) {
     const slot = state.log.slots.get(seq);
@@ -84,7 +84,7 @@ function hasRoom({ state, now }: Turn): boolean {
   return bytes < parametersOf(state).maxBatchBytes / 4;
 }
 
-/** The primary's signature on what it orders in the present view. */
+/** Signs a proposal of this primary in the current view. */
 export function signProposal(turn: Turn, seq: number, digest: Digest): Proposal {
   const { state } = turn;
   const epoch = state.group.epoch;
@@ -110,50 +110,50 @@ export function onPrePrepare(turn: Turn, message: PrePrepare): void {
   accept(turn, slot, message, batch, false);
 }
 
-/** The primary proposed this batch: perhaps later than it could have, or without voting for its earlier ones. */
+/** Records whether the primary proposed this batch late, or withheld its vote for an earlier batch. */
 function judgeService({ state, now }: Turn, { seq }: PrePrepare, batch: Batch): void {
   if (withholdsVotes(state, seq)) {
     noteWithheld(state.pace);
     return;
   }
   const waitedMs = longestWait(state.pending, batch.requests, now.monotonicMs);
-  // A full batch says that there is more to do than any primary can do.
+  // A full batch indicates overload, which is not the primary's fault.
   const isFull = batch.requests.length * 2 > parametersOf(state).maxBatchRequests;
   if (waitedMs === undefined || isFull) return;
   const service = { waitedMs, bytes: batch.bytes.length, tolerance: toleranceOf(state) };
   noteService(state.pace, state.options.requestTimeoutMs, service);
 }
 
-/** By now an honest primary's vote for a proposal has long arrived: it sends it before it proposes the next few. */
+/** An honest primary's vote for a proposal arrives well before it has made this many further proposals. */
 const votesDueAfter = 16;
 
-/** The primary did not vote for what it had proposed itself, so that the others needed the slowest of them. */
+/** Returns true if the primary did not vote for its own proposal, so that the quorum needed the slowest backup. */
 function withholdsVotes({ log, view, group }: ReplicaState, seq: number): boolean {
   const earlier = log.slots.get(seq - votesDueAfter);
   const isJudged = earlier?.committed !== undefined && !earlier.byClaims && earlier.proposal?.view === view;
   return isJudged && earlier.commits.get(primaryOf(group, view))?.view !== view;
 }
 
-/** Whether the present view leaves this slot to this digest. */
+/** Returns true if the current view allows this proposal in this slot. */
 function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boolean {
   const { state, now } = turn;
   if (message.seq <= state.viewFloor) return state.reProposed.get(message.seq) === message.digest;
   if (message.digest === nullBatch.digest) return true;
   if (Math.abs(batch.time - proposedTime(state, now)) <= state.options.maxClockSkewMs) return true;
-  // Perhaps the own clock is wrong: when f + 1 stand for this time, the primary among them, an honest one does.
+  // The local clock may be wrong. If f + 1 replicas accept this time, counting the primary, one of them is honest.
   if (matchingPrepares(slot, message).length + 1 >= weakQuorumOf(state.group)) return true;
   slot.doubted = message;
   return false;
 }
 
-/** The prepares of backups for a proposal. */
+/** Returns the backups' prepares that match a proposal. */
 function matchingPrepares(slot: Slot, { view, digest, replica }: Proposal): Prepare[] {
   return [...slot.prepares.values()].filter((prepare) => {
     return prepare.view === view && prepare.digest === digest && prepare.replica !== replica;
   });
 }
 
-/** Takes a proposal of the present view into its slot and votes for it. */
+/** Stores a proposal of the current view in its slot and votes for it. */
 function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: boolean): void {
   const { state, now } = turn;
   const { epoch, view, seq, digest, replica, signature } = from;
@@ -165,13 +165,14 @@ function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: 
   slot.batches.set(digest, batch);
   dropUnneededBatches(slot);
   const message: PrePrepare = { ...proposal, type: 'prePrepare', batch };
-  // The others work while this disk does: a sync less on the way to a decision. A primary that forgot what it proposed must not propose
-  // again, which takes a log that shows that it had begun; so its very first proposal waits for the disk.
+  // Sending before the sync lets the backups work in parallel with this disk. A restarted primary may have lost its
+  // last proposal, and must not propose again. It detects a restart by a non-empty log, so its very first proposal
+  // waits for the disk.
   const early = announce && state.recorded;
   if (early) broadcast(turn, message);
   state.recorded = true;
   turn.effects.push({ type: 'persist', record: { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) } });
-  // The next primary must be able to propose these again, and somebody must notice when they are not executed.
+  // Keep the requests pending, so that the next primary can propose them again and a stall is detected.
   for (const request of batch.requests) {
     const standing = standingOf(state.replicated.sessions, request, parametersOf(state));
     if (standing.kind === 'fresh') admit(state.pending, request, standing, state.options, now.monotonicMs);
@@ -209,7 +210,7 @@ export function onPrepare(turn: Turn, message: Prepare): void {
   else showProposal(turn, slot, proposal, message.replica);
 }
 
-/** It was given another proposal by the same primary: together the two are evidence. */
+/** Sends this replica's proposal to a peer that got a different one from the same primary. The pair is evidence. */
 function showProposal(turn: Turn, slot: Slot, proposal: Proposal, to: NodeId): void {
   if (slot.shown.has(to)) return;
   slot.shown.add(to);
@@ -251,8 +252,8 @@ export function onCommit(turn: Turn, message: Commit): void {
 }
 
 /**
- * A quorum of commits for one digest in one view decides, whatever view this replica is in: enough honest
- * replicas hold the certificate, so no later view can choose otherwise.
+ * Decides the slot if a quorum of commits agree on digest and view, whatever view this replica is in. Enough honest
+ * replicas then hold the certificate, so no later view can choose differently.
  */
 function checkCommitted(turn: Turn, slot: Slot, view: number, digest: Digest): void {
   let matching = 0;
@@ -262,21 +263,21 @@ function checkCommitted(turn: Turn, slot: Slot, view: number, digest: Digest): v
   decide(slot, digest);
 }
 
-/** From the proposal to the commit: prepares, where they are needed, and commits; for the primary its proposal had to arrive first. */
+/** Records the time per network hop from proposal to commit. The primary also counts the hop of its pre-prepare. */
 function learnPace({ state, now }: Turn, { acceptedAt }: Slot): void {
   const links = (preparesNeededBy(state.group) > 0 ? 2 : 1) + (isPrimary(state) ? 1 : 0);
   const isMeasured = state.group.validators.length > 1 && Number.isFinite(acceptedAt);
   if (isMeasured) noteRound(state.pace, (now.monotonicMs - acceptedAt) / links, now.monotonicMs);
 }
 
-/** After a start: where one vote is a quorum, no other will come to decide. */
+/** Rechecks commits after a restart. If one vote is a quorum, no further message would trigger the decision. */
 export function resumeCommits(turn: Turn): void {
   for (const slot of turn.state.log.slots.values()) {
     if (slot.certificate !== undefined) checkCommitted(turn, slot, slot.commitView, slot.certificate.digest);
   }
 }
 
-/** f + 1 validators say that it was committed: one of them is honest. */
+/** Decides a slot once f + 1 validators claim that it was committed, since one of them is honest. */
 export function onCommitted(turn: Turn, from: NodeId, { epoch, seq, digest }: Committed): void {
   const { state } = turn;
   if (epoch !== state.group.epoch || !inWindow(state, seq) || seq <= executedBy(state)) return;
@@ -299,7 +300,7 @@ function decide(slot: Slot, digest: Digest): void {
   slot.committed = digest;
 }
 
-/** A batch that was asked for; its digest says where it belongs. */
+/** Stores a fetched batch if the slot is waiting for its digest. */
 export function onBatch(turn: Turn, seq: number, batch: Batch): void {
   const { state } = turn;
   const slot = state.log.slots.get(seq);
@@ -312,8 +313,8 @@ export function onBatch(turn: Turn, seq: number, batch: Batch): void {
 }
 
 /**
- * Takes over what the present new view demands, as far as the window reaches and batches are here. Called
- * again after state transfer, when more of it fits (concord-bft #1177).
+ * Accepts the proposals of the current new-view message that are inside the window and whose batches are available.
+ * Called again after state transfer, when more of them fit (concord-bft #1177).
  */
 export function adoptReProposals(turn: Turn): void {
   const { state } = turn;

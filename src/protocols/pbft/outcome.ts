@@ -1,15 +1,18 @@
-/** What a client is told about a request; the bytes of a reply's `result`. */
+/** The outcome of a request, as encoded in a reply's `result`. */
 import { Reader, Writer } from '../../byte-fields.ts';
 
 export type CommandResult =
   | { readonly ok: true; readonly value: Uint8Array }
-  /** The application threw; its result was larger than the group allows; or it has not run, and is to be sent again, as the client had got enough from one batch. */
+  /**
+   * `failed`: the application threw. `too-large`: the result exceeded the group's limit. `postponed`: the client had
+   * used up its share of the batch, so the command did not run and must be sent again.
+   */
   | { readonly ok: false; readonly reason: 'failed' | 'too-large' | 'postponed' };
 
 export type Outcome =
   | { readonly kind: 'done'; readonly results: readonly CommandResult[] }
   | { readonly kind: 'opened'; readonly session: number }
-  /** The session was forgotten or replaced; whether the request ran before that is unknown. */
+  /** The session was evicted or replaced. It is unknown whether the request ran before that. */
   | { readonly kind: 'no-session' }
   /** Executed before and acknowledged by the client, so the reply is gone. */
   | { readonly kind: 'acknowledged' }
@@ -17,9 +20,9 @@ export type Outcome =
   | { readonly kind: 'forgotten' }
   /** Too many unacknowledged requests; not executed. */
   | { readonly kind: 'beyond-window' }
-  /** A vote for other validators was counted; `effective` is the sequence it takes effect after, 0 if undecided. */
+  /** A reconfiguration vote was counted. The change takes effect after sequence `effective`, which is 0 if undecided. */
   | { readonly kind: 'voted'; readonly effective: number }
-  /** The vote was not counted: not a validator, unsound validators, or another change under way. */
+  /** The vote was not counted: the voter is not a validator, the list is invalid, or another change is in progress. */
   | { readonly kind: 'refused' };
 
 const kinds = [
@@ -47,7 +50,7 @@ export function encodeOutcome(outcome: Outcome): Uint8Array {
   return w.finish();
 }
 
-/** The outcome in `bytes`, or undefined. */
+/** Decodes an outcome. Returns undefined if the bytes are malformed. */
 export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
   const r = new Reader(bytes);
   const kind = kinds[r.uint()];

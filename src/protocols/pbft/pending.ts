@@ -1,11 +1,13 @@
 /**
- * Requests that wait to be ordered, fair between clients.
+ * Requests that wait to be ordered, scheduled fairly between clients.
  *
- * Batches take from the clients in turn, one request each per round and no more than a share of the bytes, so a client that floods waits behind
- * itself only, and does not make the batches of the others large. A client may have at most a session's window of calls here, one open, and one request for a
- * session this replica does not know. Only a client's head ages, from when it became the head, so a client
- * with a long queue cannot make a correct primary look slow (BFT-SMaRt 435333bb); and requests for unknown
- * sessions never age, since inventing them is free.
+ * A batch takes requests round-robin, one per client per round, and limits each client's share of the bytes.
+ * So a flooding client delays only itself, and does not inflate the batches of others. A client may have at most a
+ * session window of requests pending, plus one `open`, and one stray request (for a session unknown to this replica).
+ *
+ * Only the head of a client's queue counts toward the timeout, from the moment it became the head. So a long queue
+ * cannot make a correct primary look slow (BFT-SMaRt 435333bb). Stray requests never count, since they are free to
+ * invent.
  */
 import type { NodeId } from '../../node-id.ts';
 import type { GroupParameters } from './group.ts';
@@ -15,21 +17,21 @@ import { type SessionTable, type Standing, standingOf } from './sessions.ts';
 interface PendingRequest {
   readonly request: Request;
   readonly since: number;
-  /** Part of a batch of the present view. */
+  /** True if a batch of the current view contains the request. */
   proposed: boolean;
-  /** When this replica passed it on to the primary of the view. */
+  /** When this replica first forwarded the request to the primary of the view. */
   passedOnAt: number | undefined;
 }
 
 interface ClientQueue {
   readonly client: NodeId;
   readonly requests: Map<'open' | 'stray' | number, PendingRequest>;
-  /** Monotonic time since which its head waits. */
+  /** When the current head started waiting, on the monotonic clock. */
   headSince: number;
 }
 
 export interface Pending {
-  /** In the order in which their turn comes. */
+  /** In round-robin order. */
   readonly clients: Map<NodeId, ClientQueue>;
   count: number;
   bytes: number;
@@ -42,7 +44,7 @@ export interface PendingLimits {
 
 export const createPending = (): Pending => ({ clients: new Map(), count: 0, bytes: 0 });
 
-/** Takes a request in. False when it was not taken: known already, no room, or answered by `standing`. */
+/** Adds a request. Returns false if it is a duplicate, if there is no room, or if it was already answered. */
 export function admit(
   pending: Pending,
   request: Request,
@@ -54,7 +56,7 @@ export function admit(
   const key = keyOf(request, standing);
   const queue = pending.clients.get(request.client);
   const known = queue?.requests.get(key);
-  // A later incarnation's open takes the place of an earlier one; anything else is first come, first kept.
+  // The `open` of a later incarnation replaces an earlier one. Otherwise the first request is kept.
   if (known !== undefined && !(key === 'open' && request.number > known.request.number)) return false;
   if (known !== undefined) remove(pending, queue as ClientQueue, key);
   const full = pending.count >= limits.maxPending || pending.bytes + request.bytes.length > limits.maxPendingBytes;
@@ -81,10 +83,10 @@ function remove(pending: Pending, queue: ClientQueue, key: 'open' | 'stray' | nu
   pending.bytes -= entry.request.bytes.length;
 }
 
-/** What one client may have of the bytes of a batch, beside its first request. */
+/** A client may fill one part in this many of a batch's bytes. Its first request is exempt. */
 const clientShare = 4;
 
-/** The next batch's requests: one of each client in turn until the limits are reached. */
+/** Takes the requests for the next batch, round-robin, until a limit is reached. */
 export function takeRequests(pending: Pending, limits: GroupParameters): Request[] {
   const queues: { client: NodeId; waiting: PendingRequest[]; bytes: number }[] = [];
   for (const [client, queue] of pending.clients) {
@@ -120,7 +122,7 @@ function moveToEnd(pending: Pending, client: NodeId): void {
   pending.clients.set(client, queue);
 }
 
-/** Marks what is in a batch of the present view, so that it is not proposed again in it. */
+/** Marks the requests of a batch, so that they are not proposed again in the current view. */
 export function markProposed(pending: Pending, requests: readonly Request[]): void {
   for (const request of requests) {
     const entry = entryOf(pending, request);
@@ -128,7 +130,7 @@ export function markProposed(pending: Pending, requests: readonly Request[]): vo
   }
 }
 
-/** Forgets what `executed` settled, by session and number: two contents under one number are one request. */
+/** Removes the requests that `executed` settled. Requests with equal session and number count as the same. */
 export function settle(
   pending: Pending,
   executed: readonly Request[],
@@ -142,7 +144,7 @@ export function settle(
   }
 }
 
-/** After state transfer anything may have been settled. */
+/** Removes every settled request. Used after state transfer, which may settle any of them. */
 export function settleAll(pending: Pending, sessions: SessionTable, parameters: GroupParameters, now: number): void {
   for (const queue of pending.clients.values()) settleClient(pending, queue, undefined, sessions, parameters, now);
 }
@@ -170,7 +172,7 @@ function settleClient(
   if (queue.requests.size === 0) pending.clients.delete(queue.client);
 }
 
-/** A new view begins: everything may be proposed again, and everybody's patience starts anew. */
+/** Resets the queue for a new view: every request may be proposed again, and all timeouts restart. */
 export function startOver(pending: Pending, now: number): void {
   for (const queue of pending.clients.values()) {
     queue.headSince = now;
@@ -181,7 +183,10 @@ export function startOver(pending: Pending, now: number): void {
   }
 }
 
-/** Whether a request that just came from its client is to be passed on at once; a large one waits for `passOn`, as the primary most likely has it. */
+/**
+ * Returns true if a request that just arrived from its client should be forwarded at once. A large one waits for
+ * `passOn`, because the primary probably has it.
+ */
 export function passOnNow(pending: Pending, request: Request, now: number): boolean {
   const entry = entryOf(pending, request);
   if (entry === undefined || entry.proposed || request.bytes.length > maxPassedOnNow) return false;
@@ -189,7 +194,7 @@ export function passOnNow(pending: Pending, request: Request, now: number): bool
   return true;
 }
 
-/** How long the primary has kept the one of these requests waiting that was passed on to it first; undefined when none was, or all are in a batch already. */
+/** Returns the longest time since one of these requests was forwarded, ignoring any that were already proposed. */
 export function longestWait(pending: Pending, requests: readonly Request[], now: number): number | undefined {
   let longest: number | undefined;
   for (const request of requests) {
@@ -205,7 +210,7 @@ function entryOf(pending: Pending, { client, number, operation }: Request): Pend
   return entry?.request.number === number ? entry : undefined;
 }
 
-/** Since when a client waits for the primary to propose what it asks, and since when for the votes on what was proposed; infinity when none does. */
+/** Returns since when a client has been waiting for a proposal, and since when for votes; infinity if none has. */
 export function waitingSince(pending: Pending): { readonly proposal: number; readonly votes: number } {
   let proposal = Number.POSITIVE_INFINITY;
   let votes = Number.POSITIVE_INFINITY;
@@ -219,14 +224,14 @@ export function waitingSince(pending: Pending): { readonly proposal: number; rea
   return { proposal, votes };
 }
 
-/** Requests passed on together have so many bytes at most; one that is longer goes alone. */
+/** The most bytes forwarded together. A larger request is forwarded alone. */
 const maxPassedOnBytes = 128 << 10;
-/** Bytes of a request that is passed on without a look whether the primary has it. */
+/** Requests up to this many bytes are forwarded at once, even though the primary may have them. */
 const maxPassedOnNow = 4 << 10;
 
 /**
- * Requests to pass on to the primary: each client's first that no batch of the view holds; or, to everybody, each client's first. Those that were passed on
- * longest ago come first, so that large ones have their turn.
+ * Returns the requests to forward: each client's first unproposed request, or with `all`, each client's first request.
+ * Requests that were never forwarded come first, so that large ones get their turn.
  */
 export function passOn(pending: Pending, limit: number, now: number, all = false): Request[] {
   const first: PendingRequest[] = [];

@@ -1,16 +1,15 @@
 /**
- * What a new view must propose again, computed alike by the new primary and by everybody who checks it
- * (OSDI '99 section 4.4).
+ * Computes what a new view must propose again. The new primary and every replica that checks its message get the same
+ * result (OSDI '99 section 4.4).
  *
- * Intuition: whatever was committed anywhere was prepared at a quorum, so every quorum of view changes has
- * an honest member that shows its certificate. Taking for each sequence the certificate of the highest view
- * therefore keeps every committed batch; sequences nobody shows a certificate for cannot have been
- * committed and become null requests.
+ * Intuition: a committed batch was prepared by a quorum, so every quorum of view changes includes an honest replica's
+ * certificate for it. Taking the certificate of the highest view for each sequence therefore keeps every committed
+ * batch. A sequence without a certificate cannot have been committed, and becomes a null request.
  */
 import { type CheckpointProof, type Digest, nullBatch, type PreparedCertificate, type ViewChange } from './messages.ts';
 
 export interface NewViewPlan {
-  /** The highest stable checkpoint shown; nothing at or below it is proposed again. */
+  /** The highest stable checkpoint in the view changes. Nothing at or below it is proposed again. */
   readonly checkpoint: CheckpointProof;
   /** Gapless, from the checkpoint to the highest certificate. */
   readonly proposals: readonly { readonly seq: number; readonly digest: Digest }[];

@@ -1,16 +1,17 @@
 /**
  * Changing the validators as an ordered command.
  *
- * Intuition: a change is a vote of each validator, ordered like any command; once a quorum of the present
- * validators has voted for the same next set, it is decided, so liars alone change nothing. It takes effect
- * after a fixed later sequence E, a checkpoint at least a whole window ahead. No replica works on a sequence above
- * E before the checkpoint at E is stable, and none can be asked to without knowing of the change: a
- * sequence x > E is in the window only from a stable checkpoint of at least x − window, which lies after
- * the deciding vote. So every sequence has exactly one set of validators, known before it is worked on.
- * (etcd's membership at apply time, judged unsound by its maintainers in etcd #7625, lacks this distance.)
+ * Intuition: each validator votes for a change, and the votes are ordered like any command. The change is decided once
+ * a quorum of the current validators has voted for the same set, so malicious validators alone change nothing.
  *
- * The checkpoint at E names the next validators and is signed by the present ones: these proofs, one per
- * epoch, lead a newcomer from the founders to the validators of today.
+ * It takes effect after a fixed later sequence E, a checkpoint at least a whole window ahead. No replica works on a
+ * sequence above E before the checkpoint at E is stable. Nor can a replica reach such a sequence unaware of the change:
+ * x > E enters the window only with a stable checkpoint of at least x − window, which is after the deciding vote.
+ * So every sequence has exactly one validator set, known in advance. (etcd changes membership at apply time, without
+ * this distance; its maintainers judged that unsound in etcd #7625.)
+ *
+ * The checkpoint at E names the next validators and is signed by the current ones. These proofs, one per epoch, lead
+ * a newcomer from the founders to the current validators.
  */
 
 import { type Reader, Writer } from '../../byte-fields.ts';
@@ -70,7 +71,7 @@ export function voteForValidators(
   return { kind: 'voted', effective: since };
 }
 
-/** To be called after each executed sequence. */
+/** Switches to the next validators if their epoch begins. Call it after each executed sequence. */
 export function passEpoch(membership: Membership, executed: number): void {
   if (membership.next?.since !== executed) return;
   membership.current = membership.next;

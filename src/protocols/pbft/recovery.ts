@@ -1,6 +1,6 @@
 /**
- * A killed replica comes back with every promise it made: the same view, the same votes, word for word.
- * Whatever it did not promise it learns from the others.
+ * Recovery from the log. A replica that was killed restarts in the same view, with exactly the same votes.
+ * It learns everything else from its peers.
  */
 import { QuorateError } from '../../errors.ts';
 import { restoreCheckpointVote } from './checkpoints.ts';
@@ -21,8 +21,8 @@ import { createReplica, executedBy, isPrimary, parametersOf, type ReplicaSetup, 
 import { setView } from './view-change.ts';
 
 /**
- * The state after `records`, in the order they were persisted. Throws `DATA_DIR_UNUSABLE` when one of them
- * cannot be read: a replica that forgot a promise would lie, so it must not start.
+ * Rebuilds the state from `records`, given in the order they were persisted. Throws `DATA_DIR_UNUSABLE` if a record
+ * cannot be read: a replica that lost a vote could contradict it, so it must not start.
  */
 export function restore(setup: ReplicaSetup, records: readonly LogRecord[]): ReplicaState {
   const state = createReplica(setup);
@@ -39,7 +39,7 @@ export function restore(setup: ReplicaSetup, records: readonly LogRecord[]): Rep
   }
   state.readFromLog = state.log.highest;
   state.recorded = records.length > 0;
-  // A pre-prepare leaves before it is on disk, so an earlier life may have proposed what this one does not know of.
+  // A pre-prepare is sent before it is on disk, so the previous run may have made a proposal that is not in the log.
   const heard = state.recorded && state.group.validators.length > 1;
   if (heard && isPrimary(state)) state.abdicated = { epoch: state.group.epoch, view: state.view };
   return state;
@@ -66,7 +66,7 @@ function restoreCheckpoint(state: ReplicaState, record: LogRecord): void {
   state.stable = { proof, snapshot };
   collectGarbage(state.log, proof.head.seq);
   state.promised = proof.head.seq;
-  // Fresh proposals of the epoch's first view lie above what the epoch before ended with.
+  // Fresh proposals in the epoch's first view start above the last sequence of the previous epoch.
   state.viewFloor = state.group.since;
 }
 
@@ -113,7 +113,7 @@ function restoreProposal(state: ReplicaState, message: PrePrepare): void {
   }
 }
 
-/** The checkpoints it voted for cover this batch: those votes promised that the state survives a crash. */
+/** Executes a batch again. This replica's checkpoint votes cover it, and guarantee that the state survives a crash. */
 function repeatExecution(state: ReplicaState, record: LogRecord, message: Message): void {
   const slot = slotAt(state.log, record.seq);
   if (message.type === 'batch') slot.batches.set(message.batch.digest, message.batch);

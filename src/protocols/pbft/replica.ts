@@ -1,17 +1,16 @@
 /**
  * PBFT (Castro & Liskov, OSDI '99; TOCS 2002) as a state machine: `step(state, input, now) → effects`.
  *
- * Intuition: a primary puts requests in order, and two rounds of votes make the order survive it. A round
- * decides when a quorum agrees; quorums are so large that any two share an honest replica, which never says
- * two different things. When the primary does not serve, the next one starts from what a quorum shows it has
- * prepared, which contains everything that may have been decided.
+ * Intuition: a primary orders requests, and two rounds of votes make that order survive the primary's failure.
+ * A round ends when a quorum agrees. Any two quorums share an honest replica, which never votes for two different
+ * things. When the primary stalls, the next one starts from what a quorum has prepared, which includes everything
+ * that may have been decided.
  *
- * Invariants, for at most f liars:
+ * Invariants, with at most f malicious replicas:
  * - Agreement: no two honest replicas execute different batches at one sequence.
- * - Durability: what an honest replica promised is in its log before anybody hears of it; a restart changes
- *   nothing in what it says.
+ * - Durability: an honest replica persists each vote before sending it, so a restart never changes its votes.
  * - Liveness: once messages arrive in time, every request of an honest client is executed.
- * - Bounds: every collection in the state has a limit written beside it; the work for one input is bounded.
+ * - Bounds: every collection in the state has a limit, and the work for one input is bounded.
  *
  * No clock, randomness, timer or I/O. `state` is changed in place; equal states and inputs give equal effects.
  */
@@ -44,7 +43,7 @@ import {
   resumeViewChange,
 } from './view-change.ts';
 
-/** Handles one input; the effects are to be carried out in order, as effects.ts says. */
+/** Handles one input. The driver must carry out the effects in order, as effects.ts describes. */
 export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   const turn: Turn = { state, now, effects: [] };
   if (input.type === 'start') onStart(turn);
@@ -58,13 +57,13 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   return turn.effects;
 }
 
-/** Does what the last life had the votes for and did not get to; where others vote too, they say theirs again. */
+/** Resumes steps for which the previous run had enough votes. Other validators resend their own votes. */
 function onStart(turn: Turn): void {
   const { state, now } = turn;
   state.viewSince = now.monotonicMs;
   state.progressAt = now.monotonicMs;
   state.statusAt = now.monotonicMs;
-  // A crash may have come between a new view and the votes for what it demands.
+  // The replica may have crashed after entering a new view but before voting for its proposals.
   adoptReProposals(turn);
   resumeCommits(turn);
   resumeCheckpoints(turn);
@@ -144,7 +143,7 @@ function advance(turn: Turn): void {
   if (working) armSuspicion(turn);
 }
 
-/** One alarm: the earliest of what is waited for. */
+/** Sets the single alarm to the earliest deadline. */
 function setAlarm(turn: Turn): void {
   const { state, now, effects } = turn;
   const soon = now.monotonicMs + state.options.statusIntervalMs;

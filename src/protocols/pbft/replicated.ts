@@ -1,6 +1,6 @@
 /**
- * Everything that is a function of the ordered batches alone: application, client table, validators,
- * agreed time. Checkpoints are digests of it, state transfer moves it, in chunks that are checked one by one.
+ * The state that depends only on the ordered batches: application, client table, validators and agreed time.
+ * Checkpoints are digests of this state. State transfer copies it in chunks that are verified one by one.
  */
 import { hash } from 'node:crypto';
 import { Reader, Writer } from '../../byte-fields.ts';
@@ -45,12 +45,12 @@ export interface RequestResult {
   readonly result: Uint8Array;
 }
 
-/** Bytes of results that each client has got from the batch under way, and as many as its commands cost besides. */
+/** Each client's cost in the current batch: the bytes of its results, plus the `work` of its commands. */
 type Given = Map<NodeId, number>;
 
 /**
- * Executes the batch of the next sequence. All validators stand still for as long as that takes. What a command costs shows in its result, and in the `work` of the application. So each
- * client gets a bounded amount of both from one batch, and what is beyond waits for another.
+ * Executes the batch of the next sequence. This blocks every validator, so each client has a budget per batch.
+ * A command costs the size of its result plus the application's `work`. Commands beyond the budget are postponed.
  */
 export function executeBatch(state: Replicated, batch: Batch, limits: GroupParameters): RequestResult[] {
   const seq = state.executed + 1;
@@ -82,7 +82,7 @@ function run(state: Replicated, request: Request, seq: number, limits: GroupPara
     const bytes = result.ok ? result.value.length + 8 : 1;
     given.set(client, before + bytes + (state.application.work ?? 0));
     size += bytes;
-    // The command has run; only its result is withheld, alike everywhere.
+    // The command has run. Only its result is withheld, identically at every replica.
     return size > limits.maxResultBytes ? { ok: false, reason: 'too-large' } : result;
   });
   return { kind: 'done', results };
@@ -126,7 +126,7 @@ export function rootOf(chunks: readonly Digest[]): Digest {
   return hash('sha256', chunks.join(''), 'hex');
 }
 
-/** Installs a snapshot. False, and nothing changed, when the bytes are not one; certified bytes always are. */
+/** Installs a snapshot. Returns false and changes nothing if the bytes are malformed; certified bytes never are. */
 export function restoreSnapshot(state: Replicated, bytes: Uint8Array, limits: GroupParameters): boolean {
   const r = new Reader(bytes);
   const [executed, time] = [r.uint(), r.uint()];
@@ -139,7 +139,7 @@ export function restoreSnapshot(state: Replicated, bytes: Uint8Array, limits: Gr
   return true;
 }
 
-/** A state read back from disk, with the digests computed again. */
+/** Builds a snapshot from the serialized `state`, computing its digests. */
 export function snapshotFrom(state: Replicated, bytes: Uint8Array, limits: GroupParameters): Snapshot {
   return snapshotOf(bytes, state, limits);
 }

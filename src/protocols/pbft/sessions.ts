@@ -1,12 +1,12 @@
 /**
- * The client table: each request of a client is executed at most once, and its reply can be asked for again
- * (OSDI '99 section 4.1, with a window in place of the single last timestamp, and sessions that are opened
- * by an ordered request as in Ongaro's thesis, section 6.3).
+ * The client table. Each request is executed at most once, and its reply can be requested again. This follows
+ * OSDI '99 section 4.1, with a window instead of the single last timestamp. Sessions are opened by an ordered request,
+ * as in Ongaro's thesis, section 6.3.
  *
  * Invariants: a request is executed only in the session it names, only above the session's acknowledged
- * number, and only if its number is not in `replies`. A forgotten session's id is never given out again, so
- * nothing signed for it can run a second time. The table is part of the replicated state: every replica
- * forgets the same session at the same sequence.
+ * number, and only if its number is not in `replies`. The id of an evicted session is never reused, so its requests
+ * cannot run twice. The table is part of the replicated state: every replica evicts the same session at the same
+ * sequence.
  */
 
 import type { Reader, Writer } from '../../byte-fields.ts';
@@ -19,18 +19,18 @@ interface Session {
   readonly id: number;
   readonly incarnation: number;
   acknowledged: number;
-  /** Executed above `acknowledged`, by number; an empty reply was dropped to save memory. */
+  /** The replies to executed requests above `acknowledged`, by number. An empty one was dropped to save memory. */
   readonly replies: Map<number, Uint8Array>;
   replyBytes: number;
-  /** Rises with every use; the lowest is forgotten first. */
+  /** The value of `counter` at the last use. The session with the lowest is evicted first. */
   used: number;
 }
 
 export interface SessionTable {
   readonly sessions: Map<NodeId, Session>;
-  /** The last id given out; also the count by which `used` rises. */
+  /** The source of session ids and of `used` values. */
   counter: number;
-  /** Of all sessions. */
+  /** The total for all sessions. */
   replyBytes: number;
 }
 
@@ -38,9 +38,9 @@ export const createSessionTable = (): SessionTable => ({ sessions: new Map(), co
 
 const dropped = new Uint8Array(0);
 
-/** Where a request stands before it is executed. */
+/** The status of a request before it is executed. */
 export type Standing =
-  /** Never executed, and it may be. */
+  /** Not executed yet, and allowed to run. */
   | { readonly kind: 'fresh' }
   /** Answered without executing anything; `result` is the encoded outcome. */
   | { readonly kind: 'answered'; readonly result: Uint8Array }
@@ -66,7 +66,7 @@ export function standingOf(table: SessionTable, request: Request, limits: GroupP
   return { kind: 'fresh' };
 }
 
-/** Executes a request if it has not been, by `run`; gives the encoded outcome either way. */
+/** Executes a request with `run` unless it already ran. Returns the encoded outcome in both cases. */
 export function executeOnce(
   table: SessionTable,
   request: Request,
@@ -140,8 +140,8 @@ function dropOldReplies(session: Session, maxBytes: number): void {
 }
 
 /**
- * All replies together may take a quarter of the state, or many clients could make it too large for the group, each within its own bound. Down to half of that
- * at once, those of the longest unused sessions first.
+ * Limits all cached replies together to `maxBytes`, a quarter of the state. Otherwise many clients, each within its own
+ * limit, could make the state too large. Drops replies down to half of that, least recently used sessions first.
  */
 function makeRoom(table: SessionTable, current: Session, maxBytes: number): void {
   if (table.replyBytes <= maxBytes) return;
@@ -155,7 +155,7 @@ function makeRoom(table: SessionTable, current: Session, maxBytes: number): void
   }
 }
 
-/** Sorted by client, and replies in order of execution, so that equal tables give equal bytes. */
+/** Writes sessions sorted by client, and replies in order of execution, so that equal tables give equal bytes. */
 export function writeSessions(w: Writer, table: SessionTable): void {
   const sorted = [...table.sessions].sort(([a], [b]) => (a < b ? -1 : 1));
   w.uint(table.counter).list(sorted, (one, [client, session]) => {

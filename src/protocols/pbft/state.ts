@@ -1,4 +1,4 @@
-/** The whole state of a replica, its local options, and the questions asked of it everywhere. */
+/** The state of a replica, its local options, and common queries on it. */
 import { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { Timekeeping } from './agreed-time.ts';
@@ -21,26 +21,29 @@ import { createPending, type Pending } from './pending.ts';
 import { createReplicated, type Replicated, type Snapshot, takeSnapshot } from './replicated.ts';
 import type { ValidationContext } from './validate.ts';
 
-/** Choices of one replica; others may choose otherwise. */
+/** Local options. They may differ between replicas. */
 export interface ReplicaOptions {
-  /** A request that waits longer makes this replica suspect the primary; longer than this in a group that is slow (patience.ts). Guess: 20 times a slow commit. */
+  /**
+   * This replica suspects the primary if a request waits longer than this. A slow group gets more time (patience.ts).
+   * A guess: 20 times a slow commit.
+   */
   readonly requestTimeoutMs: number;
-  /** Patience doubles with each view that brings nothing, up to here. */
+  /** The upper limit of the timeout, which doubles with each view that makes no progress. */
   readonly maxTimeoutMs: number;
-  /** How often a replica that waits for something says what it has. */
+  /** The interval between status messages of a busy replica. */
   readonly statusIntervalMs: number;
-  /** The same for a replica that waits for nothing. */
+  /** The interval between status messages of an idle replica. */
   readonly idleStatusMs: number;
-  /** A peer gets at most one answer in this time. */
+  /** The minimum time between two answers to the same peer. */
   readonly statusGapMs: number;
-  /** Batches under way at once. While so many are, requests gather; a lone request never waits. */
+  /** The most batches in flight. At this limit requests accumulate; a lone request never waits. */
   readonly maxInFlight: number;
-  /** A proposed time further from the one that this replica would propose is refused. */
+  /** A proposal is rejected if its time differs from this replica's estimate by more than this. */
   readonly maxClockSkewMs: number;
   readonly maxPending: number;
   readonly maxPendingBytes: number;
   readonly maxWaitingReads: number;
-  /** Peers outside the group that are answered; the next one replaces the one heard longest ago. */
+  /** The most non-validator peers tracked. A new one replaces the peer that was answered longest ago. */
   readonly maxObservers: number;
 }
 
@@ -58,7 +61,7 @@ const defaultOptions: ReplicaOptions = {
   maxObservers: 64,
 };
 
-/** What a replica is made of. `sign` must give equal signatures for equal bytes, as Ed25519 does. */
+/** The inputs for creating a replica. `sign` must give equal signatures for equal bytes, as Ed25519 does. */
 export interface ReplicaSetup {
   readonly self: NodeId;
   readonly sign: (bytes: Uint8Array) => Uint8Array;
@@ -71,22 +74,22 @@ export interface ReplicaSetup {
   readonly options?: Partial<ReplicaOptions>;
 }
 
-/** Times of `idleStatusMs` after which a validator counts as silent. */
+/** A validator counts as silent after this many `idleStatusMs` without a message. */
 const silentTurns = 3;
 
-/** What is known of another node: bounded, one per validator and observer. */
+/** The record of another node: one per validator and observer. */
 export interface Peer {
-  /** When anything was last heard from it. */
+  /** When the peer's last message arrived. */
   heardAt: number;
-  /** When it was last told where this replica is. */
+  /** When this replica last sent its status to the peer. */
   toldAt: number;
-  /** When its status was last answered, what that status was about, and how often it has been answered the same since. */
+  /** When the peer's status was last answered, a summary of that status, and how often it has been repeated. */
   answeredAt: number;
   answered: string;
   repeats: number;
-  /** The highest view it wants to leave. */
+  /** The highest view that the peer wants to leave. */
   suspects: number;
-  /** The last sequence that it said it has executed. */
+  /** The last sequence that the peer reported as executed. */
   executed: number;
 }
 
@@ -97,7 +100,7 @@ export interface Transfer {
   readonly parts: Map<number, Uint8Array>;
   /** Part → the peer that was asked, and when. */
   readonly asked: Map<number, { readonly peer: NodeId; readonly at: number }>;
-  /** Peers that sent something false. */
+  /** Peers that sent an invalid part. */
   readonly refused: Set<NodeId>;
   turn: number;
   progressAt: number;
@@ -118,62 +121,62 @@ export interface ReplicaState extends Timekeeping {
   readonly replicated: Replicated;
   /** Proof of each change of validators, oldest first. */
   epochProofs: CheckpointProof[];
-  /** The validators in whose epoch this replica works. */
+  /** The validators of this replica's current epoch. */
   group: Group;
   view: number;
   /** False between a view change and its new view. */
   active: boolean;
-  /** This replica wants to leave the view, for as long as it has a reason (view-change.ts). */
+  /** True while this replica has a reason to leave the view (view-change.ts). */
   suspecting: boolean;
-  /** Since when the primary is known not to answer; undefined when it has been heard since. */
+  /** When the primary was reported unreachable; undefined if it has sent a message since. */
   lostSince: number | undefined;
-  /** Since when f + 1 others want to leave the view. */
+  /** Since when f + 1 other validators have wanted to leave the view. */
   othersSince: number | undefined;
-  /** Views that were left lately; each doubles the patience. One is forgotten for each while that a view has served since `easedAt`. */
+  /** The number of recent view changes; each doubles the timeout. It decreases while a view works, last at `easedAt`. */
   attempt: number;
   easedAt: number;
   readonly pace: Pace;
   viewSince: number;
-  /** When waiting for the new view ends; set once a quorum wants that view or a later one. */
+  /** The deadline for the new view; set once a quorum wants that view or a later one. */
   newViewDue: number | undefined;
   readonly viewChanges: Map<NodeId, ViewChange>;
   newView: NewView | undefined;
-  /** The new view's proposals by sequence, and the last sequence it speaks of. */
+  /** The new view's proposals by sequence, and the last sequence that it covers. */
   reProposed: Map<number, Digest>;
   viewFloor: number;
-  /** Sequences up to this one were in the log when this life began: they say nothing about the present time. */
+  /** Sequences up to this one were in the log at startup, so their timestamps do not reflect the current time. */
   readFromLog: number;
   readonly log: Log;
   /** Last stable checkpoint. */
   stable: { readonly proof: CheckpointProof; readonly snapshot: Snapshot };
-  /** The stable one before, kept for those who are fetching it. */
+  /** The previous stable snapshot, kept for peers that are fetching it. */
   previous: Snapshot | undefined;
-  /** One that is being fetched, and when it last was. */
+  /** A snapshot that a peer is fetching, and when it was last requested. */
   pinned: { readonly snapshot: Snapshot; readonly usedAt: number } | undefined;
-  /** Own checkpoints that are not stable yet. */
+  /** This replica's checkpoints that are not stable yet. */
   readonly snapshots: Map<number, Snapshot>;
   readonly checkpoints: Map<number, Map<NodeId, Checkpoint>>;
-  /** Own checkpoint messages above the stable one, sent again on demand. */
+  /** This replica's checkpoint votes above the stable checkpoint, resent on demand. */
   readonly ownCheckpoints: Map<number, Checkpoint>;
   transfer: Transfer | undefined;
-  /** Its log holds something, so that a restart is known for one. */
+  /** True if the log is not empty, so that a restart can be detected. */
   recorded: boolean;
-  /** The view it must not propose in, although it is its primary: what an earlier life proposed may be forgotten. */
+  /** A view in which this primary must not propose, because proposals of its previous run may be lost. */
   abdicated: { readonly epoch: number; readonly view: number } | undefined;
   /** The next sequence this replica would propose. */
   nextSeq: number;
-  /** The highest sequence it voted to commit: reads wait for it. */
+  /** The highest sequence that this replica voted to commit. Reads wait until it is executed. */
   promised: number;
   readonly pending: Pending;
   reads: WaitingRead[];
   readonly peers: Map<NodeId, Peer>;
-  /** When to look whether a request waits too long. */
+  /** When to check whether a request has waited too long. */
   suspectAt: number | undefined;
   statusAt: number;
   wakeAt: number;
   /** When something was last executed, or a view began. */
   progressAt: number;
-  /** Offences shown, by what they are about: each is shown once. */
+  /** The subjects of reported offences, so that each is reported once. */
   readonly accused: Set<string>;
 }
 
@@ -184,7 +187,7 @@ export interface Turn {
   readonly effects: Effect[];
 }
 
-/** A founder before it has done anything. Throws `INVALID_OPTIONS` or `INVALID_ARGUMENT` for what cannot work. */
+/** Creates a replica in the founding state. Throws `INVALID_OPTIONS` or `INVALID_ARGUMENT` for an invalid setup. */
 export function createReplica(setup: ReplicaSetup): ReplicaState {
   const parameters = { ...defaultParameters, ...setup.parameters };
   const options = { ...defaultOptions, ...setup.options };
@@ -253,44 +256,44 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
 export const parametersOf = (state: ReplicaState): GroupParameters => state.context.parameters;
 export const executedBy = (state: ReplicaState): number => state.replicated.executed;
 export const isPrimary = (state: ReplicaState): boolean => primaryOf(state.group, state.view) === state.self;
-/** It is the primary of its view and leaves it. */
+/** Returns true if this replica is the primary of its view and has given that view up. */
 export function hasAbdicated({ abdicated, group, view }: ReplicaState): boolean {
   return abdicated !== undefined && abdicated.epoch === group.epoch && abdicated.view === view;
 }
 export const votes = (state: ReplicaState): boolean => isValidator(state.group, state.self);
 
-/** The last sequence of this epoch, as far as it is decided. */
+/** Returns the last sequence of this epoch, or infinity if no change of validators is decided. */
 export function epochEnd(state: ReplicaState): number {
   const { current, next } = state.replicated.membership;
   if (current.epoch > state.group.epoch) return current.since;
   return next?.since ?? Number.POSITIVE_INFINITY;
 }
 
-/** H: nothing above is worked on. The window ends with the epoch, so it never spans two sets of validators. */
+/** Returns H, the highest sequence to work on. The window ends with the epoch, so it never spans two validator sets. */
 export function highWatermark(state: ReplicaState): number {
   return Math.min(state.log.low + parametersOf(state).window, epochEnd(state));
 }
 
-/** h < seq ≤ H (OSDI '99 section 4.2): a liar cannot exhaust the sequences or the memory. */
+/** Checks h < seq ≤ H (OSDI '99 section 4.2), so that a malicious node cannot exhaust sequence numbers or memory. */
 export function inWindow(state: ReplicaState, seq: number): boolean {
   return seq > state.log.low && seq <= highWatermark(state);
 }
 
-/** The present patience: doubled for each view that brought nothing (section 4.5.2). */
+/** Returns the current timeout, doubled for each view that made no progress (section 4.5.2). */
 export function timeoutOf(state: ReplicaState): number {
   const { requestTimeoutMs, maxTimeoutMs } = state.options;
-  // What waits longest has its turn in the next batch; at most that one and those under way are ahead of the client.
+  // The oldest request goes into the next batch, so at most that batch and those in flight are ahead of it.
   const bytes = Math.min(state.pending.bytes, 3 * parametersOf(state).maxBatchBytes);
   return Math.min(patience(state.pace, requestTimeoutMs, bytes) * toleranceOf(state), maxTimeoutMs);
 }
 
 export const toleranceOf = ({ attempt }: ReplicaState): number => 2 ** Math.min(attempt, 30);
 
-/** How long an answer may take: the interval of status messages, or what two links and the work between them take here. */
+/** Returns how long an answer may take: the status interval, or a measured round trip with processing if longer. */
 export const answerTimeOf = ({ options, pace }: ReplicaState): number =>
   Math.max(options.statusIntervalMs, 3 * pace.roundMs);
 
-/** Another primary, or none yet: what was held against the one before is over. */
+/** Clears all suspicion of the previous primary. */
 export function forgetDoubts(state: ReplicaState): void {
   state.suspecting = false;
   state.lostSince = undefined;
@@ -300,9 +303,9 @@ export function forgetDoubts(state: ReplicaState): void {
   state.pace.late = 0;
 }
 
-/** Looks at the clock of patience no later than a timeout from now. */
+/** Schedules a timeout check, at most one timeout from now. */
 export function armSuspicion(turn: Turn): void {
-  // Observers and removed validators have nobody to suspect.
+  // Observers and removed validators do not take part in view changes.
   if (votes(turn.state)) turn.state.suspectAt ??= turn.now.monotonicMs + timeoutOf(turn.state);
 }
 
@@ -310,14 +313,14 @@ export function send(turn: Turn, to: NodeId, message: Message): void {
   if (to !== turn.state.self) turn.effects.push({ type: 'send', to: [to], message });
 }
 
-/** Sends to every other validator of the epoch that is heard. For silent ones messages would only pile up; they ask when they are back. */
+/** Sends to every other validator except silent ones. Messages to those would pile up; they catch up on return. */
 export function broadcast(turn: Turn, message: Message): void {
   const { state } = turn;
   const to = state.group.validators.filter((id) => id !== state.self && !isSilent(turn, id));
   if (to.length > 0) turn.effects.push({ type: 'send', to, message });
 }
 
-/** True when the validator has missed several status messages. */
+/** Returns true if the validator has missed several status messages. */
 export function isSilent({ state, now }: Turn, id: NodeId): boolean {
   const peer = state.peers.get(id);
   return peer !== undefined && now.monotonicMs - peer.heardAt > silentTurns * state.options.idleStatusMs;
@@ -327,7 +330,7 @@ export function report(turn: Turn, event: ReplicaEvent): void {
   turn.effects.push({ type: 'event', event });
 }
 
-/** The record of a peer. There is one for each validator; of others those that were answered last are remembered. */
+/** Returns a peer's record, creating it if needed. Evicts the non-validator that was answered longest ago. */
 export function peerOf({ state, now }: Turn, id: NodeId): Peer {
   const known = state.peers.get(id);
   if (known !== undefined) return known;

@@ -1,6 +1,6 @@
 /**
- * Retransmission by need (TOCS 2002 section 5.2): replicas say what they have, and a replica that has more sends what
- * is missing. Nothing else is sent twice. All messages may be lost and the group still converges.
+ * Retransmission on demand (TOCS 2002 section 5.2). Replicas report what they have, and a replica that has more sends
+ * what is missing. Nothing else is sent twice. Any message may be lost, and the group still converges.
  */
 import type { NodeId } from '../../node-id.ts';
 import { fetchMissing } from './execution.ts';
@@ -22,18 +22,18 @@ import {
 import { askForParts } from './transfer.ts';
 import { askForCertified, noteView, reconsider } from './view-change.ts';
 
-/** Requests passed on to the primary with each status. */
+/** The most requests forwarded to the primary with each status. */
 const maxRelayed = 16;
-/** Decisions that a replica which is behind is told of at once. */
+/** The most decisions reported to a lagging replica at once. */
 const maxClaims = 64;
 
-/** Something is under way here that others might have to help with. */
+/** Returns true if this replica has work in progress that may need messages from others. */
 export function isBusy(state: ReplicaState): boolean {
   const waiting = state.log.highest > executedBy(state) || state.pending.count > 0;
   return waiting || !state.active || state.suspecting || state.transfer !== undefined;
 }
 
-/** Batches that this replica lacks, as far as one honest other has said. What others have executed since is not counted yet. */
+/** Returns how many batches this replica lags behind, according to the last status of at least one honest peer. */
 export function behind(state: ReplicaState): number {
   const { group, self, peers } = state;
   const others = group.validators.flatMap((id) => (id === self ? [] : [peers.get(id)?.executed ?? 0]));
@@ -41,7 +41,7 @@ export function behind(state: ReplicaState): number {
   return Math.max(0, sure - executedBy(state));
 }
 
-/** The periodic part: say what is here, and ask again for what did not come. */
+/** Runs the periodic work: sends the status, and repeats unanswered requests. */
 export function tick(turn: Turn): void {
   const { state, now } = turn;
   const { statusIntervalMs, idleStatusMs } = state.options;
@@ -55,8 +55,8 @@ export function tick(turn: Turn): void {
 }
 
 /**
- * Tells validators that are silent only now and then: on a dead link messages wait, and all of them would arrive together
- * when it works again.
+ * Sends the status. Silent validators get it only occasionally: messages queue up on a dead link, and would all arrive
+ * together when it recovers.
  */
 function tellStatus(turn: Turn): void {
   const { state, now } = turn;
@@ -70,7 +70,7 @@ function tellStatus(turn: Turn): void {
   if (to.length > 0) turn.effects.push({ type: 'send', to, message: statusOf(state) });
 }
 
-/** Passes requests on to the primary. When it does not serve them, all validators get them, so that all suspect it. */
+/** Forwards requests to the primary. If it is suspected, all validators get them, so that all come to suspect it. */
 function passRequestsOn(turn: Turn): void {
   const { state, now } = turn;
   if (!state.active || (isPrimary(state) && !state.suspecting)) return;
@@ -111,16 +111,17 @@ function bitsOf(slot: Slot, view: number): number {
   return bits;
 }
 
-/** Something that another replica lacks. */
+/** A message that another replica is missing. */
 interface Lack {
   readonly message: Message;
-  /** One that gives it is enough. */
+  /** True for a large message that only one replica needs to send. */
   readonly isLarge: boolean;
 }
 
 /**
- * Sends what the other lacks. One that goes on saying the same is answered ever more rarely: what it was sent is still on its way, or its messages
- * waited on a dead link and now arrive together. What is large comes from the primary, then from the one after it if that was in vain, and so on.
+ * Sends the messages that the peer is missing. A peer that repeats the same status is answered less and less often:
+ * either the answer is still in flight, or its messages queued up on a dead link. Large messages come from the primary
+ * first, then from the next validator if that did not help, and so on.
  */
 export function onStatus(turn: Turn, from: NodeId, status: Status): void {
   const { state, now } = turn;
@@ -144,9 +145,9 @@ export function onStatus(turn: Turn, from: NodeId, status: Status): void {
 }
 
 /**
- * Answers a peer that is not a validator of this epoch: a client that looks for its validators, or a validator of a later
- * epoch (`isAhead`). A newcomer answers the latter too. It knows only the founders, and they may all be gone; from its
- * answer the other learns what it lacks.
+ * Answers a peer that is not a validator of this epoch: a client looking for its validators, or a validator of a later
+ * epoch (`isAhead`). A newcomer answers the latter too, because it knows only the founders, which may all be gone.
+ * Its answer shows the peer what it is missing.
  */
 function greet(turn: Turn, from: NodeId, isAhead: boolean): void {
   const { state, now } = turn;
@@ -182,15 +183,15 @@ function* lacksOfView(state: ReplicaState, status: Status): Generator<Lack> {
 }
 
 /**
- * Of what is decided here, says only that it is: f + 1 such messages prove it, and the other fetches the batches it lacks. Where that does not help,
- * too few have decided. Then it gets the votes, as for what is still under way.
+ * Yields only a `committed` claim for a decided slot: f + 1 claims prove the decision, and the peer fetches the batch.
+ * If that does not help, too few replicas have decided. The peer then gets the votes, as for an undecided slot.
  */
 function* lacksOfSlots({ state, now }: Turn, from: NodeId, status: Status, repeats: number): Generator<Lack> {
   const isTogether = status.view === state.view && status.active && state.active && isValidator(state.group, from);
   for (let index = 0; index < maxClaims; index++) {
     const seq = status.executed + 1 + index;
     const slot = state.log.slots.get(seq);
-    // What was accepted just now is on its way to everybody: sending it again would double the traffic of a busy group.
+    // A proposal accepted just now is still in flight. Resending it would double the traffic of a busy group.
     if (slot === undefined || now.monotonicMs - slot.acceptedAt < state.options.statusIntervalMs / 2) continue;
     const bits = status.slots[index] ?? 0;
     const { committed } = slot;

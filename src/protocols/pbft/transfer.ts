@@ -1,7 +1,7 @@
 /**
- * State transfer (TOCS 2002 section 5.3, without its tree): a replica that fell behind the stable checkpoint
- * of others fetches that state in chunks. The certified digest covers the list of chunk digests, and each
- * chunk is checked against the list as it comes, so a liar wastes one request and is not asked again.
+ * State transfer (TOCS 2002 section 5.3, without its tree). A replica that fell behind the others' stable checkpoint
+ * fetches that state in chunks. The certified digest covers the list of chunk digests, and each chunk is checked
+ * against the list on arrival. So a malicious peer wastes one request, and is not asked again.
  */
 import type { NodeId } from '../../node-id.ts';
 import { makeStable } from './checkpoints.ts';
@@ -13,20 +13,20 @@ import { settleAll } from './pending.ts';
 import { restoreSnapshot, rootOf, type Snapshot } from './replicated.ts';
 import { executedBy, parametersOf, type ReplicaState, report, send, type Transfer, type Turn } from './state.ts';
 
-/** Parts asked for at once. */
+/** The most parts requested at once. */
 const maxAsked = 8;
-/** A part not come after so many status intervals is asked of another. */
+/** A part that has not arrived after this many status intervals is requested from another peer. */
 const patience = 3;
-/** How long a snapshot is kept for somebody who stopped asking for it. */
+/** How long a snapshot stays pinned after its last request. */
 const pinMs = 2_000;
 
-/** A checkpoint this replica has not reached, proved by a quorum. */
+/** Handles the proof of a checkpoint that is not yet stable at this replica. */
 export function onCatchUp(turn: Turn, message: CatchUp): void {
   const { state, now } = turn;
   const { checkpoint } = message;
   if (checkpoint.head.seq <= state.log.low || checkpoint.head.seq <= (state.transfer?.proof.head.seq ?? 0)) return;
   if (reachedAlone(turn, checkpoint, message.epochs)) return;
-  // A transfer that moves is left alone: under load there is always a newer checkpoint.
+  // Do not restart a transfer that is making progress: under load there is always a newer checkpoint.
   const running = state.transfer;
   const idleMs = running === undefined ? 0 : now.monotonicMs - running.progressAt;
   if (running?.chunks !== undefined && idleMs < patience * state.options.statusIntervalMs) return;
@@ -44,7 +44,7 @@ export function onCatchUp(turn: Turn, message: CatchUp): void {
   askForParts(turn);
 }
 
-/** Executed up to here already: then only the proof was missing. */
+/** Makes the checkpoint stable and returns true if this replica already has its state and lacked only the proof. */
 function reachedAlone(turn: Turn, proof: CheckpointProof, epochs: readonly CheckpointProof[]): boolean {
   const { state } = turn;
   const own = state.snapshots.get(proof.head.seq);
@@ -55,7 +55,7 @@ function reachedAlone(turn: Turn, proof: CheckpointProof, epochs: readonly Check
   return true;
 }
 
-/** Called on each status tick as well: what did not come is asked of somebody else. */
+/** Requests missing parts. It also runs on each status tick, and then asks another peer for overdue parts. */
 export function askForParts(turn: Turn): void {
   const { state, now } = turn;
   const { transfer } = state;
@@ -79,8 +79,8 @@ export function askForParts(turn: Turn): void {
 }
 
 /**
- * Those who signed had the state; everybody else may have fetched it since, and is asked when they do not
- * answer. When all have sent something false, all are tried again.
+ * Returns the peers to fetch from. The signers had the state, so they come first. If they do not answer, the other
+ * validators are added, which may have fetched it since. If all peers have sent invalid parts, all are tried again.
  */
 function sourcesOf(state: ReplicaState, transfer: Transfer): NodeId[] {
   const { votes: signatures, head } = transfer.proof;
@@ -104,8 +104,8 @@ function* missingParts({ chunks, parts }: Transfer): Generator<number> {
 }
 
 /**
- * The digest of a part shows that it is good, from any sender and at any time. On links slower than the patience with one
- * answer nothing would ever come in time. What is false counts against the sender only when it was asked.
+ * Accepts a part with the right digest from any sender at any time. Otherwise no part would ever be accepted on a link
+ * slower than the timeout. An invalid part counts against its sender only if it was requested from that sender.
  */
 export function onStatePart(turn: Turn, from: NodeId, part: number, seq: number, bytes: Uint8Array): void {
   const { state, now } = turn;
@@ -152,7 +152,7 @@ function install(turn: Turn, transfer: Transfer): void {
     throw new Error(`The certified state of checkpoint ${proof.head.seq} cannot be read: more validators lie than f.`);
   }
   const snapshot: Snapshot = { head: proof.head, bytes, chunks: chunks ?? [] };
-  // Own checkpoints above came from the state that was just replaced.
+  // This replica's later checkpoints were computed from the state that was just replaced.
   state.snapshots.clear();
   makeStable(turn, proof, snapshot, epochs);
   state.progressAt = now.monotonicMs;
@@ -164,8 +164,8 @@ function install(turn: Turn, transfer: Transfer): void {
 }
 
 /**
- * Serves the last two stable checkpoints, and one older that somebody is fetching, so that progress of the
- * group does not end a transfer under way. A node that keeps asking keeps only one snapshot in memory.
+ * Serves the last two stable checkpoints, and one older one that a peer is fetching, so that the group's progress does
+ * not abort a transfer. A peer that keeps asking can pin only one snapshot in memory.
  */
 export function onFetchState(turn: Turn, from: NodeId, { seq, part }: FetchState): void {
   const { state, now } = turn;

@@ -1,14 +1,13 @@
 /**
- * A look at the state before signatures are checked, because they cost more than all the rest: would the core
- * do anything with this message? At n = 4 it saves every third verification of the normal case, and nearly all of
- * those that repetition and replay ask for. It only reads; what passes is still verified before it changes
- * anything.
+ * Filters out messages that the core would ignore, before their signatures are verified, because verification costs
+ * more than everything else. At n = 4 this saves a third of the verifications in the normal case, and nearly all for
+ * retransmitted or replayed messages. It only reads state; a message that passes is still verified before use.
  */
 import { isNews } from './evidence.ts';
 import type { Message, PrePrepare, Prepare, ViewChange } from './messages.ts';
 import { inWindow, type ReplicaState } from './state.ts';
 
-/** False when the replica would drop the message even if its signatures are good. */
+/** Returns false if the replica would drop the message even with valid signatures. */
 export function isNeeded(state: ReplicaState, message: Message): boolean {
   switch (message.type) {
     case 'prePrepare':
@@ -40,7 +39,7 @@ function proposalNeeded(state: ReplicaState, message: PrePrepare): boolean {
   return known?.view !== view || (known.digest !== digest && isNews(state, message));
 }
 
-/** A vote too many is dropped, unless it is the first that contradicts one of the same replica. */
+/** Drops a surplus vote, unless it is the first to contradict another vote of the same replica. */
 function prepareNeeded(state: ReplicaState, message: Prepare): boolean {
   const { epoch, view, seq, digest, replica } = message;
   if (epoch !== state.group.epoch || !inWindow(state, seq)) return false;

@@ -1,10 +1,10 @@
 /**
- * The boundary: bytes from a peer become an `Accepted` message or a verdict, in the order size, shape,
- * membership, certificate, signature. What depends on the state of the replica (window, view, duplicates)
- * is judged by the core afterwards, which takes nothing but `Accepted` messages.
+ * The trust boundary. Bytes from a peer become an `Accepted` message or a verdict. The checks run in the order size,
+ * shape, membership, certificate, signature. The core accepts only `Accepted` messages, and then checks what depends on
+ * its state (window, view, duplicates).
  *
- * `inspect` does everything but the signatures and returns those as claims, so that a driver may verify
- * them elsewhere, at once, or not again.
+ * `inspect` checks everything except the signatures, which it returns as claims. So a driver can verify them on another
+ * thread, in bulk, or from a cache.
  */
 import type { NodeId } from '../../node-id.ts';
 import { type Decoded, decodeMessage, headDigest } from './encoding.ts';
@@ -52,13 +52,13 @@ export type Verdict =
   | 'bad-digest'
   | 'bad-signature';
 
-/** What the checks need to know of the replica. */
+/** The replica state that the checks need. */
 export interface ValidationContext {
   readonly groupId: Uint8Array;
   readonly parameters: GroupParameters;
   /** Digest of the founding checkpoint, the only one that needs no votes. */
   readonly founding: Digest;
-  /** Every epoch known, by its number; the last one rules now. */
+  /** Every known epoch, by number. The last is the current one. */
   readonly groups: ReadonlyMap<number, Group>;
 }
 
@@ -66,7 +66,7 @@ type Inspected =
   | { readonly ok: true; readonly accepted: Accepted; readonly claims: readonly SignatureClaim[] }
   | { readonly ok: false; readonly verdict: Verdict };
 
-/** Everything but the signatures; the message counts only once every claim was verified. */
+/** Checks everything except the signatures. The message is valid only once every claim has been verified. */
 export function inspect(bytes: Uint8Array, from: NodeId, context: ValidationContext): Inspected {
   const decoded = decodeMessage(bytes, context.parameters);
   if (typeof decoded === 'string') return { ok: false, verdict: decoded };
@@ -133,7 +133,7 @@ function check(
     case 'catchUp':
       return checkCatchUp(context, message, claims);
     default:
-      // Questions may come from anybody, answers to questions are checked against what was asked.
+      // Any peer may send a query. Responses are checked later against what was requested.
       return undefined;
   }
 }
@@ -165,8 +165,8 @@ function distinctValidators(group: Group, votes: readonly Endorsement[]): boolea
 }
 
 /**
- * A quorum of the validators of `proof.epoch` stands behind the head; `group` are those validators. Undefined when it does,
- * provided that the signatures added to `claims` are good.
+ * Checks that a quorum of `group`, the validators of `proof.epoch`, voted for the head. Returns undefined if so.
+ * The caller must still verify the signatures added to `claims`.
  */
 export function checkProof(
   context: Pick<ValidationContext, 'groupId' | 'founding'>,
@@ -213,7 +213,7 @@ function checkViewChange(
   if (group === undefined) return 'unknown-epoch';
   if (!isValidator(group, change.replica)) return 'not-a-member';
   const { head, epoch } = change.checkpoint;
-  // The checkpoint must rule the epoch the view change is about, founding state included.
+  // The checkpoint, even the founding one, must belong to the epoch of the view change.
   if (head.group.epoch !== change.epoch || change.view === 0) return 'bad-certificate';
   const wrong = checkProof(context, context.groups.get(epoch), change.checkpoint, claims);
   if (wrong !== undefined) return wrong;

@@ -1,20 +1,22 @@
 /**
- * Leaving a view whose primary does not serve, and entering the next with everything that may have been
- * committed (OSDI '99 section 4.4; liveness: section 4.5.2).
+ * Leaves a view whose primary has stalled, and enters the next with everything that may have been committed
+ * (OSDI '99 section 4.4; liveness: section 4.5.2).
  *
- * Leaving is by agreement: a replica that waited too long says so, stays in the view, and leaves once a quorum
- * says the same; so one replica cut off from the primary cannot disturb the others, nor put itself out of the
- * view for good. (The papers' replica leaves alone; TigerBeetle asks for a quorum, as here.) It says so for as long as it has a reason: several that
- * were cut off together would else bring the view down when they are back. View changes of f + 1 others are joined at once, since one of them is
- * honest and had its quorum.
+ * Replicas leave a view by agreement. A replica that times out announces its suspicion, but stays in the view until a
+ * quorum suspects too. So one replica that is cut off from the primary can neither disrupt the others nor drop out of
+ * the view permanently. (In the papers a replica leaves alone; TigerBeetle requires a quorum, as here.)
  *
- * It is live: of the n − f honest replicas some may have decided with the help of liars, who then fall silent, and
- * be content. Where f + 1 are, the others learn the decision from them. Otherwise more than f are stuck and go on saying so,
- * and f + 1 that have said so for longer than one's own patience are joined in it: so all do. (With f = 0 one that has decided is enough for the others, and
- * the word of one is not joined.)
+ * A replica withdraws its suspicion when the cause is gone. Otherwise several replicas that were cut off together
+ * would end the view on their return. A replica joins the view changes of f + 1 others at once, since one of them is
+ * honest and had a quorum.
+ *
+ * Liveness: some of the n − f honest replicas may have decided with the help of malicious ones that then fall silent.
+ * If f + 1 have decided, the others learn the decision from them. Otherwise more than f are stuck and keep suspecting.
+ * A replica joins f + 1 others that have suspected for longer than its own timeout, so eventually all suspect.
+ * (With f = 0, one replica that has decided is enough for the others, and a single suspicion is not joined.)
  *
  * Invariants: a view change is on disk before it is sent, and after it nothing is accepted in an earlier view.
- * What a view change shows is everything prepared above the stable checkpoint, whatever its view.
+ * A view change includes everything prepared above the stable checkpoint, from any view.
  */
 
 import type { NodeId } from '../../node-id.ts';
@@ -55,14 +57,14 @@ import {
 } from './state.ts';
 import { onCatchUp } from './transfer.ts';
 
-/** Requests a backup passes on to a new primary at once. */
+/** The most requests that a backup forwards to a new primary at once. */
 const maxRelayed = 64;
-/** In times of the patience with the primary. */
+/** The timeout for votes, as a multiple of the timeout for the primary. */
 const patienceWithVotes = 3;
-/** Batches asked of one author at once. */
+/** The most batches requested from one author of a view change at once. */
 const maxAskedBatches = 16;
 
-/** Looks whether patience has run out; called when its alarm or that of a new view is due. */
+/** Suspects the primary if it is too slow, or if a request or the new view has timed out. */
 export function checkPatience(turn: Turn): void {
   const { state, now } = turn;
   if (state.suspecting || !votes(state)) return;
@@ -81,8 +83,9 @@ export function checkPatience(turn: Turn): void {
 }
 
 /**
- * When this replica has waited too long for the primary, or for f + 1 others to be content with it. What the primary has proposed lacks the votes of others, which another primary
- * would wait for as well: perhaps the network has just become slower. A liar may have told too few of it, hence patience ends with that, too.
+ * Returns when this replica times out waiting for the primary, or for f + 1 others to withdraw their suspicion.
+ * A proposal that lacks votes gets more time: the network may have slowed, and another primary would wait too.
+ * It still times out, because a malicious primary may have sent it to too few replicas.
  */
 function patienceEnds(state: ReplicaState): number {
   const { proposal, votes: requests } = waitingSince(state.pending);
@@ -95,7 +98,7 @@ function patienceEnds(state: ReplicaState): number {
   return Math.min(Math.max(primary, state.viewSince) + patienceMs, Math.max(voters, state.viewSince) + votesMs);
 }
 
-/** Since when the next proposal of this view lacks votes. */
+/** Returns since when the next proposal of this view has been waiting for votes. */
 function votingSince(state: ReplicaState): number {
   for (let seq = executedBy(state) + 1; seq <= state.log.highest; seq++) {
     const slot = state.log.slots.get(seq);
@@ -104,18 +107,18 @@ function votingSince(state: ReplicaState): number {
   return Number.POSITIVE_INFINITY;
 }
 
-/** Takes a suspicion back that has no reason any more. */
+/** Withdraws a suspicion whose cause is gone. */
 export function reconsider({ state, now }: Turn): void {
   if (!state.suspecting || !state.active || state.lostSince !== undefined) return;
   const isForGood = isTooSlow(state.pace) || hasAbdicated(state) || resigns(state);
   if (!isForGood && patienceEnds(state) > now.monotonicMs) state.suspecting = false;
 }
 
-/** The primary itself wants to leave. */
+/** Returns true if the primary itself wants to leave the view. */
 const resigns = (state: ReplicaState): boolean =>
   (state.peers.get(primaryOf(state.group, state.view))?.suspects ?? -1) >= state.view;
 
-/** The same as waiting in vain, until it is heard again: the view ends when a quorum says so. */
+/** Suspects an unreachable primary until it sends a message again. Ending the view still takes a quorum. */
 export function onUnreachable(turn: Turn, peer: NodeId): void {
   const { state, now } = turn;
   if (!votes(state) || primaryOf(state.group, state.view) !== peer) return;
@@ -123,7 +126,7 @@ export function onUnreachable(turn: Turn, peer: NodeId): void {
   if (!state.suspecting) suspect(turn);
 }
 
-/** A primary that does not know what it has proposed asks for its own succession. */
+/** Asks for a view change if this replica is a restarted primary that may have lost proposals. */
 export function resumeAbdication(turn: Turn): void {
   const { state } = turn;
   if (hasAbdicated(state) && state.active && votes(state) && !state.suspecting) suspect(turn);
@@ -135,17 +138,17 @@ function suspect(turn: Turn): void {
   considerLeaving(turn);
 }
 
-/** A peer's word about its view; it may count against ours. */
+/** Records whether a peer wants to leave its view, which counts toward leaving this replica's view. */
 export function noteView(turn: Turn, from: NodeId, status: Status): void {
   const { state } = turn;
   if (status.epoch !== state.group.epoch || !isValidator(state.group, from) || !votes(state)) return;
   peerOf(turn, from).suspects = status.suspects ? status.view : status.view - 1;
-  // A primary that gives up need not be waited for; one that lies about that harms its own reign only.
+  // Do not wait for a primary that resigns. A malicious primary that does so only ends its own view.
   if (resigns(state) && state.active && !state.suspecting) suspect(turn);
   considerLeaving(turn);
 }
 
-/** Leaves the view when a quorum wants to, this replica counted if it does; f + 1 others make it want to, in the end. */
+/** Leaves the view if a quorum wants to, counting this replica. Eventually joins the suspicion of f + 1 others. */
 function considerLeaving(turn: Turn): void {
   const { state, now } = turn;
   let wanting = 0;
@@ -162,13 +165,13 @@ function considerLeaving(turn: Turn): void {
   const weak = weakQuorumOf(state.group);
   if (weak === 1 || others < weak) state.othersSince = undefined;
   else if (state.active) {
-    // They may have been cut off until now, and be content as soon as they have what everybody has.
+    // They may have been cut off until now, and may withdraw their suspicion once they have caught up.
     state.othersSince ??= now.monotonicMs;
     armSuspicion(turn);
   } else if (!state.suspecting) suspect(turn);
 }
 
-/** Stops working in the view it was in, and asks for `view`. */
+/** Stops working in the current view, and sends a view change for `view`. */
 function startViewChange(turn: Turn, view: number): void {
   const { state } = turn;
   if (view <= state.view || !votes(state)) return;
@@ -190,7 +193,7 @@ function startViewChange(turn: Turn, view: number): void {
   const bytes = encodeMessage(change);
   turn.effects.push({ type: 'persist', record: { kind: 'viewChange', epoch, seq: 0, view, bytes } });
   broadcast(turn, change);
-  // The new primary needs it. If it cannot be reached, this node learns so at once.
+  // The new primary needs this message. If it is unreachable, the failed send reveals that at once.
   const primary = primaryOf(state.group, view);
   if (isSilent(turn, primary)) send(turn, primary, change);
   state.viewChanges.set(state.self, change);
@@ -210,7 +213,7 @@ export function onViewChange(turn: Turn, change: ViewChange): void {
   afterViewChange(turn);
 }
 
-/** A certificate carries the primary's signature: another digest than the one given here is evidence. */
+/** Reports a primary whose signature in a certificate covers a different digest than it proposed to this replica. */
 function accuseForeignProposals(turn: Turn, change: ViewChange): void {
   const { state } = turn;
   for (const { view, seq, digest, signature } of change.prepared) {
@@ -227,8 +230,8 @@ function afterViewChange(turn: Turn): void {
   joinOthers(turn);
   considerLeaving(turn);
   if (state.active) return;
-  // Only from here on can the new primary be late (section 4.5.2). Those already further count: their view changes
-  // for this view are not repeated, and without them the view may never begin.
+  // The new primary's timeout starts only once a quorum has arrived (section 4.5.2). Replicas in later views count too:
+  // they do not resend their view changes for this view, and without them it may never begin.
   const arrived = [...state.viewChanges.values()].filter(({ view }) => view >= state.view);
   if (arrived.length < quorumOf(state.group)) return;
   state.newViewDue ??= now.monotonicMs + timeoutOf(state);
@@ -236,16 +239,16 @@ function afterViewChange(turn: Turn): void {
   if (isPrimary(state) && forThis.length >= quorumOf(state.group)) beginWhenAble(turn, forThis);
 }
 
-/** After a start between a view change and its new view: where one is a quorum, nothing else brings the new view. */
+/** Resumes a view change after a restart. If one replica is a quorum, no message would trigger the new view. */
 export function resumeViewChange(turn: Turn): void {
   if (!turn.state.active) afterViewChange(turn);
 }
 
 /**
- * The new primary starts from its own view change and such others of which it holds every certified batch. A
- * liar can have a valid certificate whose batch everybody else has dropped since; a view that proposed it
- * again would wait for that batch for ever, and so would the next. Honest authors hold what they certify, so
- * asking them brings a quorum together.
+ * Begins the view from this primary's own view change, and from others whose certified batches it holds.
+ * A malicious replica can present a valid certificate for a batch that all others have dropped. A view that proposed
+ * that batch would wait for it forever, and so would the next. Honest replicas hold the batches that they certify,
+ * so fetching from them yields a quorum.
  */
 function beginWhenAble(turn: Turn, changes: readonly ViewChange[]): void {
   const { state } = turn;
@@ -263,7 +266,7 @@ function missingBatches(state: ReplicaState, change: ViewChange): PreparedCertif
   });
 }
 
-/** Asks the authors of view changes for the batches they certify; again with each status. */
+/** Requests certified batches from the authors of view changes. Repeated with each status. */
 export function askForCertified(turn: Turn): void {
   const { state } = turn;
   if (state.active || !isPrimary(state) || !votes(state)) return;
@@ -274,7 +277,7 @@ export function askForCertified(turn: Turn): void {
   }
 }
 
-/** A batch came: perhaps one that a view change certifies and the new view waits for. */
+/** Stores a fetched batch if a view change certifies it, since the new view may be waiting for it. */
 export function onCertifiedBatch(turn: Turn, seq: number, batch: Batch): void {
   const { state } = turn;
   if (state.active || !isPrimary(state) || !inWindow(state, seq)) return;
@@ -286,7 +289,7 @@ export function onCertifiedBatch(turn: Turn, seq: number, batch: Batch): void {
   afterViewChange(turn);
 }
 
-/** The highest view that f + 1 others have reached: an honest one among them had a quorum's word. */
+/** Joins the highest view that f + 1 others have reached. One of them is honest, and had a quorum to leave. */
 function joinOthers(turn: Turn): void {
   const { state } = turn;
   const ahead = [...state.viewChanges.values()].map(({ view }) => view).filter((view) => view > state.view);
@@ -294,7 +297,7 @@ function joinOthers(turn: Turn): void {
   if (target !== undefined) startViewChange(turn, target);
 }
 
-/** The view changes held for the present view, in the group's order. */
+/** Returns the view changes for the current view, in the group's order. */
 function changesFor(state: ReplicaState): ViewChange[] {
   const changes = state.group.validators.map((id) => state.viewChanges.get(id));
   return changes.filter((change) => change?.view === state.view) as ViewChange[];
@@ -313,7 +316,7 @@ function beginView(turn: Turn, viewChanges: readonly ViewChange[]): void {
   enterView(turn, { type: 'newView', ...content, signature, body }, true);
 }
 
-/** Its view changes and proposals were checked when it was accepted. */
+/** Enters a new view. validate.ts has already checked its view changes and proposals. */
 export function onNewView(turn: Turn, message: NewView): void {
   const { state } = turn;
   if (message.epoch !== state.group.epoch || message.replica === state.self || !votes(state)) return;
@@ -334,7 +337,7 @@ function enterView(turn: Turn, message: NewView, announce: boolean): void {
   state.statusAt = now.monotonicMs;
   const primary = primaryOf(state.group, view);
   report(turn, { kind: 'view', view, primary, active: true });
-  // The checkpoint the view starts from is proved in it: reached here, it is stable now; else it is fetched.
+  // The message proves the view's starting checkpoint. Make it stable if this replica has the state; else fetch it.
   onCatchUp(turn, { type: 'catchUp', epochs: [], checkpoint: planNewView(message.viewChanges).checkpoint });
   adoptReProposals(turn);
   if (!announce) for (const request of passOn(state.pending, maxRelayed, now.monotonicMs)) send(turn, primary, request);

@@ -1,6 +1,6 @@
 /**
- * Runs a client's core on a real clock and network, and gives promises for what it settles. Every promise ends by its deadline,
- * and says whether the command has run, has not, or may have.
+ * Runs the client core on a real clock and network, and exposes its outcomes as promises. Every promise settles by its
+ * deadline, and reports whether the command has run, has not run, or may have run.
  */
 import { Alarm } from '../../../alarm.ts';
 import type { Clock } from '../../../clock.ts';
@@ -25,15 +25,15 @@ export interface ClientDriverParts {
   readonly group: Group;
   readonly clock: Clock;
   readonly verifier: SignatureVerifier;
-  /** What people read for a node. */
+  /** Returns a node's display name. */
   readonly nameOf: NameOf;
-  /** Why the validator of this process does not answer, where that is known. */
+  /** Returns why the validator of this process does not answer, if that is known. */
   readonly ownFailure?: () => QuorateError | undefined;
   readonly send: (to: NodeId, bytes: Uint8Array) => void;
   readonly onRefused: (from: NodeId, verdict: Verdict) => void;
-  /** Other validators rule from now on; `proof` shows it to clients that knew the group before. */
+  /** Called when the validators change. `proof` proves the change to clients that knew the previous group. */
   readonly onGroup: (group: Group, proof: CatchUp) => void;
-  /** Runs what it is given after the present turn of the event loop. Default `setImmediate`. */
+  /** Runs a function after the current turn of the event loop. Default `setImmediate`. */
   readonly defer?: (run: () => void) => void;
 }
 
@@ -77,25 +77,25 @@ export class ClientDriver {
     return this.#state.group;
   }
 
-  /** The validators of an epoch that was proved to this client. */
+  /** Returns the validators of an epoch, if this client has a proof of it. */
   groupAt(epoch: number): Group | undefined {
     return this.#state.context.groups.get(epoch);
   }
 
-  /** Commands that were not answered yet. */
+  /** The number of unanswered commands. */
   get pending(): number {
     return this.#waiting.size;
   }
 
-  /** How long the oldest of them has waited. */
+  /** How long the oldest unanswered command has waited. */
   get waitingMs(): number {
     const [oldest] = this.#waiting.values();
     return oldest === undefined ? 0 : this.#parts.clock.now() - oldest.since;
   }
 
   /**
-   * Orders a command and gives its result. Rejects with `NO_QUORUM` (never sent), `UNKNOWN_OUTCOME`, `REJECTED` (overloaded, or the
-   * validators could not run it), `STOPPED`, or the reason of the signal.
+   * Orders a command and returns its result. Rejects with `NO_QUORUM` (never sent), `UNKNOWN_OUTCOME`, `REJECTED`
+   * (overloaded, or the validators could not run it), `PAYLOAD_TOO_LARGE`, `STOPPED`, or the reason of the signal.
    */
   submit(command: Uint8Array, options: ClientRequestOptions): Promise<Uint8Array> {
     const { timeoutMs } = options;
@@ -103,8 +103,8 @@ export class ClientDriver {
   }
 
   /**
-   * Answers without ordering where a quorum agrees; `ordered` gives the answer where it does not. Without `ordered`: perhaps an old state.
-   * Rejects like `submit`, but never with `UNKNOWN_OUTCOME`: whether a read was ordered is nobody's concern.
+   * Reads without ordering if a quorum agrees, and otherwise submits `ordered`. Without `ordered`, the answer may be
+   * stale. Rejects like `submit`, but never with `UNKNOWN_OUTCOME`, because a read changes nothing.
    */
   read(query: Uint8Array, ordered: Uint8Array | undefined, options: ClientRequestOptions): Promise<Uint8Array> {
     const { timeoutMs } = options;
@@ -112,7 +112,7 @@ export class ClientDriver {
     return this.#ask((id) => ({ type: 'read', id, query, timeoutMs, ...more }), options, readingOf);
   }
 
-  /** Votes for other validators, as one of the present ones. Gives the sequence after which they rule; 0 while votes are missing. */
+  /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */
   reconfigure(validators: readonly NodeId[], f: number, options: ClientRequestOptions): Promise<number> {
     const { timeoutMs } = options;
     return this.#ask(
@@ -130,12 +130,12 @@ export class ClientDriver {
     );
   }
 
-  /** A channel to the peer was opened, or could not be. */
+  /** Records that a channel to the peer was opened, or could not be opened. */
   onLink(peer: NodeId, isOpen: boolean): void {
     if (this.#state.unreachable.has(peer) === isOpen) this.#feed({ type: 'link', peer, isOpen });
   }
 
-  /** Bytes from a peer that are meant for a client. Never throws. */
+  /** Handles a peer's message to this client. Never throws. */
   receive(from: NodeId, bytes: Uint8Array): void {
     if (this.#stopped) return;
     const inspected = inspect(bytes, from, this.#state.context);
@@ -151,7 +151,7 @@ export class ClientDriver {
     }
   }
 
-  /** A way of many epochs has many signatures; they are checked in the pool. */
+  /** Verifies a proof in the thread pool, because a chain of many epochs has many signatures. */
   async #learn(from: NodeId, accepted: Accepted, proof: CatchUp, claims: readonly SignatureClaim[]): Promise<void> {
     const good = await this.#parts.verifier.verifyAll(claims);
     if (this.#stopped) return;
@@ -208,7 +208,7 @@ export class ClientDriver {
     });
   }
 
-  /** What one turn of the event loop submits travels together, under one signature: callers that were woken by one message ask again together. */
+  /** Bundles the commands of one event-loop turn under one signature. Callers woken by one reply submit together. */
   #gather(input: ClientInput): void {
     this.#gathered.push(input);
     if (this.#flushing) return;
@@ -224,7 +224,7 @@ export class ClientDriver {
     });
   }
 
-  /** An exception has no other way to those who wait, and would end the process. */
+  /** Rejects the callers with an exception that would otherwise be uncaught and end the process. */
   #failAll(inputs: readonly ClientInput[], error: Error): void {
     for (const input of inputs) {
       if (!('id' in input)) continue;
@@ -255,7 +255,7 @@ export class ClientDriver {
   }
 }
 
-/** Who was asked, and for how long. */
+/** The context of a request, for error messages. */
 interface Asked {
   readonly group: Group;
   readonly nameOf: NameOf;
@@ -263,7 +263,7 @@ interface Asked {
   readonly afterMs: number;
 }
 
-/** The result of a command or read, or the error that says what became of it. */
+/** Returns the result of a command or read, or throws an error that describes its outcome. */
 function resultOf(outcome: CommandOutcome, asked: Asked): Uint8Array {
   if (outcome.kind !== 'result') throw withoutResult(outcome, asked);
   if (outcome.result.ok) return outcome.result.value;
@@ -317,7 +317,7 @@ function readingOf(outcome: CommandOutcome, asked: Asked): Uint8Array {
 
 const equalAnswers = (needed: number): string => (needed === 1 ? 'an answer' : `${needed} equal answers`);
 
-/** And what to do about it. `failure`: what is known to keep the validator of this process from answering. */
+/** Names the silent validators and the next step. `failure` is why the local validator does not answer, if known. */
 export const whoWasSilent = (ids: readonly NodeId[], nameOf: NameOf, failure?: string): string =>
   failure !== undefined
     ? failure

@@ -1,31 +1,31 @@
 /**
- * The bytes of a validator's log, and what of them may be believed after a crash. Pure.
+ * The file format of a validator's log, and the rules for reading it after a crash. Pure.
  *
- * A file is a header of 512 bytes and then frames, each a head of 64 bytes and a body, padded to a multiple of
- * 64: a granule, so no head ever lies in two sectors. Frames are written in batches; a batch is written when
- * the one before it is on disk, and its records are acknowledged when it is on disk itself. So at a crash
- * exactly one batch, the last, may be on disk in part: any of its sectors missing, in any order (a disk does not keep
- * the order of sectors in one write). Where a sector is missing the file has zeros or ends, since frames go
- * where zeros or nothing stood before.
+ * A file is a 512-byte header followed by frames. A frame is a 64-byte head and a body, padded to a multiple of
+ * 64 bytes (a granule), so no head spans two sectors. Frames are written in batches. A batch is written once the
+ * previous batch is on disk, and its records are acknowledged once it is on disk itself.
  *
- * What was promised must not be cut, and what can be cut safely must not stop a validator. Hence:
+ * So a crash can tear only the last batch. Any of its sectors may be missing, because a disk may reorder the sectors
+ * of one write. At a missing sector the file has zeros or ends, since frames only overwrite zeros or extend the file.
  *
- * 1. Granules written are never zero. Everything is combined (xor) with 64 random bytes of the file,
- *    so zeros mean "never reached the disk", whatever the record holds; no one outside can make it otherwise.
- * 2. The first frame that cannot be read ends the log only when a granule of it is zero or beyond the end. If
- *    all of it is there and its checksum is wrong, it was changed after it was written: refused.
- * 3. Every head says how many frames were on disk before its batch was written (`settled`), the header how
- *    many were before the file got its name (`carried`), and a closed file ends with a frame that says so. When any of
- *    them, wherever it is found behind the gap, counts the unreadable frame among those, it was acknowledged: refused.
- * 4. Checksums of heads begin from the file's random bytes and heads carry their number, so neither a block of an older file nor
- *    one in a wrong place passes for a frame.
+ * Recovery must never truncate an acknowledged record, and a torn batch must not stop a validator. Hence:
  *
- * This asks of a disk that a sector, or the 64 bytes of a granule, is written whole or not at all, and of the file system
- * that space newly given to a file reads as zeros (as ext4, XFS and others do by default). Where that does not hold,
- * a torn batch is refused, not cut: the error is on the safe side.
+ * 1. Written granules are never zero. Everything is XORed with 64 random bytes chosen for the file. So zeros mean
+ *    "never reached the disk", whatever the record contains, and no peer can craft a record that changes this.
+ * 2. The first unreadable frame ends the log only if one of its granules is zero or beyond the end of the file.
+ *    A complete frame with a wrong checksum was corrupted after it was written, and the log is rejected.
+ * 3. Every head records how many frames were on disk before its batch was written (`settled`). The header records how
+ *    many were on disk before the file was renamed (`carried`), and a closed file ends with a `closed` frame.
+ *    If any of these counts includes the unreadable frame, that frame was acknowledged, and the log is rejected.
+ * 4. Head checksums are seeded with the file's random bytes, and heads carry their number. So neither a block of an
+ *    older file nor a misplaced block passes for a frame.
  *
- * What is left undecidable: a disk that loses sectors of the very last batch after it said they were safe,
- * and no frame after it. That looks like a crash before the acknowledgement, and is cut.
+ * This assumes that the disk writes a sector, or at least a granule, atomically. It also assumes that newly allocated
+ * space reads as zeros, as on ext4, XFS and others by default. Otherwise a torn batch is rejected rather than
+ * truncated, which errs on the safe side.
+ *
+ * One case is undetectable: the disk loses sectors of the last batch after reporting them durable, and no frame
+ * follows. That looks like a crash before the acknowledgement, so the batch is truncated.
  *
  * Sources: torn and lost writes in Pillai et al., "All File Systems Are Not Created Equal" (OSDI '14); the
  * difference between a torn and a damaged log in Alagappan et al., "Protocol-Aware Recovery" (FAST '18).
@@ -35,14 +35,14 @@ import type { LogRecord } from '../effects.ts';
 
 export const headerBytes = 512;
 export const granuleBytes = 64;
-/** A checkpoint holds the whole state of the application; nothing honest is larger. */
+/** A checkpoint holds the whole state of the application. No valid record is larger. */
 export const maxRecordBytes = 1 << 30;
 
 const version = 2;
 const magic = Buffer.from('quorate-pbft-wal');
 const headMagic = 0x314c4157;
 const maxGroupIdBytes = 64;
-/** Numbers in the file: never give one away again. */
+/** These codes are stored in the file. Never reuse one. */
 const kindCodes: Readonly<Record<Entry['kind'], number>> = {
   closed: 0,
   proposal: 1,
@@ -54,16 +54,16 @@ const kindCodes: Readonly<Record<Entry['kind'], number>> = {
 };
 const kindsByCode = new Map(Object.entries(kindCodes).map(([kind, code]) => [code, kind as Entry['kind']]));
 
-/** A record, or the mark behind the last one of a file that was closed. */
+/** A record, or the marker at the end of a cleanly closed file. */
 export type Entry = LogRecord | { readonly kind: 'closed' };
 
 export interface Header {
   readonly groupId: Uint8Array;
   /** 64 random bytes of this file, see (1) above. */
   readonly pad: Uint8Array;
-  /** So many frames were on disk before the file got its name. */
+  /** The number of frames that were on disk before the file was renamed into place. */
   readonly carried: number;
-  /** Bytes of the file when it got its name, with zeros for what was to come. It never gets shorter, unless somebody else cuts it. */
+  /** The file's size when it was renamed, including reserved zeros. A shorter file was truncated by something else. */
   readonly length: number;
 }
 
@@ -80,7 +80,7 @@ export function encodeHeader({ groupId, pad, carried, length }: Header): Buffer 
   return header;
 }
 
-/** Of a whole frame, in the file. */
+/** Returns the size of a whole frame in the file. */
 export function frameBytes(entry: Entry): number {
   return granuleBytes + roundUp(entry.kind === 'closed' ? 0 : entry.bytes.length);
 }
@@ -93,7 +93,7 @@ export interface Place {
   readonly settled: number;
 }
 
-/** The parts of a frame in order, before `whiten`. */
+/** Returns the parts of a frame in order, before `whiten`. */
 export function frameParts(entry: Entry, { ordinal, settled }: Place, pad: Uint8Array): Uint8Array[] {
   const head = Buffer.alloc(granuleBytes);
   const body = entry.kind === 'closed' ? new Uint8Array(0) : entry.bytes;
@@ -113,7 +113,7 @@ export function frameParts(entry: Entry, { ordinal, settled }: Place, pad: Uint8
   return [head, body, padding];
 }
 
-/** Whitens whole granules in place; done twice it restores them. `bytes` must begin at a multiple of four. */
+/** XORs whole granules with the pad in place; a second call restores them. `bytes` must be 4-byte aligned. */
 export function whiten(bytes: Uint8Array, pad: Uint8Array): void {
   const words = new Uint32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
   const mask = new Uint32Array(Uint8Array.from(pad).buffer);
@@ -128,7 +128,7 @@ function writeUint(target: Buffer, value: number, at: number): void {
 const readUint = (source: Buffer, at: number): number =>
   source.readUInt32LE(at) + source.readUInt32LE(at + 4) * 0x1_0000_0000;
 
-/** What a file holds: its records; or where it is damaged, and how. */
+/** The records of a file, or where and how it is damaged. */
 export type Found =
   | { readonly ok: true; readonly records: LogRecord[] }
   | { readonly ok: false; readonly offset: number; readonly why: string };
@@ -146,7 +146,7 @@ export function readLog(content: Uint8Array, groupId: Uint8Array): Found {
 
 const damaged = (offset: number, why: string): Found => ({ ok: false, offset, why });
 
-/** The group whose log begins with these bytes, at least `headerBytes` of them; undefined when they are no sound header. */
+/** Returns the group id from the first `headerBytes` bytes of a log, or undefined if they are not a valid header. */
 export function groupOfLog(start: Uint8Array): Uint8Array | undefined {
   const header = soundHeader(Buffer.from(start.buffer, start.byteOffset, start.length));
   return 'why' in header ? undefined : header.groupId;
@@ -170,7 +170,7 @@ function soundHeader(file: Buffer): Header | { readonly why: string } {
   if (crc32(file.subarray(0, 508)) !== file.readUInt32LE(508)) return { why: 'the checksum of its header is wrong' };
   const length = file.readUInt32LE(24);
   const groupId = Uint8Array.from(file.subarray(28, 28 + Math.min(length, maxGroupIdBytes)));
-  // A copy: the file's bytes live as long as a record of them does, and this is read all the time.
+  // Copy the pad: a view would keep the whole file in memory.
   return {
     groupId,
     pad: Uint8Array.from(file.subarray(92, 156)),
@@ -240,7 +240,7 @@ function readFrames(file: Buffer, header: Header): Found {
   return witness === undefined ? { ok: true, records } : damaged(at, witness);
 }
 
-/** Restores a body in place, and says whether it is the one that was written; if not, it is as it was. */
+/** Restores a body in place and returns true if its checksum matches. Otherwise leaves the bytes unchanged. */
 function unwhitenBody(file: Buffer, start: number, end: number, head: Head, pad: Buffer): boolean {
   if (end > file.length) return false;
   const body = file.subarray(start, end);
@@ -250,7 +250,7 @@ function unwhitenBody(file: Buffer, start: number, end: number, head: Head, pad:
   return false;
 }
 
-/** Part of this range never reached the disk: rule 2. */
+/** Returns true if part of this range never reached the disk (rule 2). */
 function isMissing(file: Buffer, start: number, end: number): boolean {
   if (end > file.length) return true;
   for (let at = start; at < end; at += granuleBytes) {
@@ -261,13 +261,13 @@ function isMissing(file: Buffer, start: number, end: number): boolean {
 
 const isZero = (bytes: Uint8Array): boolean => bytes.every((byte) => byte === 0);
 
-/** What shows that the frame `missing`, which cannot be read, was acknowledged: rule 3. */
+/** Returns evidence that the unreadable frame `missing` was acknowledged, if there is any (rule 3). */
 function findWitness(file: Buffer, from: number, missing: number, { carried, pad }: Header): string | undefined {
   if (missing < carried) return `record ${missing} is missing, and ${carried} were on disk when the file was made`;
   const padBuffer = Buffer.from(pad);
   for (let at = from; at + granuleBytes <= file.length; at += granuleBytes) {
     const head = readHead(file, at, padBuffer);
-    // One that does not come after the missing frame has no business behind it.
+    // A frame with a lower number than the missing one cannot legitimately follow it.
     if (head !== undefined && (head.settled > missing || head.ordinal < missing)) {
       return `record ${missing} is missing or cut, and record ${head.ordinal} at byte ${at} shows that it was on disk`;
     }

@@ -1,9 +1,9 @@
-/** Writes one file of the log, front to back. One call at a time. */
+/** Writes one log file sequentially. Calls must not overlap. */
 import { randomBytes } from 'node:crypto';
 import type { LogFile, LogFiles } from '../../../p2p/log-files.ts';
 import { type Entry, encodeHeader, frameBytes, frameParts, granuleBytes, headerBytes, whiten } from './log-frames.ts';
 
-/** Also how much is copied at once while a large record is written. A multiple of the granule. */
+/** The size of the write buffer; larger records are written in pieces. A multiple of the granule. */
 const chunkBytes = 1 << 20;
 
 export class LogWriter {
@@ -22,22 +22,22 @@ export class LogWriter {
     this.#groupId = groupId;
   }
 
-  /** A new file, unreadable until `seal`. */
+  /** Creates a file. It cannot be read as a log until `seal` is called. */
   static async create(files: LogFiles, name: string, groupId: Uint8Array): Promise<LogWriter> {
     return new LogWriter(await files.create(name), groupId);
   }
 
-  /** Of the file as it is on disk. */
+  /** The size of the file on disk. */
   get bytes(): number {
     return Math.max(this.#end, this.#reservedEnd);
   }
 
-  /** Written since `seal`. */
+  /** The bytes written since `seal`. */
   get grownBytes(): number {
     return this.#end - this.#sealedAt;
   }
 
-  /** Resolves when all of them are on disk. */
+  /** Appends the entries, and resolves when all are on disk. */
   async append(entries: readonly Entry[]): Promise<void> {
     const settled = this.#ordinal;
     let filled = 0;
@@ -75,7 +75,7 @@ export class LogWriter {
     }
   }
 
-  /** Writes zeros behind the end: syncing frames in their place need not change the file's length or blocks. */
+  /** Writes zeros after the end, so that syncing later frames need not change the file's length or blocks. */
   async reserve(bytes: number): Promise<void> {
     const zeros = new Uint8Array(Math.min(bytes, chunkBytes));
     const end = this.#end + bytes;
@@ -85,7 +85,7 @@ export class LogWriter {
     this.#reservedEnd = end;
   }
 
-  /** Makes the file readable. Everything appended so far counts as promised. */
+  /** Writes the header, which makes the file readable. Everything appended so far counts as acknowledged. */
   async seal(): Promise<void> {
     await this.#write(
       encodeHeader({ groupId: this.#groupId, pad: this.#pad, carried: this.#ordinal, length: this.bytes }),

@@ -1,8 +1,9 @@
 /**
- * Runs a replica on a real disk, clock and network: carries out the effects of the core in the order that effects.ts demands.
+ * Runs a replica on a real disk, clock and network. Carries out the core's effects in the order that effects.ts
+ * requires.
  *
- * A message or event leaves only when every record written before it is on disk. An error in the core, and a disk that fails, end this replica and nothing
- * else: what it promised stays in its log, and it sends nothing more.
+ * A message or event is released only when every earlier record is on disk. An error in the core or a disk failure
+ * stops only this replica: its votes stay in its log, and it sends nothing more.
  */
 import { Alarm } from '../../../alarm.ts';
 import type { Clock } from '../../../clock.ts';
@@ -27,12 +28,12 @@ export interface ReplicaDriverParts {
   readonly log: WriteAheadLog;
   readonly clock: Clock;
   readonly verifier: SignatureVerifier;
-  /** Best effort; what is lost is asked for again. */
+  /** Sends with best effort. Peers request lost messages again. */
   readonly send: (to: NodeId, bytes: Uint8Array) => void;
-  /** Something happened, and is as durable as it will be. */
+  /** Called for each event, once the records before it are on disk. */
   readonly onEvent: (event: ReplicaEvent) => void;
   readonly onRefused: (from: NodeId, verdict: Verdict | 'overloaded' | 'foreign-request') => void;
-  /** The replica has stopped for good. Called once. */
+  /** Called once, when the replica has stopped permanently. */
   readonly onFailed: (error: QuorateError) => void;
 }
 
@@ -44,7 +45,7 @@ export interface ReplicaStatus {
   readonly active: boolean;
   readonly suspecting: boolean;
   readonly executed: number;
-  /** Batches that it lacks, as far as others have said. */
+  /** How many batches this replica lags behind, according to its peers. */
   readonly behind: number;
   readonly stable: number;
   readonly logBytes: number;
@@ -52,7 +53,7 @@ export interface ReplicaStatus {
 
 /** More signatures than this at once are checked in the thread pool. */
 const maxOnThread = 6;
-/** Messages of one peer that may wait for a check under way, and their bytes: enough for the largest message and a few more. */
+/** Limits on one peer's messages queued behind a verification. They fit the largest message and a few more. */
 const maxWaiting = 256;
 const maxWaitingBytes = 32 << 20;
 
@@ -63,15 +64,15 @@ interface WaitingMessages {
   bytes: number;
 }
 
-/** Something that waits for the log up to a position. */
+/** An action that waits until the log is durable up to a position. */
 interface Gated {
   readonly needs: number;
   readonly run: () => void;
 }
 
 /**
- * True for a request from its own client. If its signature is bad, it is most likely meant for another group, of which the
- * client was told. No other peer can send one in its name.
+ * Returns true for a request sent by its own client. If its signature is bad, it was most likely signed for another
+ * group: the channel is authenticated, so no other peer can have forged it.
  */
 const isOwnRequest = (from: NodeId, message: Message): boolean => message.type === 'request' && message.client === from;
 
@@ -83,7 +84,7 @@ export class ReplicaDriver {
   /** Position in the log of the last record written. */
   #written: number;
   readonly #gated: Gated[] = [];
-  /** Peers whose messages wait for a check in the pool, so that none overtakes another of the same peer. */
+  /** Messages queued behind a verification in the pool, by peer, so that each peer's messages stay in order. */
   readonly #waiting = new Map<NodeId, WaitingMessages>();
   #handling = false;
   readonly #inputs: Input[] = [];
@@ -107,7 +108,7 @@ export class ReplicaDriver {
     this.#feed({ type: 'start' });
   }
 
-  /** Says no more from now on. The log is its owner's to close. */
+  /** Stops sending and handling messages. The owner of the log must close it. */
   stop(): void {
     this.#running = false;
     this.#alarm.cancel();
@@ -116,7 +117,7 @@ export class ReplicaDriver {
     this.#waiting.clear();
   }
 
-  /** Bytes from an authenticated peer. Never throws. */
+  /** Handles a message from an authenticated peer. Never throws. */
   receive(from: NodeId, bytes: Uint8Array): void {
     if (!this.#running) return;
     const queue = this.#waiting.get(from);
@@ -130,15 +131,15 @@ export class ReplicaDriver {
     }
   }
 
-  /** The peer is known to be gone: a hint that saves waiting for a time-out, when it is the primary. */
+  /** Reports that a peer is down. If it is the primary, this saves waiting for a timeout. */
   suspect(peer: NodeId): void {
     const { group, view } = this.#state;
     if (this.#running && primaryOf(group, view) === peer) this.#feed({ type: 'unreachable', peer });
   }
 
   /**
-   * Others say that the peer is gone. Believed when it has said nothing here for longer than a validator ever is quiet: after a cut is mended, what was said
-   * during it still makes its way.
+   * Reports that other nodes consider a peer down. This counts only if the peer has been silent here for longer than an
+   * idle validator would be, because stale reports still arrive after a partition heals.
    */
   doubt(peer: NodeId): void {
     const { peers, options } = this.#state;
@@ -146,13 +147,13 @@ export class ReplicaDriver {
     if (quietMs > 1.5 * options.idleStatusMs) this.suspect(peer);
   }
 
-  /** Runs once all that the state now stands on is on disk; never, if this replica stops before. In the order of the calls. */
+  /** Calls `run` once the current state is on disk, or never if this replica stops first. Callbacks run in order. */
   whenDurable(run: () => void): void {
     if (this.#gated.length === 0 && this.#parts.log.durable >= this.#written) run();
     else this.#gated.push({ needs: this.#written, run });
   }
 
-  /** Agreed time as it is now, as far as this replica knows, milliseconds since 1970. */
+  /** This replica's estimate of the current agreed time, in milliseconds since 1970. */
   get time(): number {
     const { clock } = this.#parts;
     return proposedTime(this.#state, { monotonicMs: clock.now(), wallMs: clock.wallNow() });
@@ -195,8 +196,8 @@ export class ReplicaDriver {
   }
 
   /**
-   * Requests come from their client or from a validator that passes them on: keys cost nothing, so one peer could otherwise speak for any number of
-   * clients, and crowd those of others out of the table of sessions.
+   * Returns false for a request that comes from neither its client nor a validator. Keys are free, so one peer could
+   * otherwise pose as any number of clients, and evict the sessions of others.
    */
   #mayPassOn(from: NodeId, message: Message): boolean {
     if (message.type !== 'request' || message.client === from) return true;
@@ -212,11 +213,11 @@ export class ReplicaDriver {
     this.#waiting.delete(from);
     if (good) this.#feed({ type: 'message', accepted });
     else this.#parts.onRefused(from, 'bad-signature');
-    // One of them may have to wait in turn, and those behind it with it.
+    // A queued message may need the pool too. `receive` then queues the later ones behind it.
     for (const bytes of queue.messages) this.receive(from, bytes);
   }
 
-  /** One input at a time: what an effect brings about at once, as a message to oneself would, comes after it. */
+  /** Handles one input at a time. An input caused by an effect, such as a message to this node, is queued. */
   #feed(input: Input): void {
     this.#inputs.push(input);
     if (this.#handling) return;

@@ -1,6 +1,6 @@
 /**
- * Checks Ed25519 signatures, each only once: a request that came from its client comes again inside a batch, and a certificate is shown
- * in one view change after the other. A check costs about 90 µs, more than everything else a message costs.
+ * Verifies Ed25519 signatures and caches the valid ones. A request from a client arrives again inside a batch, and a
+ * certificate recurs in successive view changes. A verification takes about 90 µs, most of the cost of a message.
  */
 import { hash, type KeyObject, verify } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -8,9 +8,9 @@ import { LRUCache } from 'lru-cache';
 import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../node-id.ts';
 import type { SignatureClaim } from '../validate.ts';
 
-/** Signatures remembered as good: several windows of batches at n = 7. About 250 bytes each. */
+/** The size of the signature cache: several windows of batches at n = 7. An entry takes about 250 bytes. */
 const maxRemembered = 20_000;
-/** Keys kept ready: more than there are validators and busy clients. */
+/** The size of the key cache: more than there are validators and busy clients. */
 const maxKeys = 1_024;
 
 const verifyInPool = promisify(
@@ -19,19 +19,19 @@ const verifyInPool = promisify(
 );
 
 export class SignatureVerifier {
-  /** Checks that were made, and those that were spared, for status. */
+  /** The numbers of verifications and of cache hits, for status reports. */
   readonly counters = { verified: 0, remembered: 0 };
   /** Signature → signer and digest of what it signs. */
   readonly #good = new LRUCache<string, string>({ max: maxRemembered });
   readonly #keys = new LRUCache<NodeId, KeyObject>({ max: maxKeys });
   readonly #pool: boolean;
 
-  /** Without the pool everything happens on this thread: what a simulation wants, whose time does not pass meanwhile. */
+  /** With `pool: false`, all work runs on this thread. Simulations need that, because their time is virtual. */
   constructor({ pool = true }: { readonly pool?: boolean } = {}) {
     this.#pool = pool;
   }
 
-  /** On this thread; for the few signatures of ordinary messages. */
+  /** Verifies on this thread. Use it for the few signatures of an ordinary message. */
   verify(claim: SignatureClaim): boolean {
     const known = this.#known(claim);
     if (known.good) return true;
@@ -43,7 +43,7 @@ export class SignatureVerifier {
     return good;
   }
 
-  /** In the thread pool, so that the proofs of a view change, hundreds of signatures, do not hold up everything else. */
+  /** Verifies in the thread pool, so that the hundreds of signatures in a view change do not block the event loop. */
   async verifyAll(claims: readonly SignatureClaim[]): Promise<boolean> {
     if (!this.#pool) return claims.every((claim) => this.verify(claim));
     for (let at = 0; at < claims.length; at += inPoolAtOnce) {
@@ -53,7 +53,7 @@ export class SignatureVerifier {
     return true;
   }
 
-  /** This node has just signed it. */
+  /** Caches a signature that this node has just made. */
   remember(claim: SignatureClaim): void {
     const { signature, what } = this.#known(claim);
     this.#good.set(signature, what);

@@ -1,20 +1,19 @@
 /**
- * The durable memory of a validator: what it promised is here before any peer hears of it.
+ * The write-ahead log of a validator. Each vote is persisted here before it is sent to any peer.
  *
- * Group commit (DeWitt et al., SIGMOD '84): one batch is on its way to the disk; everything appended meanwhile is the next. A
- * lone record does not wait: its write starts in the microtask after `append`, so that the records of one
- * turn go together.
+ * Group commit (DeWitt et al., SIGMOD '84): one batch is written at a time, and everything appended meanwhile forms the
+ * next. A lone record does not wait: its write starts in the microtask after `append`, so that the records of one
+ * turn share a write.
  *
- * Compaction: when the file has grown enough and a checkpoint made most of it obsolete, what `recordsToKeep` keeps is
- * written to a second file, beside the appends. Then, between two batches, the second file gets what came meanwhile
- * and its header, takes the name of the first, and the directory is synced; only then the next batch is
- * written, into it. So whichever of the two a crash leaves under the name holds everything acknowledged. A
- * half-written second file has another name and is never read.
+ * Compaction starts when the file has grown enough and a checkpoint has made most of it obsolete. The records that
+ * `recordsToKeep` returns are written to a second file while appends continue. Then, between two batches, the second
+ * file gets the remaining records and its header, and is renamed over the first. The next batch is written only after
+ * the directory is synced. So whichever file survives a crash holds every acknowledged record. A half-written second
+ * file has another name and is never read.
  *
- * Opening does the same with what it found. Recovered records may be in the page cache only, and after a failed
- * sync the kernel counts pages as clean that are not on disk (Rebello et al., USENIX ATC '20), so they are
- * written anew before anything is built on them. For the same reason nothing is tried again after an error: the log has failed, and what is
- * true of the disk is found out at the next opening, by the rules in log-frames.ts.
+ * Opening rewrites the recovered records in the same way, because they may be only in the page cache. After a failed
+ * sync, the kernel marks pages as clean that are not on disk (Rebello et al., USENIX ATC '20). For the same reason a
+ * failed write is never retried. The log fails, and the next opening recovers it by the rules in log-frames.ts.
  */
 import { join } from 'node:path';
 import { messageOf, QuorateError } from '../../../errors.ts';
@@ -26,18 +25,18 @@ import { frameBytes, maxRecordBytes, readLog } from './log-frames.ts';
 import { LogWriter } from './log-writer.ts';
 
 export interface LogListener {
-  /** Everything up to this position is on disk. In order; several positions may be told at once. */
+  /** Called when everything up to this position is on disk. Positions increase, and may skip numbers. */
   onDurable(position: number): void;
-  /** Once, and last: nothing appended after `durable` is or will be promised. `DATA_DIR_UNUSABLE`. */
+  /** Called once with `DATA_DIR_UNUSABLE`, as the last call. No record after `durable` will ever be acknowledged. */
   onFailed(error: QuorateError): void;
 }
 
 export interface WriteAheadLog {
-  /** What was found at opening, in order: for `restore`. */
+  /** The records found at opening, in order, for `restore`. */
   readonly recovered: readonly LogRecord[];
   /**
-   * Queues a record; gives its position: 1 for the first, rising by one. Never blocks and never throws. After a failure or
-   * `close` the record is dropped and its position never durable. The record must not change afterwards.
+   * Queues a record and returns its position, counting from 1. Never blocks and never throws. After a failure or
+   * `close`, the record is dropped and its position never becomes durable. Do not modify the record afterwards.
    */
   append(record: LogRecord): number;
   /** Everything up to this position is on disk; 0 at first. */
@@ -46,27 +45,27 @@ export interface WriteAheadLog {
   listen(listener: LogListener): void;
   /** Syncs what is queued, closes the file. Idempotent. */
   close(): Promise<void>;
-  /** On disk now. */
+  /** The current size on disk. */
   readonly bytes: number;
 }
 
 export interface FileLogOptions {
-  /** Zeros written ahead, so that syncs are cheap; the file is compacted when three quarters are used. Default 4 MiB. */
+  /** Bytes of zeros written ahead to make syncs cheap. Compaction starts when three quarters are used. Default 4 MiB. */
   readonly reserveBytes?: number;
-  /** A disk that lags this far behind counts as failed. Default 1 GiB, what the largest record may have. */
+  /** The log fails if more bytes than this are queued. Default 1 GiB, the size of the largest record. */
   readonly maxQueuedBytes?: number;
 }
 
 export const logName = 'pbft.log';
-/** A new log while it is written. Only one that was interrupted is left behind, and is worth nothing. */
+/** The name of a new log while it is written. A file left under this name was interrupted, and can be deleted. */
 export const nextLogName = 'pbft.log.next';
 
-/** Records gathered during a compaction are copied while appends go on until fewer than this are left. */
+/** Compaction copies new records while appends continue, until at most this many bytes remain. */
 const switchBelowBytes = 64 << 10;
 
 /**
- * The log of the group `groupId` in `<directory>/pbft.log` (0600; the directory is made with 0700). The caller has
- * locked the data directory. Throws `DATA_DIR_UNUSABLE` when the log is damaged, belongs to another group,
+ * Opens the log of the group `groupId` in `<directory>/pbft.log` (0600; the directory is created with 0700). The caller
+ * must hold the lock on the data directory. Throws `DATA_DIR_UNUSABLE` if the log is damaged, belongs to another group,
  * or cannot be read or written.
  */
 export async function openFileLog(
@@ -82,7 +81,7 @@ export async function openFileLog(
   }
 }
 
-/** The same over any file system; `file` is for messages. */
+/** Opens a log on any file system. `file` is used in error messages. */
 export async function openLog(
   files: LogFiles,
   file: string,
@@ -104,7 +103,7 @@ export async function openLog(
     }
     return writer;
   };
-  /** A disk that was full must not stay full; what fails here was told already. */
+  /** Frees the space of the second file. Its own errors are ignored, because the original error is reported. */
   const discard = (): Promise<void> => files.remove(nextLogName).catch(() => undefined);
   const install = async (writer: LogWriter): Promise<void> => {
     await writer.seal();
@@ -135,7 +134,7 @@ function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogR
 
 const outOfDescriptors: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE']);
 
-/** This validator goes on by itself then. */
+/** After these errors the validator resumes without a restart. */
 const passing: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT']);
 
 const reasons: Readonly<Record<string, string>> = {
@@ -150,7 +149,7 @@ const reasons: Readonly<Record<string, string>> = {
   EROFS: 'the file system is read-only. Make it writable',
 };
 
-/** `DATA_DIR_UNUSABLE` with the code of the system; coded errors pass unchanged. */
+/** Wraps an error in `DATA_DIR_UNUSABLE` with the system's error code. Returns a `QuorateError` unchanged. */
 function failure(file: string, error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   const code = codeOf(error);
@@ -162,10 +161,10 @@ function failure(file: string, error: unknown): QuorateError {
 
 interface FileLogParts {
   readonly recovered: readonly LogRecord[];
-  /** Those of them that are in the file. */
+  /** The recovered records that are in the rewritten file. */
   readonly kept: readonly LogRecord[];
   readonly writer: LogWriter;
-  /** Writes these to a second file. */
+  /** Writes the records to a second file. */
   readonly begin: (records: readonly LogRecord[]) => Promise<LogWriter>;
   /** Removes a second file that will never be the log. Never rejects. */
   readonly discard: () => Promise<void>;
@@ -176,10 +175,10 @@ interface FileLogParts {
   readonly reserveBytes: number;
 }
 
-/** A second file that is being written. `missing` is what it still lacks of the first. */
+/** A second file that is being written. `missing` holds the records that it still lacks. */
 interface Compaction {
   missing: LogRecord[];
-  /** Set when the two can change places. */
+  /** Set when the second file is ready to replace the first. */
   writer: LogWriter | undefined;
   readonly finished: Promise<void>;
 }
@@ -190,12 +189,12 @@ class FileLog implements WriteAheadLog {
   readonly #parts: FileLogParts;
   readonly #listeners: LogListener[] = [];
   #writer: LogWriter;
-  /** Durable records that are still needed, in the order they have to be kept in. */
+  /** The durable records that are still needed, in the order in which they must be kept. */
   #live: LogRecord[];
   #queue: LogRecord[] = [];
   #queuedBytes = 0;
   #appended = 0;
-  /** Defined while something is written to the log. Never rejects. */
+  /** Defined while a write is in progress. Never rejects. */
   #draining: Promise<void> | undefined;
   #compaction: Compaction | undefined;
   #failure: QuorateError | undefined;
@@ -222,7 +221,7 @@ class FileLog implements WriteAheadLog {
     return this.#appended;
   }
 
-  /** Not from within `append`: its caller does not know the position yet. */
+  /** Fails the log after `append` has returned, because its caller does not have the position yet. */
   #failLater(): void {
     const text = `more than ${this.#parts.maxQueuedBytes} bytes wait to be written. Use a faster disk, or keep less state`;
     queueMicrotask(() => this.#fail(new Error(text)));
@@ -251,7 +250,7 @@ class FileLog implements WriteAheadLog {
       if (this.#failure !== undefined) break;
       this.#settle(batch);
       const position = this.durable;
-      // The next write is under way while listeners act on this one.
+      // Start the next write before the listeners handle this one.
       writing = this.#writeNext();
       if (batch.length > 0) for (const listener of this.#listeners) tell(() => listener.onDurable(position));
       writing ??= this.#writeNext();
@@ -259,7 +258,7 @@ class FileLog implements WriteAheadLog {
     this.#draining = undefined;
   }
 
-  /** Undefined when there is nothing to do. */
+  /** Starts the next write. Returns undefined if there is nothing to write. */
   #writeNext(): Promise<readonly LogRecord[]> | undefined {
     if (this.#compaction?.writer !== undefined) return this.#switchTo(this.#compaction.writer, this.#compaction);
     const batch = this.#queue;
@@ -284,7 +283,7 @@ class FileLog implements WriteAheadLog {
       .begin([...this.#live]) // What settles from now on goes to `missing`, and must not be copied twice.
       .then((writer) => this.#catchUp(writer))
       .catch((error: unknown) => {
-        // That says nothing of the disk. The log in use goes on, and the next checkpoint tries again.
+        // Running out of file descriptors is not a disk failure. Keep the current log; the next checkpoint retries.
         if (outOfDescriptors.has(codeOf(error) ?? '')) this.#compaction = undefined;
         else this.#fail(error);
       });
@@ -307,7 +306,7 @@ class FileLog implements WriteAheadLog {
     this.#drain();
   }
 
-  /** Between two batches, so nothing is acknowledged meanwhile. */
+  /** Replaces the log with the second file. Runs between two batches, so nothing is acknowledged meanwhile. */
   async #switchTo(writer: LogWriter, { missing }: Compaction): Promise<readonly LogRecord[]> {
     if (missing.length > 0) await writer.append(missing);
     await this.#writer.close();
@@ -336,7 +335,7 @@ class FileLog implements WriteAheadLog {
     await this.#compaction?.finished;
     await this.#idle();
     try {
-      // Behind this mark nothing is ever cut: see log-frames.ts.
+      // Recovery never truncates a record that precedes this marker: see log-frames.ts.
       if (this.#failure === undefined) await this.#writer.append([{ kind: 'closed' }]);
       await this.#compaction?.writer?.close();
       await this.#writer.close();
@@ -363,8 +362,8 @@ function tell(call: () => void): void {
 }
 
 /**
- * A log that forgets everything with the process: for tests and for groups that say explicitly that a restarted
- * validator is a new one. A record is durable, and listeners have been told, when `append` returns.
+ * Creates a log that is lost with the process. It is for tests, and for groups that explicitly treat a restarted
+ * validator as a new one. When `append` returns, the record counts as durable and the listeners have been notified.
  */
 export function createMemoryLog(): WriteAheadLog {
   const listeners: LogListener[] = [];
