@@ -1,11 +1,11 @@
-/** Reads answers of the machine: values of the expected shape, and refusals as errors with a sentence. */
+/** Interprets the machine's answers: checks the shape of values, and turns refusals into errors. */
 import * as v from 'valibot';
 import { type ErrorCode, type ErrorData, QuorateError } from '../../errors.ts';
 import { decodePayload } from '../../payload.ts';
 import type { Value } from '../../value.ts';
 import type { Answer } from './machine/context.ts';
 
-/** What a refusal means to the caller, by its code. Undefined: what it usually means. */
+/** Error messages for refusals, by code. Where one is missing or returns undefined, the default message is used. */
 export type Sentences = Partial<Record<ErrorCode, (data: ErrorData) => string | undefined>>;
 
 const usual: Sentences = {
@@ -13,7 +13,7 @@ const usual: Sentences = {
     `The validators keep at most ${limit} ${what}. Nothing was changed. Remove some, or wait until some have ended.`,
 };
 
-/** Returns the value of an answer. Throws a refusal, with the sentence that belongs to its code. */
+/** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
 export function accepted(answer: Answer, sentences: Sentences = {}): Value {
   if (answer.ok) return answer.value;
   throw refusalError(answer, sentences);
@@ -29,14 +29,17 @@ export function refusalError(
   return new QuorateError(code, `The validators refused this command (${code}${reason}).`, data);
 }
 
-/** Returns what a value of the validators says. Throws `WRONG_VERSION` for another shape: enough validators gave it alike, so it is not a lie. */
+/**
+ * Parses a value from the validators. Throws `WRONG_VERSION` for an unexpected shape: enough validators agreed on the
+ * value, so it is not forged.
+ */
 export function understood<S extends v.GenericSchema>(schema: S, value: unknown): v.InferOutput<S> {
   const parsed = v.safeParse(schema, value);
   if (parsed.success) return parsed.output;
   throw otherVersion();
 }
 
-/** Validators store nothing that cannot be decoded. The type is the caller's word. */
+/** Decodes a stored value; validators store only decodable values. The type `V` is not checked. */
 export function decodeStored<V>(bytes: Uint8Array): V {
   const decoded = decodePayload(bytes);
   if (decoded.ok) return decoded.value as V;

@@ -1,4 +1,4 @@
-/** Arguments that many calls of coordination take. */
+/** Schemas and checks for the arguments that many coordination calls share. */
 import * as v from 'valibot';
 import { checked, oneOf } from '../../arguments.ts';
 import { encodeValue } from '../../codec.ts';
@@ -7,10 +7,10 @@ import { maxNameLength } from './machine/limits.ts';
 
 const above0 = (text: string) => v.optional(v.pipe(v.number(text), v.gtValue(0, text)));
 const signal = v.optional(v.instance(AbortSignal, 'must be an AbortSignal'));
-/** The options of all calls to the validators, of those that read, and of those that wait for something. */
+/** The options of every call to the validators. */
 export const orderingOptions = { timeoutMs: above0('must be a number above 0'), signal };
 export const readOptions = { ...orderingOptions, consistency: v.optional(oneOf('linearizable', 'local')) };
-/** What calls take that have no other options. */
+/** Schemas for calls that have no other options. */
 export const orderingArguments = v.object(orderingOptions);
 export const readArguments = v.object(readOptions);
 export const signalArguments = v.object({ signal });
@@ -20,7 +20,7 @@ export const waitingOptions = {
   wait: v.optional(v.boolean('must be true or false')),
 };
 
-/** Names the options that schemas check, for `refuseUnknown`. */
+/** Returns the names of the options that the schemas check, for `refuseUnknown`. */
 export const namesIn = (...schemas: readonly { readonly entries: object }[]): Readonly<Record<string, true>> =>
   Object.fromEntries(schemas.flatMap(({ entries }) => Object.keys(entries).map((name) => [name, true] as const)));
 
@@ -34,12 +34,12 @@ export const givenName = v.pipe(
 
 const names = v.record(v.string(), givenName);
 
-/** Throws `INVALID_ARGUMENT` unless each of these, by field, is a name. */
+/** Throws `INVALID_ARGUMENT` unless every field of `given` is a valid name. */
 export function checkNames(given: Readonly<Record<string, unknown>>): void {
   checked(names, given);
 }
 
-/** Encodes what a caller gives. Throws `PAYLOAD_TOO_LARGE`, with `subject` as the first words of its message. */
+/** Encodes a caller's value. Above `limit` bytes, throws `PAYLOAD_TOO_LARGE` with a message starting with `subject`. */
 export function encodedWithin(
   limit: number,
   subject: string,

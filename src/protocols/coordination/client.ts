@@ -1,4 +1,4 @@
-/** The client of the ordered state: deadlines, retries, cancellation, and reading again when events may have been missed. */
+/** The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events. */
 
 import type * as v from 'valibot';
 import { Alarm } from '../../alarm.ts';
@@ -22,55 +22,55 @@ export interface Sent {
 
 const retryable: ReadonlySet<string> = new Set(['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED']);
 
-/** True for a failure of the ordering that another try may not meet. */
+/** Returns true for an ordering error that a retry may overcome. */
 export const isRetryable = (error: unknown): boolean => error instanceof QuorateError && retryable.has(error.code);
 
-/** True for a failure that background work need not report: the validators are away, or the mesh stops. */
+/** Returns true for an error that background work need not report: validators are unavailable, or the mesh stops. */
 export const isExpected = (error: unknown): boolean => isRetryable(error) || isQuorateError(error, 'STOPPED');
 
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
-/** How often the state is read although nothing was heard, milliseconds. Rare: it only mends lost events. */
+/** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
 const rereadMs = 2_000;
 
 export interface RetryOptions extends OrderingOptions {
-  /** Time for all tries together; `timeoutMs` is for one. Default: `timeoutMs`. */
+  /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
   readonly withinMs?: number | undefined;
-  /** Tries again also while the command has certainly not run. Default: only once the outcome of a try is unknown. */
+  /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */
   readonly isPatient?: boolean;
 }
 
 export interface Follow {
   readonly topics: readonly string[];
-  /** Reads the state. After a failure it is read again soon; one that is not retryable also goes to `onError`. */
+  /** Reads the state. A failed read is retried soon. An error that is not retryable also goes to `onError`. */
   read(signal: AbortSignal): Promise<void>;
   /** Default: reads the state. */
   readonly onEvent?: ((payload: Value) => void) | undefined;
-  /** Events may have been missed. Default: reads the state. */
+  /** Called when events may have been missed. Default: reads the state. */
   readonly onGap?: () => void;
   onError(error: unknown): void;
-  /** How often to read although nothing was heard, milliseconds. Default 2,000. */
+  /** The polling interval in milliseconds. Default 2,000. */
   readonly everyMs?: number;
 }
 
 export interface Following {
-  /** Reads the state now, or once more after the reading that is under way. */
+  /** Reads the state now, or once more after the read in progress. */
   read(): void;
   stop(): void;
 }
 
 export interface Wait<T> {
   readonly topic: string;
-  /** Returns what an event says, if that is what is waited for: enough validators have said it alike. Default: the state is read. */
+  /** Returns the awaited value if the event carries it; enough validators agree on events. Default: reads the state. */
   readonly fromEvent?: ((payload: Value) => T | undefined) | undefined;
-  /** Whether the state is read because of this event. Default: each time. */
+  /** Returns true if this event should trigger a read. Default: every event does. */
   readonly isReason?: (payload: Value) => boolean;
-  /** How often the state is read although nothing was heard, milliseconds. Default 2,000. */
+  /** The polling interval in milliseconds. Default 2,000. */
   readonly everyMs?: number;
-  /** Reads the state; undefined while the wait goes on. A failure that is not retryable ends the wait. */
+  /** Reads the state, and returns undefined to keep waiting. An error that is not retryable ends the wait. */
   read(signal: AbortSignal): Promise<T | undefined>;
   readonly signal?: AbortSignal | undefined;
-  /** When the wait ends, and what it rejects with then. Undefined: it goes on for as long as `signal` allows. */
+  /** The timeout, and the error to reject with. If undefined, the wait lasts until `signal` aborts. */
   readonly deadline?: { readonly afterMs: number; error(): Error } | undefined;
 }
 
@@ -78,7 +78,7 @@ export interface Watch<T> extends Pick<Wait<T>, 'topic' | 'fromEvent'> {
   read(signal: AbortSignal): Promise<T>;
   isNews(state: T, last: T): boolean;
   readonly signal: AbortSignal | undefined;
-  /** Ends it too, with its reason as an error. */
+  /** Also ends the watch, but throws its abort reason. */
   readonly stopping?: AbortSignal;
 }
 
@@ -86,9 +86,9 @@ interface ClientParts {
   readonly ordering: Ordering;
   readonly clock: Clock;
   readonly rng: Rng;
-  /** Deadline of a try that names none, milliseconds. */
+  /** The default timeout of one attempt, in milliseconds. */
   readonly timeoutMs: number;
-  /** Throws when it is certain that no validator would answer now. Asked only for callers that do not say how long to wait. */
+  /** Throws if it is certain that no validator would answer now. Called only for calls without a timeout. */
   readonly checkReach?: (() => void) | undefined;
 }
 
@@ -100,13 +100,13 @@ export class CommandClient {
     this.#parts = parts;
   }
 
-  /** Tells how many milliseconds each answered command took, until the returned function is called. The listener must not throw. */
+  /** Reports each answered command's latency in milliseconds, until unsubscribed. The listener must not throw. */
   onLatency(listener: (ms: number) => void): () => void {
     this.#latencyListeners.add(listener);
     return () => void this.#latencyListeners.delete(listener);
   }
 
-  /** Returns how long a call waits, in milliseconds. Throws for one that does not say so when it is certain that no validator would answer now. */
+  /** Returns a call's timeout in milliseconds. For a call without one, throws if certainly no validator would answer. */
   patience(timeoutMs: number | undefined): number {
     if (timeoutMs === undefined) this.#parts.checkReach?.();
     return timeoutMs ?? this.#parts.timeoutMs;
@@ -122,14 +122,14 @@ export class CommandClient {
     return decodeAnswer(answer);
   }
 
-  /** As `submit`, for a command that may run twice without harm: sends it until its answer is known, or the time is over. */
+  /** Like `submit`, but for an idempotent command: resends it until it is answered or the time is up. */
   repeat(command: Sent, options?: RetryOptions): Promise<Answer> {
     return this.retry((within) => this.submit(command, within), options);
   }
 
   /**
-   * Runs `attempt` until it succeeds, fails for good, or the time is over. Then it rejects with the last failure; or with `UNKNOWN_OUTCOME` if any try ended so, since
-   * that one may have run.
+   * Runs `attempt` until it succeeds, fails with an error that is not retryable, or runs out of time. When the time is
+   * up, rejects with the last error, or with `UNKNOWN_OUTCOME` if any attempt ended that way and so may have run.
    */
   async retry<T>(attempt: (options: OrderingOptions) => Promise<T>, options: RetryOptions = {}): Promise<T> {
     const { signal, isPatient = false } = options;
@@ -162,7 +162,7 @@ export class CommandClient {
     return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
   }
 
-  /** Reads a list page by page. `next`: what the query after this page goes on from; undefined after the last. Throws refusals. */
+  /** Reads a list page by page, and throws refusals. `next` returns the next cursor, or undefined at the end. */
   async *pages<S extends v.GenericSchema>(
     query: Sent,
     schema: S,
@@ -190,7 +190,7 @@ export class CommandClient {
     });
   }
 
-  /** Keeps up with the state: reads it now, after each event and gap, and now and then. One reading at a time. */
+  /** Follows the state: reads it now, after each event or gap, and periodically. Reads never overlap. */
   follow({ topics, read, onEvent, onGap, onError, everyMs = rereadMs }: Follow): Following {
     const over = new AbortController();
     let isReading = false;
@@ -232,7 +232,7 @@ export class CommandClient {
     };
   }
 
-  /** Waits until the state, or an event, says what is waited for. */
+  /** Waits until a read or an event yields the awaited value. */
   async until<T>({ topic, fromEvent, isReason, everyMs, read, signal, deadline }: Wait<T>): Promise<T> {
     signal?.throwIfAborted();
     const { promise, resolve, reject } = Promise.withResolvers<T>();
@@ -259,7 +259,7 @@ export class CommandClient {
     }
   }
 
-  /** Tells the state of now, then each new one. A slow reader gets the newest, not all between. */
+  /** Yields the current state, then each new one. A slow reader skips to the newest. */
   async *watch<T>({ topic, fromEvent, read, isNews, signal, stopping }: Watch<T>): AsyncGenerator<T, void> {
     const either = firstOf(stopping, signal);
     let last: { readonly state: T } | undefined;

@@ -1,10 +1,10 @@
 /**
- * Coordination: what must stay one, even if nodes crash, hang or lie. One process (`LocalOrdering`) or a group of validators (`group/`) orders commands
- * for the same reducers (`machine/`). Each primitive has a folder with its reducer, which validators run, and its handles, which callers use; all are
- * listed here.
+ * Coordination: state that must stay consistent even if nodes crash, hang or are malicious. One process
+ * (`LocalOrdering`) or a group of validators (`group/`) orders the commands for the same reducers (`machine/`).
+ * Each primitive has a folder with its reducer, which validators run, and its handles, which callers use.
  *
- * Every operation has a deadline and takes an `AbortSignal`. A command that has certainly not run (`NO_QUORUM`) is told from one that may have
- * (`UNKNOWN_OUTCOME`).
+ * Every operation has a deadline and takes an `AbortSignal`. Errors distinguish a command that has certainly not run
+ * (`NO_QUORUM`) from one that may have run (`UNKNOWN_OUTCOME`).
  */
 import type { NodeId } from '../../node-id.ts';
 import type { Atoms } from './atoms/atoms.ts';
@@ -18,41 +18,44 @@ import type { TaskQueues } from './tasks/tasks.ts';
 import type { Progress, Validators } from './validators.ts';
 
 export interface Coordination extends Grants, Claims, Barriers, Proposals, Auctions, Atoms, StateMachines, TaskQueues {
-  /** The validators, and how they are doing. */
+  /** Lists the validators, reports their health, and changes them. */
   readonly validators: Validators;
-  /** Returns what this node knows without asking others. */
+  /** Returns this node's local view of coordination, without contacting other nodes. */
   status(): CoordinationStatus;
 }
 
 export interface CoordinationStatus extends OrderingStatus {
   /** The validators of this node's zone, in `hybrid` mode. */
   readonly zone?: OrderingStatus;
-  /** What this node's barriers cost since its start. */
+  /** Counters of this node's barrier traffic since it started. */
   readonly barriers: BarrierCounters;
 }
 
-/** What is known of the validators that put commands in order. */
+/** This node's view of the validators that order commands. */
 export interface OrderingStatus {
-  /** Hexadecimal id of the group of validators: what `coordination.group` pins. Undefined while none is known. */
+  /** The group's id in hexadecimal, which `coordination.group` pins. Undefined while no group is known. */
   readonly group: string | undefined;
   readonly validators: readonly NodeId[];
-  /** Those of them that are alive and say that they decide. */
+  /** The validators that are alive and announce that they are validating. */
   readonly present: readonly NodeId[];
-  /** How many must agree; 0 while no validators are known. */
+  /** How many validators must agree; 0 while none are known. */
   readonly quorum: number;
   /** How many malicious validators are tolerated. */
   readonly f: number;
-  /** Changes of validators since the founding. */
+  /** How many times the validators have changed since the group was founded. */
   readonly epoch: number;
-  /** Commands of this node in flight. */
+  /** The number of this node's commands in flight. */
   readonly pending: number;
-  /** How long the oldest of them has waited, milliseconds. */
+  /** How long the oldest command in flight has waited, in milliseconds. */
   readonly waitingMs: number;
-  /** The replica of this process, where it is a validator. */
+  /** The replica in this process, if it is a validator. */
   readonly replica: ReplicaHealth | undefined;
   /** Why the validator of this process has stopped. */
   readonly failure: string | undefined;
-  /** Another group of validators in this mesh, founded apart. `stands`: the one that this node follows gives way to it, and orders nothing more. */
+  /**
+   * Another group of validators in this mesh, founded separately. If `stands` is true, that group takes precedence,
+   * and the group that this node follows orders no more commands.
+   */
   readonly rival:
     | { readonly group: string; readonly validators: readonly NodeId[]; readonly stands: boolean }
     | undefined;
@@ -60,6 +63,6 @@ export interface OrderingStatus {
 
 export interface ReplicaHealth extends Progress {
   readonly primary: NodeId;
-  /** Batches that it lacks, as far as other validators have said. */
+  /** How many batches this replica lags behind, according to the other validators. */
   readonly behind: number;
 }

@@ -1,9 +1,10 @@
 /**
- * A lease as its holder keeps it: renewed while it is wanted, and over here before the validators can give to others what it protects.
+ * The holder's side of a lease. It is renewed while needed, and expires here before the validators can grant the
+ * resource to another node.
  *
- * The holder counts from before it sent what renewed the lease, and stops a tenth early, since agreed time can pass that much faster (`pbft/agreed-time.ts`). The
- * steady clock stands still while the machine is suspended, and the wall clock may be set: the first that says that the lease is over is believed. Against a malicious
- * primary there are fencing tokens.
+ * The holder counts from before it sent the renewal, and stops a tenth early, because agreed time can run that much
+ * faster (`pbft/agreed-time.ts`). The monotonic clock stops while the machine is suspended, and the wall clock can be
+ * set. So the lease ends as soon as either clock shows it expired. Fencing tokens protect against a malicious primary.
  */
 import { Alarm } from '../../alarm.ts';
 import type { Clock } from '../../clock.ts';
@@ -14,7 +15,7 @@ import type { OrderingOptions } from './ordering.ts';
 import type { CoordinationTools } from './tools.ts';
 
 export interface Lease {
-  /** On the steady clock, as `endsAt`. */
+  /** On the monotonic clock, like `endsAt`. */
   readonly beganAt: number;
   readonly endsAt: number;
   readonly wallEndsAt: number;
@@ -57,7 +58,7 @@ export function grantLost(name: string, token: number, reason: LossReason): Quor
   );
 }
 
-/** Begins work under a lease, and tells when that let nothing else run for so long that the lease may be lost: it is renewed in between. */
+/** Starts work under a lease. Calls `onBlocked` if it blocks the event loop, and so renewals, for half the lease. */
 export function underLease<T>(
   work: () => T,
   what: string,
@@ -75,16 +76,16 @@ export function underLease<T>(
   return working;
 }
 
-/** Renewals within one lease, when all is well; twice as many while no answer comes. So a renewal may take six tenths of the lease. */
+/** Renewals per lease period; twice as many while unanswered. So a renewal may take six tenths of the lease. */
 const renewals = 4;
 
 export interface KeptLeaseParts {
   readonly tools: Pick<CoordinationTools, 'clock' | 'onError'>;
   readonly what: string;
   readonly leaseMs: number;
-  /** Counted from before the command that began it was sent. */
+  /** The initial lease, counted from before the command that acquired it was sent. */
   readonly lease: Lease;
-  /** Sends a renewal. Returns why there is nothing to renew any more, or undefined. Rejects as `Ordering.submit` does. */
+  /** Sends a renewal. Returns why the lease is lost, or undefined if it was renewed. Rejects like `Ordering.submit`. */
   renew(options: OrderingOptions): Promise<LossReason | undefined>;
   onLost(reason: LossReason): void;
 }
@@ -93,7 +94,7 @@ export class KeptLease {
   readonly #parts: KeptLeaseParts;
   readonly #ended = new AbortController();
   #lease: Lease;
-  /** Rings when the lease is over, also when no caller asks. */
+  /** Fires when the lease expires, even if no caller checks. */
   readonly #ending: Alarm;
   readonly #renewing: Alarm;
   #askedAt = Number.NEGATIVE_INFINITY;
@@ -107,7 +108,7 @@ export class KeptLease {
     this.#renewed(parts.lease);
   }
 
-  /** Asks the clocks whether it is over: in a process that stood still, no timer has fired yet. */
+  /** Checks the clocks for expiry. In a process that was just resumed, no timer has fired yet. */
   check(): void {
     if (isOver(this.#lease, this.#parts.tools.clock)) this.#lose('lease-ended');
   }
@@ -116,7 +117,7 @@ export class KeptLease {
     return this.#ended.signal.aborted ? 0 : Math.max(0, leftOf(this.#lease, this.#parts.tools.clock));
   }
 
-  /** Stops renewing, and ends the renewals that are under way. */
+  /** Stops renewing, and aborts the renewals in flight. */
   end(): void {
     this.#ending.cancel();
     this.#renewing.cancel();
@@ -136,7 +137,10 @@ export class KeptLease {
     this.#renewing.set(Math.max(lease.beganAt + leaseMs / renewals, this.#askedAt + leaseMs / (2 * renewals)));
   }
 
-  /** On bad links an answer may take most of the lease, and counts all the same: so each renewal waits until its answer would come too late, and more are sent meanwhile. */
+  /**
+   * Sends one renewal. On a bad link an answer may take most of the lease and still be useful. So each renewal waits
+   * until its answer would be too late, and further renewals are sent meanwhile.
+   */
   async #renew(): Promise<void> {
     this.check();
     const { signal } = this.#ended;

@@ -1,4 +1,4 @@
-/** Order in one process: that of arrival. The same machine as under validators, with nobody to ask. */
+/** Orders commands within one process, by arrival. It runs the same machine as the validators, without a network. */
 import { Alarm } from '../../alarm.ts';
 import type { Clock } from '../../clock.ts';
 import { Emitter } from '../../emitter.ts';
@@ -22,14 +22,14 @@ export class LocalOrdering implements Ordering {
   readonly #parts: LocalParts;
   readonly #topics: Topics;
   readonly #group: Uint8Array;
-  /** The same list each time: reducers see by it that nothing has changed. */
+  /** Always the same array: reducers compare it by identity to detect a change. */
   readonly #validators: readonly NodeId[];
   readonly #events: MachineEvent[] = [];
   #delivering = false;
   #seq = 0;
   /** Agreed time, as validators keep it. */
   #time: ClockReading;
-  /** Rings when something is due in the machine. */
+  /** Fires at the machine's next deadline. */
   readonly #alarm: Alarm;
   #stopped = false;
 
@@ -92,7 +92,7 @@ export class LocalOrdering implements Ordering {
     return result;
   }
 
-  /** A subscriber may submit a command at once; what that brings about comes after what is being told now. */
+  /** Delivers the queued events. If a subscriber submits a command, its events follow those already queued. */
   #deliver(): void {
     if (this.#delivering) return;
     this.#delivering = true;
@@ -110,7 +110,7 @@ export class LocalOrdering implements Ordering {
   #wakeForDeadline(): void {
     const due = this.#parts.machine.nextDeadline();
     if (due === undefined || this.#stopped) this.#alarm.cancel();
-    // Agreed time may pass a little slower than real time: what is left then is waited for again.
+    // Agreed time may run a little slower than real time. The alarm is then set again for the remainder.
     else this.#alarm.set(this.#parts.clock.now() + Math.max(0, Math.ceil(due - this.#readTime())));
   }
 }

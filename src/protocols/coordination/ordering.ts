@@ -1,9 +1,12 @@
-/** What coordination asks of whatever puts commands in order: one process, by their arrival (`LocalOrdering`), or validators (`GroupOrdering`). */
+/** The interface for ordering commands, within one process (`LocalOrdering`) or by validators (`GroupOrdering`). */
 import type { Emitter } from '../../emitter.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { Certificate } from './certificates/certificate.ts';
 
-/** How fresh a read is. `linearizable`: it sees every command acknowledged before it began. `local`: some true past state, cheaper. */
+/**
+ * How fresh a read is. A `linearizable` read sees every command acknowledged before it began. A `local` read is
+ * cheaper, but may return an older state.
+ */
 export type ReadConsistency = 'linearizable' | 'local';
 
 export interface OrderingOptions {
@@ -17,34 +20,35 @@ export interface ReadOptions extends OrderingOptions {
   readonly consistency?: ReadConsistency | undefined;
 }
 
-/** The option that says where a lock, counter or other named object applies. */
+/** The option that selects where a lock, counter or other named object applies. */
 export interface InScope {
   /**
-   * `cluster`: one for the whole mesh. `zone`: one for each zone, such as a shop or a robot; in `hybrid` mode it also works while the rest of the mesh is out of reach. It is then called
-   * `zone/<zone>/<name>`, and is found by that name as well. Default `cluster`.
+   * `cluster`: one object for the whole mesh. `zone`: one object for each zone, such as a shop or a robot. In `hybrid`
+   * mode, a zone's object also works while the rest of the mesh is unreachable. Its full name is `zone/<zone>/<name>`,
+   * and you can also access it by that name. Default `cluster`.
    */
   readonly scope?: 'zone' | 'cluster' | undefined;
 }
 
-/** Is told what happened under a topic, in the order of the log. Undefined: events may have been missed, so read again what matters. */
+/** Receives a topic's events in log order. `undefined` means that events may have been missed: read the state again. */
 export type Subscriber = (payload: Uint8Array | undefined) => void;
 
 /** Subscribers by topic. */
 export type Topics = Emitter<Record<string, Uint8Array | undefined>>;
 
 export interface Ordering {
-  /** The node in whose name commands are submitted; reducers see it as `client`. */
+  /** The node that submits the commands; reducers see it as `client`. */
   readonly self: NodeId;
   /**
-   * Runs a command once, and gives the machine's answer to it. Rejects with `NO_VALIDATORS`, `NO_QUORUM` (it has certainly not run),
-   * `UNKNOWN_OUTCOME` (it may have run, or may still), `REJECTED` (too much waits here), `PAYLOAD_TOO_LARGE`, `STOPPED`,
-   * or the reason of `signal`.
+   * Runs a command once, and returns the machine's answer. Rejects with `NO_VALIDATORS`, `NO_QUORUM` (it has certainly
+   * not run), `UNKNOWN_OUTCOME` (it may have run, or may still), `REJECTED` (too many commands are queued),
+   * `PAYLOAD_TOO_LARGE`, `STOPPED`, or the reason of `signal`.
    */
   submit(command: Uint8Array, options?: OrderingOptions): Promise<Uint8Array>;
   /** Answers a query without changing anything. Rejects like `submit`, but never with `UNKNOWN_OUTCOME`. */
   query(query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
-  /** Hears the events of one topic until the returned function is called. */
+  /** Subscribes to the events of one topic, until the returned function is called. */
   subscribe(topic: string, subscriber: Subscriber): () => void;
-  /** What the machine states as settled, signed by enough validators to convince a third party. Rejects with `NOT_SETTLED` while it is open. */
+  /** Returns a final result, signed by enough validators to convince a third party. Rejects with `NOT_SETTLED` if it is not final yet. */
   certify(query: Uint8Array, options?: OrderingOptions): Promise<Certificate>;
 }

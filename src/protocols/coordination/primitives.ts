@@ -27,7 +27,7 @@ import { TasksReducer } from './tasks/reducer.ts';
 import type { CoordinationTools } from './tools.ts';
 import type { Validators } from './validators.ts';
 
-/** The machine in its founding state, the same at every validator, with the application's own state machines. */
+/** Creates the machine in its founding state, the same at every validator, with the application's state machines. */
 export function createMachine(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): CoordinationMachine {
   return new CoordinationMachine([
     new GrantReducer(),
@@ -46,16 +46,16 @@ export function createMachine(verify: VerifySignature, stateMachines: readonly A
   ]);
 }
 
-/** Coordination as a mesh holds it. */
+/** The parts of coordination that a mesh owns. */
 export interface CoordinationParts {
   readonly coordination: Coordination;
   /** For the registry's strong names. */
   readonly names: NameClaims;
   /** For strict rate limits, and for totals. */
   readonly quotas: Quotas;
-  /** Takes no more tasks, and gives those under way some time to end. */
+  /** Stops taking tasks, and gives running tasks some time to finish. */
   drain(): Promise<void>;
-  /** Gives back what it can, and stops answering for agents. The ordering is its owner's to stop. */
+  /** Releases what it can, and stops voting and bidding for agents. The owner of the ordering must stop that itself. */
   stop(): Promise<void>;
 }
 

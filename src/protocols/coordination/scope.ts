@@ -1,8 +1,9 @@
 /**
- * Where something is agreed: in the whole mesh, or in one zone.
+ * Scopes: an object is agreed on either in the whole mesh or in one zone.
  *
- * Intuition: what belongs to a zone has a name that says so, `zone/<zone>/<name>`. In a mesh of one process and in a cluster the same validators decide for all zones, so only the names
- * differ. A hybrid node has validators of its own for its zone, and they go on while the link to the rest of the mesh is cut.
+ * Intuition: a zone's objects are named `zone/<zone>/<name>`. In a single process and in a cluster, the same validators
+ * serve all zones, so only the names differ. A hybrid node's zone has its own validators, which keep working while the
+ * link to the rest of the mesh is down.
  */
 import type { Rng } from '../../clock.ts';
 import { QuorateError } from '../../errors.ts';
@@ -14,10 +15,10 @@ import { newId } from './tools.ts';
 export interface Scopes {
   readonly zone: string;
   readonly ofCluster: Coordination;
-  /** Undefined where one group of validators decides for all zones. */
+  /** Undefined if one group of validators serves all zones. */
   readonly ofZone?: Coordination | undefined;
   readonly rng: Rng;
-  /** Throws when the validators of the mesh do not decide for that zone. */
+  /** Throws if the validators of the mesh do not serve that zone. */
   readonly checkZone?: (zone: string) => void;
 }
 
@@ -25,16 +26,16 @@ type Name = keyof Coordination;
 type Call = (...given: readonly unknown[]) => unknown;
 type Options = Readonly<Record<string, unknown>> | undefined;
 
-/** Each of these gives a handle at once, and takes a name first. */
+/** Methods that take a name first, and return a handle synchronously. */
 const handles: readonly Name[] = ['election', 'sequence', 'counter', 'map', 'tasks'];
 const byName: readonly Name[] = ['lock', 'semaphore', 'inspect', 'joinAuction', 'inspectAuction', 'vote', 'decision'];
-/** Each takes the name as `id` of its options. */
+/** Methods that take the name as the option `id`. */
 const byId: readonly Name[] = ['barrier', 'propose', 'auction'];
 const lists: readonly Name[] = ['openProposals', 'openAuctions', 'openQuestions', 'queues', 'held'];
-/** Each lets an agent of this node answer, in whatever scope it is asked. */
+/** Methods that register an agent of this node to answer in every scope. */
 const answering: readonly Name[] = ['voter', 'bidder'];
 
-/** Returns one coordination in which the validators of its scope answer each call. */
+/** Returns a `Coordination` that routes each call to the validators of its scope. */
 export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: Scopes): Coordination {
   const prefix = `zone/${zone}/`;
   const inScope = (name: unknown, scope: InScope['scope']): unknown =>
@@ -81,8 +82,9 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
 }
 
 /**
- * Returns what grants agent ids. Those that begin with `zone/<zone>/` belong to the validators of that zone. Where another zone has its own, only its nodes can judge a grant: for all others
- * the earliest claim counts, as without one.
+ * Returns an `ExclusiveNames` that routes ids starting with `zone/<zone>/` to that zone's validators. If another zone
+ * has its own validators, only its nodes can verify its grants. On all other nodes the earliest claim wins, as it does
+ * without a grant.
  */
 export function scopedNames(
   zone: string,
@@ -114,7 +116,7 @@ const zoneIn = (name: string): string => name.split('/', 2)[1] ?? '';
 const each = (methods: readonly Name[], route: (method: Name) => Call): Readonly<Record<string, Call>> =>
   Object.fromEntries(methods.map((method) => [method, route(method)]));
 
-/** Throws `INVALID_ARGUMENT` for a scope that there is not. */
+/** Separates `scope` from the other options. Throws `INVALID_ARGUMENT` for an unknown scope. */
 function split(method: Name, options: Options): { readonly scope: InScope['scope']; readonly rest: Options } {
   if (options?.['scope'] === undefined) return { scope: undefined, rest: options };
   const { scope, ...rest } = options;

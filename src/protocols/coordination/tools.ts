@@ -1,4 +1,4 @@
-/** What the handles of coordination (locks, barriers, auctions …) are made with. */
+/** The dependencies of the coordination handles (locks, barriers, auctions …). */
 import type { Clock, Rng } from '../../clock.ts';
 import type { AgentRecord } from '../../crdt/registry-record.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -6,10 +6,10 @@ import type { Telemetry } from '../../telemetry.ts';
 import type { AgentId } from '../../value.ts';
 import type { CommandClient } from './client.ts';
 
-/** What the registry of this node says of an agent: all of its record, or where it lives at least. */
+/** An agent as the local registry has it: its whole record, or at least its location. */
 export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecord>;
 
-/** Draws an id that no node has drawn before: 32 hexadecimal digits. */
+/** Returns a random unique id of 32 hexadecimal digits. */
 export const newId = ({ rng }: Pick<CoordinationTools, 'rng'>): string => Buffer.from(rng.bytes(16)).toString('hex');
 
 export interface CoordinationTools {
@@ -20,11 +20,11 @@ export interface CoordinationTools {
   readonly client: CommandClient;
   readonly clock: Clock;
   readonly rng: Rng;
-  /** Deadline of what names none, milliseconds. */
+  /** The default timeout, in milliseconds. */
   readonly timeoutMs: number;
-  /** Where an agent lives, as the registry of this node knows it. */
+  /** Looks up an agent in the local registry. */
   locate(agent: AgentId): KnownAgent | undefined;
-  /** What people read for a node: `Membership.nameOf`. */
+  /** Returns a node's display name (`Membership.nameOf`). */
   readonly nameOf: (node: string) => string;
   readonly telemetry?: Telemetry | undefined;
   sign(bytes: Uint8Array): Uint8Array;

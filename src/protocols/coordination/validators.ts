@@ -5,7 +5,7 @@ import type { NodeId } from '../../node-id.ts';
 import { orderingArguments } from './arguments.ts';
 import type { OrderingOptions } from './ordering.ts';
 
-/** How far a replica is. */
+/** The progress of a replica. */
 export interface Progress {
   readonly view: number;
   /** False while the validators change their primary. */
@@ -20,22 +20,22 @@ export interface Progress {
 export interface ValidatorHealth {
   readonly id: NodeId;
   readonly primary: boolean;
-  /** Undefined when it did not answer in time. `lag`: batches it is behind the furthest of them. */
+  /** Undefined if the validator did not answer in time. `lag` is how many batches it is behind the most advanced one. */
   readonly health: (Progress & { readonly epoch: number; readonly lag: number }) | undefined;
 }
 
 export interface ValidatorSet {
-  /** Hexadecimal id of the group: what `coordination.group` pins. */
+  /** The group's id in hexadecimal, which `coordination.group` pins. */
   readonly group: string;
   readonly epoch: number;
   readonly validators: readonly NodeId[];
   readonly f: number;
-  /** How many must agree. */
+  /** How many validators must agree. */
   readonly quorum: number;
 }
 
 export interface ValidatorChange {
-  /** `voted`: this vote counted, others are missing. `decided`: the change is decided and comes into force by itself. */
+  /** `voted`: this vote was counted, but more are needed. `decided`: the change will take effect automatically. */
   readonly state: 'voted' | 'decided';
   readonly validators: readonly NodeId[];
   readonly f: number;
@@ -44,26 +44,29 @@ export interface ValidatorChange {
 }
 
 export interface ValidatorChangeOptions extends OrderingOptions {
-  /** How many malicious validators the new set tolerates. Default: 0 where that was so before; else as many as the new number can. */
+  /** How many malicious validators the new set tolerates. Default: 0 if it is 0 now; otherwise the most possible. */
   readonly f?: number | undefined;
 }
 
 /**
- * Changes are votes: on each validator an operator says the same (`quorate validators add …`), and a quorum decides; with `changes: 'trust'` the other validators
- * agree automatically. A new validator must run already, as a member of the mesh with a `dataDir`. All reject with `NOT_PERMITTED` on a node that is not a
- * validator, `INVALID_ARGUMENT` for a set that is not valid, and like any command.
+ * Lists and changes the validators. A change is a vote: an operator runs the same command on each validator
+ * (`quorate validators add …`), and a quorum decides. With `changes: 'trust'` the other validators agree automatically.
+ * A new validator must already be running, as a member of the mesh with a `dataDir`.
+ *
+ * A change rejects with `NOT_PERMITTED` on a node that is not a validator, with `INVALID_ARGUMENT` if the new set is
+ * not valid, and with the errors of any command.
  */
 export interface Validators {
-  /** The present set, as this node knows it with proof. Throws `NO_VALIDATORS` while none is known. */
+  /** Returns the latest set that this node has a proof of. Throws `NO_VALIDATORS` while none is known. */
   list(): ValidatorSet;
-  /** Asks each validator for its state; those that do not answer within `timeoutMs` (default 1,000) have no `health`. */
+  /** Asks each validator for its state. One that does not answer within `timeoutMs` (default 1,000) has no `health`. */
   health(options?: OrderingOptions): Promise<readonly ValidatorHealth[]>;
   add(node: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   remove(node: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   replace(node: NodeId, by: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
 }
 
-/** Of a mesh of one process: itself. */
+/** The validators of a single-process mesh: only the process itself. */
 export class LocalValidators implements Validators {
   readonly #self: NodeId;
   readonly #group: string;

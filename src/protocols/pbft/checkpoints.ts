@@ -61,7 +61,7 @@ function voteFor(state: ReplicaState, { head }: Snapshot): Checkpoint {
   return vote;
 }
 
-/** Persists the digests of the batches since the previous checkpoint, and any batch that no persisted proposal holds. */
+/** Persists the digests of the batches since the previous checkpoint, and any batch that is not yet on disk. */
 function persistExecuted(turn: Turn, checkpoint: number): void {
   const { state, effects } = turn;
   const { epoch } = state.group;

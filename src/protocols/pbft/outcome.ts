@@ -20,7 +20,7 @@ export type Outcome =
   | { readonly kind: 'forgotten' }
   /** Too many unacknowledged requests; not executed. */
   | { readonly kind: 'beyond-window' }
-  /** A reconfiguration vote was counted. The change takes effect after sequence `effective`, which is 0 if undecided. */
+  /** A reconfiguration vote was counted. The change takes effect after sequence `effective`; 0 if undecided. */
   | { readonly kind: 'voted'; readonly effective: number }
   /** The vote was not counted: the voter is not a validator, the list is invalid, or another change is in progress. */
   | { readonly kind: 'refused' };

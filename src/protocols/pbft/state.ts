@@ -132,7 +132,7 @@ export interface ReplicaState extends Timekeeping {
   lostSince: number | undefined;
   /** Since when f + 1 other validators have wanted to leave the view. */
   othersSince: number | undefined;
-  /** The number of recent view changes; each doubles the timeout. It decreases while a view works, last at `easedAt`. */
+  /** Counts recent view changes; each doubles the timeout. It decreases while a view works, last at `easedAt`. */
   attempt: number;
   easedAt: number;
   readonly pace: Pace;

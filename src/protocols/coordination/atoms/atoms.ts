@@ -1,28 +1,28 @@
 /**
- * Shared numbers and maps that have one value in the whole mesh: numbers that are never given twice, counters, and maps
- * whose entries change only for a caller that has seen their latest state.
+ * Numbers and maps that have one value in the whole mesh: sequences of unique numbers, counters, and maps with
+ * conditional writes.
  *
- * Every change is one ordered command. If the call resolves, the change took place; a change whose outcome is unknown (`UNKNOWN_OUTCOME`) may
- * have taken place, or may still.
+ * Every change is one ordered command. If the call resolves, the change took place. After `UNKNOWN_OUTCOME`, the change
+ * may have taken place, or may still.
  */
 import type { Value } from '../../../value.ts';
 import type { InScope, OrderingOptions, ReadOptions } from '../ordering.ts';
 
 export interface Atoms {
-  /** The sequence of that name, which begins at 1. Names are 1 to 256 characters. */
+  /** Returns the sequence with this name, which starts at 1. Names have 1 to 256 characters. */
   sequence(name: string, options?: InScope): Sequence;
-  /** The counter of that name, which begins at 0. */
+  /** Returns the counter with this name, which starts at 0. */
   counter(name: string, options?: InScope): Counter;
-  /** The map of that name, empty at first. */
+  /** Returns the map with this name, which starts empty. */
   map<V = Value>(name: string, options?: InScope): StrongMap<V>;
 }
 
 export interface Sequence {
   readonly name: string;
   /**
-   * Reserves `count` numbers (default 1, at most 2^32) and resolves with the first of them. No number is ever given twice; a gap
-   * is left only by a call that ended with `UNKNOWN_OUTCOME`. Throws `LIMIT_EXCEEDED` when 2^53 − 1 is passed, and as
-   * every command does.
+   * Reserves `count` numbers (default 1, at most 2^32) and resolves with the first. No number is ever issued twice.
+   * Only a call that was aborted or ended with `UNKNOWN_OUTCOME` leaves a gap. Rejects with `LIMIT_EXCEEDED` beyond
+   * 2^53 − 1, and with the errors of any command.
    *
    * @example
    * const invoice = await mesh.coordination.sequence('invoices').next();
@@ -33,8 +33,8 @@ export interface Sequence {
 export interface Counter {
   readonly name: string;
   /**
-   * Adds a whole number, which may be negative, and resolves with the sum. Throws `LIMIT_EXCEEDED`, and changes nothing, when the sum would
-   * leave ±(2^53 − 1): it never wraps and never loses precision.
+   * Adds an integer, which may be negative, and resolves with the sum. If the sum would exceed ±(2^53 − 1), rejects
+   * with `LIMIT_EXCEEDED` and changes nothing. The counter never wraps and never loses precision.
    *
    * @example
    * const left = await mesh.coordination.counter('seats').add(-1);
@@ -44,7 +44,7 @@ export interface Counter {
   get(options?: ReadOptions): Promise<number>;
 }
 
-/** A value and the number of the change that made it. Versions rise with every change of any entry, and are never 0. */
+/** A value and the version of the change that wrote it. Versions increase with every change, and are never 0. */
 export interface Versioned<V> {
   readonly value: V;
   readonly version: number;
@@ -56,28 +56,28 @@ export interface MapEntry<V> extends Versioned<V> {
 
 export type Swap<V> =
   | { readonly ok: true; readonly version: number }
-  /** Another writer was first: the entry as it is now; version 0 and no value when nothing is. */
+  /** Another writer came first. This is the current entry, or version 0 and no value if there is none. */
   | { readonly ok: false; readonly version: number; readonly value: V | undefined };
 
 export type MapChange<V> = {
   readonly key: string;
   readonly version: number;
   /**
-   * True when changes before this one may have been left out (a connection was lost, or the reader was slow): then it is the latest
-   * state of the key. False: no change of this key was left out.
+   * True if earlier changes may have been skipped, because a connection was lost or the reader was slow. This is then
+   * the latest state of the key. False if no change of this key was skipped.
    */
   readonly skipped: boolean;
 } & ({ readonly deleted: false; readonly value: V } | { readonly deleted: true; readonly value: undefined });
 
-/** Conditional writes name the version they have seen; 0 means that there must be no entry. */
+/** With `ifVersion`, a write succeeds only if the entry has that version. 0 means that there must be no entry. */
 export interface WriteOptions extends OrderingOptions {
   readonly ifVersion?: number | undefined;
 }
 
 export interface WatchOptions {
-  /** Only this entry. */
+  /** Watches only this entry. */
   readonly key?: string | undefined;
-  /** Only entries whose key begins with this. */
+  /** Watches only entries whose key starts with this prefix. */
   readonly prefix?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -86,12 +86,13 @@ export interface StrongMap<V = Value> {
   readonly name: string;
   get(key: string, options?: ReadOptions): Promise<Versioned<V> | undefined>;
   /**
-   * Writes an entry and resolves with its new version. Throws `CONFLICT` when `ifVersion` is not the entry's, `LIMIT_EXCEEDED` when the
-   * maps are full, `PAYLOAD_TOO_LARGE` above 32 KiB.
+   * Writes an entry and resolves with its new version. Rejects with `CONFLICT` if `ifVersion` does not match,
+   * `LIMIT_EXCEEDED` if the maps are full, and `PAYLOAD_TOO_LARGE` above 32 KiB.
    */
   set(key: string, value: V, options?: WriteOptions): Promise<{ readonly version: number }>;
   /**
-   * Writes an entry only if it still has the expected version. Otherwise the result holds the present entry, so that you can compute again and retry.
+   * Writes an entry only if it still has the expected version. Otherwise the result holds the current entry, so that
+   * you can recompute the value and retry.
    *
    * @example
    * let seen = await config.get('limit');
@@ -102,20 +103,20 @@ export interface StrongMap<V = Value> {
    * }
    */
   compareAndSet(key: string, expectedVersion: number, value: V, options?: OrderingOptions): Promise<Swap<V>>;
-  /** True when there was an entry. Throws `CONFLICT` when `ifVersion` is not the entry's. */
+  /** Deletes an entry, and resolves with true if it existed. Rejects with `CONFLICT` if `ifVersion` does not match. */
   delete(key: string, options?: WriteOptions): Promise<boolean>;
   /**
-   * Reads all entries, or those whose key begins with `prefix`, in the order of their keys (by UTF-16 code units). It reads them in
-   * parts: entries that change meanwhile may come in their earlier or their later state. `timeoutMs` is for each part.
+   * Reads all entries, or those whose key starts with `prefix`, sorted by key (by UTF-16 code units). It reads page by
+   * page, so an entry that changes meanwhile may appear in its old or its new state. `timeoutMs` applies to each page.
    *
    * @example
    * for await (const { key, value } of jobs.entries({ prefix: 'report/' })) console.log(key, value);
    */
   entries(options?: ReadOptions & { readonly prefix?: string | undefined }): AsyncIterable<MapEntry<V>>;
   /**
-   * Follows all entries, those whose key begins with `prefix`, or the one of `key`. It begins with the entries that are there already, then
-   * yields every change in order. If it has missed changes, it yields the latest state of each entry that changed, marked `skipped`. It ends when `signal`
-   * aborts or the loop is left, and continues after a quorum was lost.
+   * Watches all entries, those whose key starts with `prefix`, or the entry `key`. Yields the existing entries first,
+   * then every change in order. After missing changes, it yields the latest state of each changed entry, marked
+   * `skipped`. The watch survives the loss of a quorum. It ends when `signal` aborts or you leave the loop.
    *
    * @example
    * for await (const { key, value, deleted } of flags.watch({ prefix: 'beta/', signal })) console.log(key, deleted ? 'off' : value);

@@ -31,7 +31,7 @@ const key = v.pipe(
   v.check((given) => given.isWellFormed(), keyText),
 );
 const prefix = v.optional(key, '');
-/** That a write expects; 0 means that there must be no entry. */
+/** The version that a write expects; 0 means that there must be no entry. */
 const version = wholeFrom(0, Number.MAX_SAFE_INTEGER);
 
 const nextArguments = v.object({ count: v.optional(wholeFrom(1, maxReserved), 1), ...orderingOptions });

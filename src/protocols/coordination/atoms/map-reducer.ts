@@ -1,6 +1,6 @@
 /**
- * Maps whose entries have versions. A version is the token of the change that made the entry, so it is never used twice, not even for a key that was deleted and made
- * anew. Each event names the change of its map before it, so that a listener knows when it missed one.
+ * Maps with versioned entries. A version is the token of the change that wrote the entry. So it is never reused, even
+ * for a key that is deleted and created again. Each event names the map's previous change, so listeners detect gaps.
  */
 import * as v from 'valibot';
 import { decodePayload } from '../../../payload.ts';
@@ -11,9 +11,9 @@ import type { Reducer } from '../machine/reducer.ts';
 import { bytes, integer, name, whole } from '../machine/shapes.ts';
 import { byKey, byText, Sorted } from '../machine/sorted.ts';
 
-/** Entries of one page. */
+/** The most entries in one page. */
 export const maxPageEntries = 1_000;
-/** Values and keys of one page, bytes; its first entry comes whatever its size. Well below an answer's bound. */
+/** The most bytes of keys and values in a page, well below the answer limit. The first entry is always included. */
 const maxPageBytes = 64 * 1024;
 
 const key = v.pipe(v.string(), v.maxLength(maxNameLength));
@@ -57,7 +57,7 @@ function stored(key: string, entries: ReadonlyMap<string, Entry>): Value {
   return [key, bytes, version];
 }
 
-/** Above what its encoding takes. */
+/** Returns an upper bound on the encoded size of an entry. */
 const costOf = (key: string, bytes: Uint8Array): number => costOfMap(key) + bytes.length;
 const costOfMap = (of: string): number => 64 + 3 * of.length;
 
@@ -132,7 +132,7 @@ export class MapReducer implements Reducer<MapCommand, MapQuery> {
     const table = this.#tables.get(command.name);
     if (present === undefined || table === undefined) return done(false);
     const previous = table.last;
-    // An empty map is kept, so that listeners can tell that they missed nothing.
+    // An empty map is kept, so that listeners can verify that they missed nothing.
     table.last = context.nextToken();
     table.entries.delete(command.key);
     table.keys.delete(command.key);
@@ -167,9 +167,9 @@ function page(table: Table | undefined, query: MapQuery & { kind: 'map.page' }):
   return { last: table?.last ?? 0, entries, next };
 }
 
-// What clients read of it.
+// Schemas for clients.
 
-/** Undefined: the entry was deleted. */
+/** Undefined if the entry was deleted. */
 const storedValue = v.optional(v.instance(Uint8Array));
 
 export const storedSchema = v.tuple([v.instance(Uint8Array), integer]);
@@ -180,5 +180,5 @@ export const pageSchema = v.object({
   next: v.optional(v.string()),
 });
 export type MapPage = v.InferOutput<typeof pageSchema>;
-/** `previous`: the change of the map before it. */
+/** `previous` is the version of the map's previous change. */
 export const changeSchema = v.object({ key: v.string(), version: integer, previous: integer, value: storedValue });

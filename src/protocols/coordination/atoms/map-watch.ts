@@ -1,8 +1,9 @@
 /**
  * One reader's view of the changes of a map.
  *
- * Every event names the change of its map before it. While that chain holds, the reader hears each change as it came. When it breaks (a lost event, or a reader so slow
- * that what waited was let go), the map is read page by page and compared with what the reader was told; from there the chain is taken up again.
+ * Every event names the map's previous change. While that chain is intact, the reader gets each change in order.
+ * The chain breaks when an event is lost, or when a slow reader overflows the buffer. The map is then read page by page
+ * and compared with what the reader has seen, and the chain resumes from there.
  */
 import type * as v from 'valibot';
 import { ignorePromise } from '../../../emitter.ts';
@@ -14,7 +15,7 @@ import { integer } from '../machine/shapes.ts';
 import type { MapChange } from './atoms.ts';
 import { changeSchema, maxPageEntries, pageSchema, topicOf } from './map-reducer.ts';
 
-/** What waits for a slow reader. */
+/** The limits of the buffer for a slow reader. */
 const maxWaiting = 10_000;
 const maxWaitingBytes = 16 * 1024 * 1024;
 
@@ -22,7 +23,7 @@ export interface WatchTarget {
   readonly client: CommandClient;
   readonly map: string;
   readonly prefix: string;
-  /** Only the key that is the prefix. */
+  /** True to watch only the key that equals `prefix`. */
   readonly exact: boolean;
   readonly signal: AbortSignal | undefined;
 }
@@ -35,7 +36,7 @@ export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
       return {
         next: () => changes.next(),
         return() {
-          // Also ends a `next` that waits: a generator by itself would return after it.
+          // This also ends a pending `next`. A generator alone would wait for it before returning.
           source.stop();
           return changes.return();
         },
@@ -45,7 +46,7 @@ export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
 }
 
 async function* changesFrom<V>(source: MapSource): AsyncGenerator<MapChange<V>, void> {
-  /** What the reader knows: the version of each key. */
+  /** The version of each key that the reader has seen. */
   const told = new Map<string, number>();
   let skipped = false;
   try {
@@ -87,7 +88,7 @@ interface MapState {
   readonly last: number;
 }
 
-/** Reads the map, and hears its changes from then on, whether or not the reader takes them. */
+/** Reads the map, and buffers its changes from then on, whether or not the reader consumes them. */
 class MapSource {
   readonly #target: WatchTarget;
   readonly #over = new AbortController();
@@ -101,7 +102,7 @@ class MapSource {
   #last = 0;
   #isBroken = false;
   #failure: { readonly error: unknown } | undefined;
-  /** The latest version at the last check: one that was not heard since then was lost. Infinite after a gap. */
+  /** The latest version at the last check. If it has not arrived by the next, it was lost. Infinite after a gap. */
   #doubt = 0;
 
   constructor(target: WatchTarget) {
@@ -146,7 +147,7 @@ class MapSource {
     return reading;
   }
 
-  /** Returns the next change of any key; undefined where the chain is broken. */
+  /** Returns the next change of any key, or undefined if the chain is broken. */
   async next(): Promise<Change | undefined> {
     for (;;) {
       this.#over.signal.throwIfAborted();
@@ -190,13 +191,13 @@ class MapSource {
     this.#news = Promise.withResolvers();
   }
 
-  /** Finds out whether the latest change was lost: until there is another, no event shows it. */
+  /** Checks whether the latest change was lost. No event would reveal that until the next change. */
   async #check(signal: AbortSignal): Promise<void> {
     if (!this.#isRead) return;
     const { client, map } = this.#target;
     const doubt = this.#doubt;
     const latest = understood(integer, accepted(await client.query({ kind: 'map.last', name: map }, { signal })));
-    // After a gap that came meanwhile the next check is as strict.
+    // If a gap arrived meanwhile, keep its mark for the next check.
     if (this.#doubt === doubt) this.#doubt = latest;
     const heard = Math.max(this.#last, this.#waiting.at(-1)?.version ?? 0);
     if (this.#isRead && heard < Math.min(doubt, latest)) this.#break();

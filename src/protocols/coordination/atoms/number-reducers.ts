@@ -1,4 +1,4 @@
-/** Sequences and counters: a number by name, changed by one rule each. Neither leaves the safe integers. */
+/** Sequences and counters: named numbers that always stay within the safe integers. */
 import * as v from 'valibot';
 import type { Value } from '../../../value.ts';
 import { type Answer, type Context, done, refused, tooMany } from '../machine/context.ts';
@@ -7,7 +7,7 @@ import type { Reducer } from '../machine/reducer.ts';
 import { integer, name, whole } from '../machine/shapes.ts';
 import { byKey } from '../machine/sorted.ts';
 
-/** Numbers that one call reserves. */
+/** The most numbers that one call can reserve. */
 export const maxReserved = 2 ** 32;
 
 const next = v.strictObject({
@@ -15,7 +15,7 @@ const next = v.strictObject({
   name,
   count: whole(1, maxReserved),
 });
-/** The last number given. */
+/** Queries the last number issued. */
 const last = v.strictObject({ kind: v.literal('sequence.last'), name });
 const add = v.strictObject({ kind: v.literal('counter.add'), name, amount: integer });
 const value = v.strictObject({ kind: v.literal('counter.value'), name });
@@ -29,7 +29,7 @@ const tableSchema = v.array(v.strictTuple([name, integer]));
 
 const bytesOf = (key: string): number => Buffer.byteLength(key) + 16;
 
-/** Numbers by name. Each subclass says how its command changes one. */
+/** Numbers by name. Each subclass defines how its command changes a number. */
 class NumberTable {
   readonly countsBytes = true;
   readonly #numbers = new Map<string, number>();

@@ -1,6 +1,6 @@
 /**
- * Certificates as bytes (one certificate has one encoding) and as JSON for files. What is not a certificate is refused with `CERTIFICATE_INVALID`, reason `malformed`.
- * Being well-formed proves nothing; `verify.ts` does.
+ * Encodes certificates as canonical bytes, and as JSON for files. Invalid input throws `CERTIFICATE_INVALID` with the
+ * reason `malformed`. A well-formed certificate proves nothing until `verify.ts` has checked it.
  */
 import * as v from 'valibot';
 import { Reader, Writer } from '../../../byte-fields.ts';
@@ -16,7 +16,7 @@ const format = 'quorate/certificate/1';
 const groupLength = 32;
 const signatureLength = 64;
 const idLength = 64;
-/** A checkpoint proof with the most validators and signatures there can be. */
+/** The size of a checkpoint proof with the most validators and signatures possible. */
 export const maxProofBytes = 16_384;
 export const maxCertificateBytes = maxCommandBytes + maxAnswerBytes + maxEpochs * maxProofBytes + 16_384;
 
@@ -33,7 +33,7 @@ export function encodeCertificate(certificate: Certificate): Uint8Array {
     .finish();
 }
 
-/** The certificate in `bytes`. Throws `CERTIFICATE_INVALID` (reason `malformed`) for anything else; checks no signature. */
+/** Decodes a certificate without checking signatures. Throws `CERTIFICATE_INVALID` (reason `malformed`) if it cannot. */
 export function decodeCertificate(bytes: Uint8Array): Certificate {
   if (bytes.length > maxCertificateBytes) throw malformed('it is too large');
   const r = new Reader(bytes);
@@ -53,7 +53,7 @@ export function decodeCertificate(bytes: Uint8Array): Certificate {
   return certificate;
 }
 
-/** A certificate for a file that people may open: bytes in base64. */
+/** A certificate as JSON, with its bytes in base64. */
 export interface CertificateJson {
   readonly format: 'quorate/certificate/1';
   readonly group: string;
@@ -80,7 +80,8 @@ export function certificateToJson(certificate: Certificate): CertificateJson {
 }
 
 /**
- * The certificate in what `JSON.parse` gave. Throws `CERTIFICATE_INVALID` (reason `malformed`); checks no signature.
+ * Converts the output of `JSON.parse` to a certificate, without checking signatures. Throws `CERTIFICATE_INVALID`
+ * (reason `malformed`) if it has the wrong shape.
  *
  * @example
  * const certificate = certificateFromJson(JSON.parse(await readFile('decision.json', 'utf8')));
@@ -100,7 +101,7 @@ const base64 = (maxBytes: number) =>
     v.string(),
     v.maxLength(Math.ceil(maxBytes / 3) * 4),
     v.transform((text) => ({ text, bytes: new Uint8Array(Buffer.from(text, 'base64')) })),
-    // Node reads base64 leniently; only the one text that it would write for these bytes is taken.
+    // Node decodes base64 leniently, so accept only the canonical encoding.
     v.check(({ text, bytes }) => bytes.length <= maxBytes && toBase64(bytes) === text),
     v.transform(({ bytes }) => bytes),
   );
@@ -122,7 +123,7 @@ const jsonSchema = v.strictObject({
   succession: v.pipe(v.array(base64(maxProofBytes)), v.maxLength(maxEpochs)),
 });
 
-/** A copy: a certificate must not keep the frame it came in alive, nor change with it. */
+/** Copies bytes, so that a certificate neither retains its network frame nor changes with it. */
 const own = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
 const toBase64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');

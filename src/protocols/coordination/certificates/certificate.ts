@@ -1,6 +1,7 @@
 /**
- * A settled result that convinces a third party. f + 1 signatures suffice: an honest validator signs only what it has executed, and what one has executed all will
- * (TOCS 2002, section 3.2, calls this a weak certificate). Changes of validators are shown by the checkpoints that ended their epochs.
+ * A signed final result that a third party can verify. f + 1 signatures suffice: an honest validator signs only what it
+ * has executed, and all others will execute the same. TOCS 2002, section 3.2, calls this a weak certificate.
+ * Each change of validators is proved by the checkpoint that ended its epoch.
  */
 import { createHash } from 'node:crypto';
 import { Writer } from '../../../byte-fields.ts';
@@ -11,7 +12,7 @@ export interface Certificate {
   readonly group: Uint8Array;
   /** The epoch whose validators signed. */
   readonly epoch: number;
-  /** What was asked, encoded; part of what is signed. */
+  /** The encoded query. The signatures cover it too. */
   readonly query: Uint8Array;
   /** The settled value, encoded canonically (`codec.ts`). */
   readonly statement: Uint8Array;
@@ -20,14 +21,14 @@ export interface Certificate {
   readonly succession: readonly Uint8Array[];
 }
 
-/** The domain keeps it apart from everything else a node signs. */
+/** The domain separates these signatures from everything else that a node signs. */
 const domain = new TextEncoder().encode('quorate/certificate/1');
 
 export function statementBytes(group: Uint8Array, epoch: number, query: Uint8Array, statement: Uint8Array): Uint8Array {
   return new Writer().bytes(domain).bytes(group).uint(epoch).bytes(query).bytes(statement).finish();
 }
 
-/** The group under which a mesh of one process states things: that node alone, never the id of a group of validators. */
+/** Returns the group id under which a single-process mesh signs. It never equals the id of a group of validators. */
 export function localGroupId(self: NodeId): Uint8Array {
   return new Uint8Array(createHash('sha256').update(`quorate/local/1/${self}`).digest());
 }

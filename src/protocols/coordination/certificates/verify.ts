@@ -1,12 +1,14 @@
 /**
- * Checks a certificate with nothing but what the checker trusts: no network, no mesh, no clock.
+ * Verifies a certificate from the caller's trust anchor alone: no network, no mesh, no clock.
  *
- * The group's id is a hash of its name, founders and parameters. From the founders each checkpoint that ended an epoch, signed by a quorum of the validators before,
- * names the next ones. Of the last ones f + 1 must have signed the statement, so at least one honest validator has (TOCS 2002, section 3.2).
+ * The group's id is a hash of its name, founders and parameters. Starting from the founders, each checkpoint that ended
+ * an epoch names the next validators, and is signed by a quorum of the previous ones. Of the last validators, f + 1
+ * must have signed the statement, so at least one honest validator did (TOCS 2002, section 3.2).
  *
- * One signature that is forged, foreign or repeated makes the whole certificate invalid: a reader of `signers` may rely on each.
+ * One forged, foreign or repeated signature invalidates the whole certificate, so every entry of `signers` is reliable.
  *
- * It does not say whether these validators are still in office: a caller that needs that compares the returned `epoch` with the newest it has seen.
+ * Verification does not show whether these validators are still current. A caller that needs to know compares the
+ * returned `epoch` with the newest that it has seen.
  */
 import { type KeyObject, verify as verifySignature } from 'node:crypto';
 import { Reader } from '../../../byte-fields.ts';
@@ -39,16 +41,16 @@ export interface GroupTrust {
   readonly validators: readonly NodeId[];
   /** How many malicious founders are tolerated. */
   readonly f: number;
-  /** Where they differ from the defaults. */
+  /** The group's parameters, if they differ from the defaults. */
   readonly parameters?: Partial<GroupParameters> | undefined;
 }
 
-/** One process that decides for itself (`mode: 'local'`): its word is all there is. */
+/** A single-process mesh (`mode: 'local'`). Its own signature is the only proof. */
 export interface LocalTrust {
   readonly local: NodeId;
 }
 
-/** The validators of one epoch, proved before: what a member of the mesh knows. Certificates then need not show the way to them. */
+/** The already verified validators of one epoch, as a mesh member has them. Certificates then need no succession. */
 export interface EpochTrust {
   readonly id: Uint8Array;
   readonly epoch: Group;
@@ -60,7 +62,7 @@ export type CertificateTrust = GroupTrust | LocalTrust | EpochTrust;
 /** What a certificate proves. */
 export interface Certified {
   readonly query: Value;
-  /** What the validators state. */
+  /** The result that the validators signed. */
   readonly statement: Value;
   /** Number of changes of validators since the founders. */
   readonly epoch: number;
@@ -71,23 +73,24 @@ export interface Certified {
 /** Why a certificate proves nothing: `data.reason` of `CERTIFICATE_INVALID`. */
 export type CertificateProblem =
   | 'malformed'
-  /** It speaks for another mesh, other founders or other parameters. */
+  /** The certificate is for another mesh, other founders or other parameters. */
   | 'other-group'
-  /** It names an epoch that its succession does not lead to. */
+  /** The certificate names an epoch that its succession does not lead to. */
   | 'other-epoch'
-  /** A change of validators is missing, out of order, or not signed by a quorum of those before. */
+  /** A change of validators is missing, out of order, or not signed by a quorum of the previous validators. */
   | 'broken-succession'
   | 'too-few-signatures'
   | 'repeated-signature'
   /** One of the signers is not a validator of the epoch. */
   | 'foreign-signature'
-  /** A signature is not that validator's on this statement. */
+  /** A signature is not valid for that validator and this statement. */
   | 'forged-signature';
 
 /**
  * Returns what the certificate proves under `trust`, without asking any node.
  *
- * Throws `CERTIFICATE_INVALID` with a `reason` when it proves nothing, and `INVALID_ARGUMENT` or `INVALID_OPTIONS` for a trust that is not a valid group.
+ * Throws `CERTIFICATE_INVALID` with a `reason` if it proves nothing. Throws `INVALID_ARGUMENT` or `INVALID_OPTIONS` if
+ * `trust` is not a valid group.
  *
  * @example
  * const certificate = decodeCertificate(await readFile('decision.cert'));
@@ -127,7 +130,7 @@ function localGroup(certificate: Certificate, self: NodeId): Group {
   return group;
 }
 
-/** The validators of the certificate's epoch, by the checkpoints that ended the epochs before. */
+/** Returns the validators of the certificate's epoch, following the checkpoints that ended the earlier epochs. */
 function groupOfEpoch(certificate: Certificate, trust: GroupTrust): Group {
   const founders = foundingGroup(trust.validators.toSorted(), trust.f);
   const parameters = { ...coordinationParameters, ...trust.parameters };
@@ -152,7 +155,7 @@ function nextGroup(id: Uint8Array, group: Group, bytes: Uint8Array): Group {
     throw invalid('broken-succession', gap);
   }
   const claims: SignatureClaim[] = [];
-  // Sequence 0 is the founding state; no epoch ends there, so no digest of it is ever right here.
+  // No epoch ends at sequence 0, the founding state, so pass a founding digest that never matches.
   const verdict = checkProof({ groupId: id, founding: '' }, group, proof, claims);
   if (verdict !== undefined || !claims.every(isSigned)) throw invalid('broken-succession', gap);
   return proof.head.group;

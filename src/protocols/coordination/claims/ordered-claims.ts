@@ -1,4 +1,4 @@
-/** Claims over the ordered state: grants of one resource, which are told apart by their paths. */
+/** Claims over the ordered state. All are grants on one resource, distinguished by their paths. */
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { maxPatterns, parsePatterns } from '../../../path-patterns.ts';
@@ -14,7 +14,7 @@ import type { ClaimOptions, ClaimStatus, Claims } from './claims.ts';
 
 type Waiting = Pick<ClaimOptions, 'leaseMs' | 'timeoutMs' | 'wait' | 'signal'>;
 
-/** Names the first paths only: errors and commands carry it. */
+/** Returns a short title for errors and traces, which names only the first paths. */
 function titleOf(paths: readonly string[]): string {
   const first = paths.slice(0, 3).join(', ');
   return paths.length > 3 ? `${first} and ${paths.length - 3} more` : first;
@@ -46,7 +46,7 @@ export function claimsOver(tools: CoordinationTools, grants: OrderedGrants): Cla
           const part = await acquire({ ...whose, owner: owner ?? grant.id, purpose, paths: added.paths }, within);
           try {
             const answer = await client.repeat({ kind: 'grant.join', id: part.id, into: grant.id });
-            // One that was sent twice finds that the first has done it.
+            // If the command was sent twice, the second finds the part already released by the first.
             if (!answer.ok && answer.data['reason'] !== 'released') throw grantError(part.name, answer, nameOf);
             grant.assertHeld();
             grant.token = part.token;

@@ -1,8 +1,9 @@
 /**
- * Asks for a grant, from the first command until it is held, or the caller has given up.
+ * Acquires a grant: runs from the first command until the grant is held or the caller gives up.
  *
- * One id is one place in line. While its outcome is unknown the same id is asked for again; when the place turns out to be over, a new id begins at the
- * end of the line. A caller that leaves without the grant withdraws its id, also when it does not know whether the id arrived.
+ * Each id is one place in the queue. While a request's outcome is unknown, it is retried with the same id. If that
+ * place has expired, a new id starts at the end of the queue. A caller that leaves without the grant withdraws its id,
+ * even if the request may never have arrived.
  */
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
@@ -25,11 +26,11 @@ import {
 import { grantError, timedOut } from './grant-errors.ts';
 
 export interface Wanted extends Pick<AcquireCommand, 'name' | 'sort' | 'permits' | 'count' | 'leaseMs' | 'value'> {
-  /** What errors call it. Default: `name`. */
+  /** The name to use in errors. Default: `name`. */
   readonly title?: string;
-  /** False: now or not at all. */
+  /** If false, fails unless the grant is free now. */
   readonly wait: boolean;
-  /** Undefined: for as long as `signal` allows. */
+  /** If undefined, waits until `signal` aborts. */
   readonly timeoutMs: number | undefined;
   readonly signal: AbortSignal;
 }
@@ -40,7 +41,7 @@ export interface Acquired {
   readonly lease: Lease;
 }
 
-/** A waiter that says nothing for this long is taken for dead. A guess. */
+/** A waiter that does not repeat its request for this long is presumed dead. A guess. */
 const waiterMs = 30_000;
 
 export class Acquisition {
@@ -59,7 +60,7 @@ export class Acquisition {
   run(): Promise<Acquired> {
     const { sort } = this.#wanted;
     const work = (): Work => ({ name: `wait for ${sort}`, kind: 'client', details: { 'quorate.name': this.#title } });
-    // A candidate may stand for days.
+    // A candidate may wait for days, which is too long for a span.
     const telemetry = sort === 'election' ? undefined : this.#tools.telemetry;
     return during(telemetry, work, () => this.#run());
   }
@@ -72,7 +73,7 @@ export class Acquisition {
       try {
         const acquired = await this.#attempt(place);
         if (acquired !== undefined && !isOver(acquired.lease, this.#tools.clock)) return acquired;
-        // Over before the answer came, or taken from us while we waited: from the end of the line again.
+        // The lease expired before the answer came, or the place was lost while waiting. Queue again.
         void place.leave();
       } catch (error) {
         void place.leave();
@@ -81,22 +82,22 @@ export class Acquisition {
     }
   }
 
-  /** To be called once `signal` has aborted. Resolves when the place is withdrawn, or cannot be. */
+  /** Withdraws from the queue; call it after `signal` has aborted. Resolves when that has succeeded or failed. */
   async leave(): Promise<void> {
     await this.#place?.leave();
   }
 
-  /** Undefined: this place in line is over. */
+  /** Waits for the grant under one id. Returns undefined if that place in the queue has ended. */
   async #attempt(place: Place): Promise<Acquired | undefined> {
     const { clock } = this.#tools;
     const lease = leaseFromNow(clock, this.#wanted.leaseMs);
     let state = await this.#insist((within) => this.#ask(place, within));
-    // Granted by the only command that was sent: the lease began after `lease` was counted from.
+    // Only one command was sent, so the validators' lease began after the start of `lease`.
     if (state.state === 'granted' && place.asked === 1) return { id: place.id, token: state.token, lease };
     if (state.state === 'waiting') state = await this.#turn(place);
     if (state.state !== 'granted') return undefined;
     const { token } = state;
-    // It may have been granted some time ago, and for a short time only until we say that we know.
+    // The grant may be some time old, and has only a short lease until it is confirmed.
     return this.#confirm(async (within) => {
       const confirmed = leaseFromNow(clock, this.#wanted.leaseMs);
       const answer = await this.#tools.client.submit({ kind: 'grant.renew', id: place.id, token }, within);
@@ -106,7 +107,7 @@ export class Acquisition {
     });
   }
 
-  /** As `#insist`, for what was granted already: `NO_QUORUM` would say that nothing was. */
+  /** Like `#insist`, but after the grant: `NO_QUORUM` would wrongly imply that nothing was granted. */
   async #confirm<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T> {
     try {
       return await this.#insist(attempt);
@@ -149,7 +150,7 @@ export class Acquisition {
         const isDue = now - saidAt >= waiterMs / 3;
         if (isDue) saidAt = now;
         const state = isDue ? await this.#ask(place, { signal: over }) : await this.#look(place, over);
-        // Not known: saying again that we wait mends that.
+        // If the validators have no record of this id, the next repeat of the request restores it.
         return state.state === 'waiting' || state.state === 'unknown' ? undefined : state;
       },
     });
@@ -168,7 +169,7 @@ export class Acquisition {
     return state;
   }
 
-  /** Tries until it is answered or the time is over; then it rejects as the ordering did, which says more than `TIMED_OUT`. */
+  /** Retries until answered or out of time. Rejects with the ordering's error, which is more useful than `TIMED_OUT`. */
   async #insist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T> {
     const { signal } = this.#wanted;
     const withinMs = this.#leftMs();
@@ -189,11 +190,11 @@ export class Acquisition {
   }
 }
 
-/** A place in line, under its id. */
+/** A place in the queue, identified by its id. */
 class Place {
   readonly id: string;
   asked = 0;
-  /** How many of these may have been, or may yet be, ordered and taken. */
+  /** How many of the requests sent were accepted, or may yet be. */
   #open = 0;
   #withdrawal: Promise<void> | undefined;
   readonly #tools: CoordinationTools;
@@ -216,7 +217,7 @@ class Place {
     }
   }
 
-  /** Withdraws the place. If that fails, it ends with its wait or its lease. Never rejects. */
+  /** Withdraws the place. If that fails, the place expires with its wait or its lease. Never rejects. */
   async leave(): Promise<void> {
     if (this.#open > 0) this.#withdrawal ??= this.#withdraw();
     await this.#withdrawal;

@@ -1,16 +1,16 @@
-/** What a claim says of itself, as the validators keep it. */
+/** The terms of a claim on paths, as the validators store them. */
 import * as v from 'valibot';
 import { encodeValue } from '../../../codec.ts';
 import { type Pattern, parsePatterns } from '../../../path-patterns.ts';
 import { maxNameLength } from '../machine/limits.ts';
 import { decodedAs, name } from '../machine/shapes.ts';
 
-/** All claims are on one resource of the grants. */
+/** The single grant resource that all claims on paths use. */
 export const claimsName = 'quorate/claims';
-/** What a claim says, encoded; also one that was extended. */
+/** The maximum size of a claim's encoded terms, also after paths were added. */
 export const maxClaimBytes = 16 * 1024;
 
-/** What a claim says of itself: the value of its grant. */
+/** The terms of a claim, stored as the value of its grant. */
 export const claimTerms = v.strictObject({
   paths: v.pipe(v.array(name), v.minLength(1)),
   purpose: v.pipe(v.string(), v.maxLength(maxNameLength)),
@@ -21,15 +21,18 @@ export type ClaimTerms = v.InferOutput<typeof claimTerms>;
 
 export const termsIn = (value: Uint8Array): ClaimTerms | undefined => decodedAs(claimTerms, value, maxClaimBytes);
 
-/** What a claim is on, and whose it is. */
+/** The paths that a claim covers, and its owner. */
 export interface Area {
   readonly patterns: readonly Pattern[];
   readonly owner: string;
-  /** What it costs to compare it with others. */
+  /** The cost of comparing this area with others. */
   readonly size: number;
 }
 
-/** Returns the area of the claim with this id, which is its own owner if it names none. Undefined where the value is not that of a claim with so many patterns at most. */
+/**
+ * Returns the area of a claim. The owner defaults to `id`. Returns undefined if `value` is not a valid claim with at
+ * most `most` patterns.
+ */
 export function areaOf(value: Uint8Array, id: string, most: number): Area | undefined {
   const terms = termsIn(value);
   const patterns = terms && parsePatterns(terms.paths, most);
@@ -37,7 +40,7 @@ export function areaOf(value: Uint8Array, id: string, most: number): Area | unde
   return { patterns, owner: terms?.owner ?? id, size: patterns.reduce((sum, { size }) => sum + size, 0) };
 }
 
-/** Returns what the first claim says once it has the paths of the second, too. Both are known to be valid. */
+/** Returns the terms of the first claim with the paths of the second added. Both must be valid. */
 export function joinedValue(value: Uint8Array | undefined, other: Uint8Array | undefined): Uint8Array {
   const [terms, { paths }] = [value, other].map((one) => termsIn(one as Uint8Array)) as [ClaimTerms, ClaimTerms];
   return encodeValue({ ...terms, paths: [...new Set([...terms.paths, ...paths])] });

@@ -1,11 +1,11 @@
-/** What the reducer of grants remembers: claims, what they are on, and for a while how they ended. */
+/** The state of the grant reducer: claims, their resources, and how recent claims ended. */
 import type { NodeId } from '../../../node-id.ts';
 import type { Area } from './area.ts';
 import type { AcquireCommand, Ending } from './commands.ts';
 
 /** One acquisition, waiting or holding. */
 export interface Claim {
-  /** Node and id: an id means something only together with its node. */
+  /** Node and id. An id is unique only within its node. */
   readonly key: string;
   readonly node: NodeId;
   readonly id: string;
@@ -13,24 +13,24 @@ export interface Claim {
   readonly count: number;
   readonly leaseMs: number;
   value: Uint8Array | undefined;
-  /** Of claims on paths; made from `value`. */
+  /** Set for claims on paths; derived from `value`. */
   area: Area | undefined;
-  /** Counts the claims as they came. Not part of the state: only the order is. */
+  /** The arrival number. Only the order is part of the state, not the number. */
   readonly place: number;
-  /** 0 while it waits. */
+  /** 0 while waiting. */
   token: number;
-  /** Agreed time at which the wait or the lease is over. */
+  /** The agreed time at which the wait or the lease ends. */
   until: number;
 }
 
-/** All claims of a node. They are from one start of it. */
+/** All claims of a node. They come from a single run of that node. */
 export interface NodeClaims {
-  /** 0: the node does not say. */
+  /** 0 if the node sent no epoch. */
   readonly epoch: number;
   readonly claims: Set<Claim>;
 }
 
-/** Something of which there are `permits`. It exists while a node holds it or waits for it. */
+/** A resource with `permits` permits. It exists while a node holds it or waits for it. */
 export interface Resource {
   readonly name: string;
   readonly sort: AcquireCommand['sort'];
@@ -44,7 +44,7 @@ export interface Resource {
 
 export const claimKey = (node: string, id: string): string => `${node}/${id}`;
 
-/** Longer than a command may be under way. */
+/** Longer than a command can be in flight. */
 const rememberMs = 120_000;
 const maxPerNode = 128;
 const maxInAll = 20_000;
@@ -56,8 +56,8 @@ interface Ended {
 }
 
 /**
- * How claims ended, so that an acquire that comes after its own withdrawal does not wait without a caller. Bounded per node, so that none can make
- * another's be forgotten.
+ * Records how claims ended, so that an acquire that is ordered after its own withdrawal does not wait without a caller.
+ * The limit per node stops one node from evicting another's records.
  */
 export class EndedClaims {
   readonly #ended = new Map<string, Ended>();
@@ -67,7 +67,7 @@ export class EndedClaims {
     return this.#ended.get(key)?.how;
   }
 
-  /** `at` never falls from call to call. */
+  /** Records an ending. `at` must not decrease between calls. */
   add(key: string, node: NodeId, how: Ending, at: number): void {
     this.#delete(key);
     const keys = this.#byNode.get(node) ?? new Set();

@@ -1,27 +1,27 @@
-/** What the reducer of grants is told and asked, and what it answers. */
+/** The commands, queries and answers of the grant reducer. */
 import * as v from 'valibot';
 import { bytes, name, knownNode as node, whole } from '../machine/shapes.ts';
 import { maxClaimBytes } from './area.ts';
 
-/** Shorter leases end by the jitter of an ordinary scheduler. */
+/** A shorter lease could expire from ordinary scheduler jitter. */
 export const minLeaseMs = 100;
-/** A node that holds something and goes silent keeps it for so long. */
+/** The longest time that an unresponsive node can keep a grant. */
 export const maxLeaseMs = 3_600_000;
-/** How long a waiter stays without saying again that it waits. */
+/** The longest time that a waiter stays queued without repeating its request. */
 export const maxWaitMs = 60_000;
 export const maxPermits = 1_000_000;
 export const maxLeaderValueBytes = 2_048;
-/** Holders, and waiters, that are listed by name at most. */
+/** The most holders, and the most waiters, listed for one name. */
 export const maxListed = 100;
-/** The same where many names are listed, and how many of these are in one page. */
+/** The same limit in a listing of many names. */
 export const maxListedOfEach = 4;
 export const namesInPage = 50;
 
-/** 16 random bytes in hexadecimal, made by the node that asks; one for each acquisition. */
+/** 16 random bytes in hexadecimal, chosen by the requesting node for each acquisition. */
 const id = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 const token = whole(1);
 
-/** What `inspect` tells of. */
+/** The sorts that `inspect` reports. */
 const inspectedSorts = ['lock', 'semaphore', 'election'] as const;
 export const grantSorts = [...inspectedSorts, 'claim'] as const;
 
@@ -34,18 +34,18 @@ export const grantCommands = v.variant('kind', [
     permits: whole(1, maxPermits),
     count: whole(1, maxPermits),
     leaseMs: whole(minLeaseMs, maxLeaseMs),
-    /** 0: now or not at all. Counts from agreed time at each repeat. */
+    /** 0 means do not wait. Each repeat of the command restarts the wait from the current agreed time. */
     waitMs: whole(0, maxWaitMs),
-    /** Encoded by `codec.ts`: what a leader says of itself, or the terms of a claim. */
+    /** Encoded by `codec.ts`: the value of a leader, or the terms of a claim. */
     value: v.optional(bytes(maxClaimBytes)),
-    /** Higher at each start of the node. Ends what the node held or waited for before that start. */
+    /** Higher at each start of the node. A higher epoch ends what the node held or waited for before. */
     epoch: v.optional(whole()),
   }),
   v.strictObject({ kind: v.literal('grant.renew'), id, token }),
   v.strictObject({ kind: v.literal('grant.release'), id, token }),
   /** Ends an acquisition that waits, is held, or has not arrived yet. */
   v.strictObject({ kind: v.literal('grant.withdraw'), id }),
-  /** Of two claims of one owner: the paths of `id` go over to `into`, and `id` ends. */
+  /** Moves the paths of claim `id` to claim `into`, and ends `id`. Both must have the same owner. */
   v.strictObject({ kind: v.literal('grant.join'), id, into: id }),
 ]);
 
@@ -53,9 +53,9 @@ export const grantQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('grant.standing'), node: v.pipe(v.string(), v.maxLength(64)), id }),
   v.strictObject({ kind: v.literal('grant.inspect'), name }),
   v.strictObject({ kind: v.literal('grant.leader'), name }),
-  /** What `inspect` tells, with fewer nodes each, of all names above `after`, in their order. */
+  /** Like `inspect`, but for all names above `after`, in order, and with fewer nodes for each. */
   v.strictObject({ kind: v.literal('grant.list'), after: v.optional(name) }),
-  /** The claims that hold or wait, in the order of their keys; `overlapping`: those that have a path in common with this pattern. */
+  /** Lists held and waiting claims by key. With `overlapping`, only those that overlap that pattern. */
   v.strictObject({ kind: v.literal('grant.claims'), overlapping: v.optional(name), after: v.optional(v.string()) }),
 ]);
 
@@ -66,7 +66,7 @@ export type AcquireCommand = Extract<GrantCommand, { kind: 'grant.acquire' }>;
 export const endingSchema = v.picklist(['released', 'withdrawn', 'expired']);
 export type Ending = v.InferOutput<typeof endingSchema>;
 
-/** `value`: of a claim. */
+/** `value` is set for a claim on paths. */
 export const holderSchema = v.strictObject({ node: v.string(), token: v.number(), value: v.optional(bytes()) });
 export type KnownHolder = v.InferOutput<typeof holderSchema>;
 const holder = v.optional(holderSchema);
@@ -80,8 +80,8 @@ export const standing = v.variant('state', [
 export type Standing = v.InferOutput<typeof standing>;
 
 /**
- * What `leader` answers. States of one election are in the order of (`token`, vacant after led), so that a late one is known as such. Without a leader,
- * `token` is the highest ever given.
+ * The answer to `grant.leader`. The states of an election are ordered by `token`, with a vacancy after the term of the
+ * same token, so that a stale state can be recognized. Without a leader, `token` is the highest ever granted.
  */
 export const leaderState = v.strictObject({
   token: v.number(),
@@ -99,7 +99,7 @@ export const grantEvent = v.variant('type', [
     value: v.optional(bytes()),
   }),
   v.strictObject({ type: v.literal('expired'), node: v.string(), id: v.string() }),
-  /** Of elections: the leader of `token` is gone, and there is no next one. */
+  /** For elections: the leader with `token` is gone and has no successor. */
   v.strictObject({ type: v.literal('vacant'), token }),
 ]);
 export type GrantEvent = v.InferOutput<typeof grantEvent>;
@@ -122,9 +122,9 @@ export const claimsPage = v.strictObject({
   claims: v.array(
     v.strictObject({
       node,
-      /** 0 while it waits. */
+      /** 0 while waiting. */
       token: v.number(),
-      /** In line; 0 while it holds. */
+      /** The position in the queue; 0 for a holder. */
       place: v.number(),
       until: v.number(),
       value: bytes(),

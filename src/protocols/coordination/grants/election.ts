@@ -1,4 +1,4 @@
-/** Elections: the leader of now, and each term in order. */
+/** Elections: reads the current leader, and watches the terms in order. */
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { decodeValue } from '../../../codec.ts';
@@ -52,7 +52,7 @@ function stateIn(payload: unknown): LeaderState | undefined {
   return value === undefined ? undefined : { token, leader: { node, value } };
 }
 
-/** A term begins after all that had a lower token, and a vacancy after the term of its token. The later of two vacancies changes nothing. */
+/** Returns true if `state` is newer. Terms are ordered by token, a vacancy follows its term, and vacancies are equal. */
 export function isAfter(state: LeaderState, last: LeaderState): boolean {
   if (state.leader === undefined && last.leader === undefined) return false;
   if (state.token !== last.token) return state.token > last.token;

@@ -1,11 +1,11 @@
 /**
- * What is granted to one at a time, or to a few: locks, permits of a semaphore, leadership.
+ * Grants: locks, semaphore permits and leadership, each held by one caller or a few at a time.
  *
- * Every grant has a lease, which its holder renews by itself, and a fencing token, higher than any given before. The lease frees what a dead
- * holder held; the token makes a late one harmless: no clock can stop a process from acting on what it held a moment ago,
- * only the resource can refuse it (`TokenGuard`).
+ * Every grant has a lease, which is renewed automatically, and a fencing token, which is higher than any before.
+ * The lease frees what a dead holder held. The token makes a stale holder harmless: no clock can stop a process from
+ * acting on a grant it has just lost, but the resource can reject its token (`TokenGuard`).
  *
- * Not offered: reentrancy. A caller that asks twice waits for itself, until the second wait times out.
+ * Grants are not reentrant. A caller that asks twice waits for itself until the second call times out.
  */
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
@@ -13,10 +13,11 @@ import type { InScope, ReadOptions } from '../ordering.ts';
 
 export interface Grants {
   /**
-   * Waits for the lock and holds it until it is released or its lease is lost. The first to ask gets it first.
+   * Waits for the lock, and holds it until it is released or its lease is lost. Callers get it in the order they asked.
    *
-   * Rejects with `TIMED_OUT` (and is never granted later), the reason of `signal`, `ALREADY_EXISTS` when the name is that
-   * of a semaphore or an election, `LIMIT_EXCEEDED`, `INVALID_ARGUMENT`, or with what ordering rejects with (`NO_QUORUM`, `UNKNOWN_OUTCOME` …).
+   * Rejects with `TIMED_OUT`; the lock is then never granted later. Rejects with `ALREADY_EXISTS` if a semaphore or an
+   * election uses the name. Also rejects with `LIMIT_EXCEEDED`, `INVALID_ARGUMENT`, the reason of `signal`, or the
+   * errors of any command (`NO_QUORUM`, `UNKNOWN_OUTCOME` …).
    *
    * @example
    * await using lock = await mesh.coordination.lock('reports/today');
@@ -24,47 +25,51 @@ export interface Grants {
    */
   lock(name: string, options?: LockOptions & InScope): Promise<Lock>;
   /**
-   * Waits for `count` of `permits`. Strictly in order: a small request does not pass a large one that waits. Rejects like
-   * `lock`; `ALREADY_EXISTS` also when others use the name with another number of permits (`data.permits`, `data.asked`).
+   * Waits for `count` of `permits`. Requests are served strictly in order: a small one does not overtake a large one.
+   * Rejects like `lock`, and also with `ALREADY_EXISTS` if the name is in use with another number of permits
+   * (`data.permits`, `data.asked`).
    *
    * @example
    * await using permit = await mesh.coordination.semaphore('gpu', { permits: 4, count: 2 });
    */
   semaphore(name: string, options: SemaphoreOptions & InScope): Promise<Permit>;
-  /** Returns the election of that name: one leader among its candidates. Throws `INVALID_ARGUMENT` for a name that is not valid. */
+  /** Returns the election with this name, which has one leader at a time. Throws `INVALID_ARGUMENT` for a bad name. */
   election(name: string, options?: InScope): Election;
-  /** Returns which nodes hold what has this name, and which wait for it, in order; undefined when none does. Rejects like any read. */
+  /** Returns the holders and waiters of this name, in order, or undefined if there are none. Rejects like any read. */
   inspect(name: string, options?: ReadOptions & InScope): Promise<GrantInspection | undefined>;
-  /** Returns who holds locks, permits and leaderships, and who waits for them, by name: for each at most 4 holders and 4 that wait. For claims, use `claims`. Rejects like any read. */
+  /**
+   * Lists the locks, semaphores and elections in use, sorted by name, each with at most 4 holders and 4 waiters.
+   * For claims, use `claims`. Rejects like any read.
+   */
   held(options?: HeldOptions & InScope): Promise<readonly GrantInspection[]>;
 }
 
 export interface HeldOptions extends ReadOptions {
-  /** How many names at most. Default 100. */
+  /** The most names to return. Default 100. */
   readonly limit?: number | undefined;
 }
 
 export interface GrantOptions {
   /**
-   * How long a silent holder keeps the grant, in milliseconds, 100 to 3,600,000. Default 10,000, which is longer than most pauses of a
-   * process. The holder renews the lease after each quarter of that time.
+   * How long an unresponsive holder keeps the grant, in milliseconds, from 100 to 3,600,000. Default 10,000, which is
+   * longer than most process pauses. The holder renews the lease after each quarter of that time.
    */
   readonly leaseMs?: number;
-  /** How long to wait at most, milliseconds. Default: `coordination.timeoutMs` of the mesh. */
+  /** The longest time to wait, in milliseconds. Default: `coordination.timeoutMs` of the mesh. */
   readonly timeoutMs?: number;
   /** Cancels the wait. Has no effect on a lock that is held already. */
   readonly signal?: AbortSignal;
 }
 
 export interface LockOptions extends GrantOptions {
-  /** `false`: only if it is free now; otherwise `TIMED_OUT` at once, with `data.holder`. Default true. */
+  /** If false and the lock is not free, the call rejects at once with `TIMED_OUT` and `data.holder`. Default true. */
   readonly wait?: boolean;
 }
 
 export interface SemaphoreOptions extends LockOptions {
-  /** How many there are in all, 1 to 1,000,000; all callers that use the name must give the same. */
+  /** The total number of permits, 1 to 1,000,000. All callers that use the name must give the same number. */
   readonly permits: number;
-  /** How many to take, 1 to `permits`. Default 1. */
+  /** How many permits to take, 1 to `permits`. Default 1. */
   readonly count?: number;
 }
 
@@ -75,25 +80,25 @@ export interface CampaignOptions extends GrantOptions {
   readonly timeoutMs?: number;
 }
 
-/** Something held. Disposing of it releases it. */
+/** A held lock, permit, leadership or claim. Disposing of it releases it. */
 export interface Grant extends AsyncDisposable {
   readonly name: string;
-  /** The fencing token: higher than that of every grant before. Send it along to what you protect. */
+  /** The fencing token, higher than that of every earlier grant. Pass it to the resource that you protect. */
   readonly token: number;
   /**
-   * Says whether it is still held. Looks at the clock at each read, so that a process that was stopped for longer than its lease
-   * sees it before it acts. It may be lost between this read and the act: what must not happen twice needs the token.
+   * True while the grant is held. Each read checks the clock, so a process that was paused beyond its lease sees false.
+   * The grant can still be lost between this read and your next action. Use the token for actions that must not repeat.
    */
   readonly held: boolean;
-  /** For how long it stays held if no renewal gets through from now on, milliseconds; 0 when it is not held any more. */
+  /** How long the grant stays held if no further renewal succeeds, in milliseconds; 0 once it is no longer held. */
   readonly leaseLeftMs: number;
-  /** Aborts with `GRANT_LOST` when it is not held any more; `reason.data.reason` says why. */
+  /** Aborts with `GRANT_LOST` when the grant is no longer held. `reason.data.reason` gives the cause. */
   readonly signal: AbortSignal;
   /** Throws `GRANT_LOST` unless `held`. */
   assertHeld(): void;
   /**
-   * Gives it back. Idempotent, never rejects: it resolves when the release is known, or else when the lease has run out;
-   * at once when it was lost before, or when the mesh has stopped.
+   * Releases the grant. Idempotent, and never rejects. Resolves when the release is confirmed, or else when the lease
+   * has expired. Resolves at once if the grant was already lost or the mesh has stopped.
    */
   release(): Promise<void>;
 }
@@ -110,7 +115,7 @@ export interface Leadership extends Grant {
 
 export interface Leader {
   readonly node: NodeId;
-  /** Of this term; rises from leader to leader. */
+  /** The fencing token of this term. It increases with each leader. */
   readonly token: number;
   readonly value: Value;
 }
@@ -118,8 +123,8 @@ export interface Leader {
 export interface Election {
   readonly name: string;
   /**
-   * Waits until this node is the leader. It stays the leader until you call `release`, or it loses its lease. Candidates follow each other in the order in
-   * which they began. Rejects like `lock`.
+   * Waits until this node is the leader. It stays the leader until you call `release` or it loses its lease.
+   * Candidates become leader in the order in which they started campaigning. Rejects like `lock`.
    *
    * @example
    * await using leadership = await mesh.coordination.election('scheduler').campaign({ signal });
@@ -129,8 +134,8 @@ export interface Election {
   /** Returns the leader; undefined while there is none. Default consistency: linearizable. Rejects like any read. */
   leader(options?: ReadOptions): Promise<Leader | undefined>;
   /**
-   * Gives the present leader, then each new one; undefined while there is none. A slow reader skips to the newest. Goes on
-   * through a lost quorum; ends when `signal` aborts, and throws `STOPPED` when the mesh stops.
+   * Yields the current leader, then each new one, and undefined while there is none. A slow reader skips to the newest.
+   * The watch survives the loss of a quorum. It ends when `signal` aborts, and throws `STOPPED` when the mesh stops.
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
 }
@@ -139,14 +144,14 @@ export interface GrantHolder {
   readonly node: NodeId;
   readonly token: number;
   readonly count: number;
-  /** Agreed time at which the lease ends unless it is renewed, milliseconds since 1970. */
+  /** When the lease ends unless it is renewed, in agreed time (milliseconds since 1970). */
   readonly leaseEndsAt: number;
 }
 
 export interface GrantWaiter {
   readonly node: NodeId;
   readonly count: number;
-  /** Agreed time until which it waits unless it says again that it does, milliseconds since 1970. */
+  /** When the wait ends unless the waiter repeats its request, in agreed time (milliseconds since 1970). */
   readonly waitsUntil: number;
 }
 
@@ -156,12 +161,12 @@ export interface GrantInspection {
   readonly name: string;
   readonly sort: GrantSort;
   readonly permits: number;
-  /** How many are free; there may be some although a node waits, if it wants more. */
+  /** The number of free permits. It can be above 0 while a node waits for more than that. */
   readonly free: number;
-  /** The first 100, by token. */
+  /** The first 100 holders, by token. */
   readonly holders: readonly GrantHolder[];
-  /** The first 100, in the order in which they will be granted. */
+  /** The first 100 waiters, in the order in which they will be served. */
   readonly waiters: readonly GrantWaiter[];
-  /** All that wait. */
+  /** The total number of waiters. */
   readonly waiting: number;
 }

@@ -1,6 +1,6 @@
 /**
- * A grant as its holder has it: keeps the lease, tells when it is lost, gives it back. `held` is false once the lease is over by this process's clocks,
- * even if no timer has fired since.
+ * The holder's side of a grant: renews the lease, signals its loss, and releases it. `held` is false as soon as this
+ * process's clocks show that the lease has expired, even if no timer has fired yet.
  */
 import { pause } from '../../../clock.ts';
 import { isQuorateError } from '../../../errors.ts';
@@ -89,7 +89,7 @@ export class HeldGrant implements Permit, Leadership {
 
   #lose(reason: LossReason): void {
     this.#end(reason);
-    // The validators may hold it for a little longer; the caller need not wait for that.
+    // The validators may keep the grant a little longer. The caller need not wait for that.
     this.#release = Promise.resolve();
     if (reason === 'lease-ended') void this.#giveBack();
   }
@@ -104,10 +104,10 @@ export class HeldGrant implements Permit, Leadership {
   async #giveBack(): Promise<void> {
     const { tools, id, token, leaseMs } = this.#parts;
     const { client, clock } = tools;
-    // A renewal whose outcome is unknown may have been ordered just now; no other is sent from here on.
+    // A renewal with an unknown outcome may have been ordered just now. No further renewal is sent.
     const runsOutAt = clock.now() + leaseMs * 1.1;
     try {
-      // A refusal says that it is over already.
+      // A refusal means that the grant has already ended.
       await client.repeat({ kind: 'grant.release', id, token }, { withinMs: leaseMs * 1.1, isPatient: true });
     } catch (error) {
       if (isQuorateError(error, 'STOPPED')) return; // The release can't be sent any more; the lease ends by itself.

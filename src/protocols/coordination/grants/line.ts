@@ -1,8 +1,9 @@
 /**
- * Which claims exclude each other, and who is next.
+ * Decides which claims on paths conflict, and which is next.
  *
- * A claim waits for those that hold, and for those that stand before it in line, where they have a path in common. So small claims never starve a large one. Claims of one
- * owner don't exclude each other, and pass those that wait for this owner: to stand behind them would be to wait for oneself.
+ * A claim waits for overlapping claims that are held or are ahead of it in the queue. So small claims never starve a
+ * large one. Claims of one owner never conflict. They also overtake claims that wait for that owner, because queueing
+ * behind those would deadlock.
  */
 
 import { overlap, type Pattern } from '../../../path-patterns.ts';
@@ -11,7 +12,7 @@ import type { Area } from './area.ts';
 
 export interface InLine {
   readonly area: Area | undefined;
-  /** 0 while it waits. */
+  /** 0 while waiting. */
   readonly token: number;
   /** Higher than that of each claim that came before it. */
   readonly place: number;
@@ -25,11 +26,11 @@ const order = (one: InLine, other: InLine): number =>
 
 export class ClaimLine<T extends InLine> {
   readonly #all = new Set<T>();
-  /** Found by the folders that their patterns begin with. */
+  /** Claims indexed by the leading folders of their patterns. */
   readonly #byHead = new Map<string, Set<T>>();
   readonly #heads = new Sorted(byText);
   readonly #byOwner = new Map<string | undefined, Set<T>>();
-  /** What it has cost to compare claims. It follows from the state alone, not from the order of these sets. */
+  /** The accumulated cost of comparisons. It depends only on the state, not on the order of these sets. */
   effort = 0;
 
   add(claim: T): void {
@@ -49,12 +50,12 @@ export class ClaimLine<T extends InLine> {
     }
   }
 
-  /** Returns those that have a path in common with the patterns: first who holds, then who waits, in line. */
+  /** Returns the claims that overlap the patterns: first the holders, then the waiters in queue order. */
   meeting(patterns: readonly Pattern[]): T[] {
     return [...this.#near(patterns)].filter((claim) => overlap(patternsOf(claim), patterns)).sort(order);
   }
 
-  /** Returns a claim that this one has to wait for: one that holds, if there is any. */
+  /** Returns a claim that this one must wait for, preferring a holder. */
   obstacleOf(claim: T): T | undefined {
     const near = this.#near(patternsOf(claim));
     const first = firstBefore(claim, near);
@@ -65,10 +66,10 @@ export class ClaimLine<T extends InLine> {
     return firstBefore(claim, near);
   }
 
-  /** Returns those before the claim in line that wait for its owner's other claims, or for one that does. */
+  /** Returns the claims ahead of `claim` that wait, directly or indirectly, for its owner's other claims. */
   #waitingFor(others: readonly T[], claim: T): ReadonlySet<T> {
     const found = new Set<T>();
-    // In line: who waits, waits only for those before it.
+    // One pass in queue order is enough, because a claim waits only for those ahead of it.
     for (const waiter of this.#all) {
       if (waiter.token !== 0 || order(waiter, claim) >= 0 || isSameOwner(waiter, claim)) continue;
       const waits = (other: T): boolean => isBefore(other, waiter);
@@ -79,7 +80,7 @@ export class ClaimLine<T extends InLine> {
     return found;
   }
 
-  /** Returns those that may have a path in common with the patterns. */
+  /** Returns the claims that may overlap the patterns. */
   #near(patterns: readonly Pattern[]): Set<T> {
     const near = new Set<T>();
     for (const pattern of patterns) {
@@ -90,7 +91,7 @@ export class ClaimLine<T extends InLine> {
     return near;
   }
 
-  /** Yields the heads of patterns that may have a path in common with this one. */
+  /** Yields the heads of patterns that may overlap this one. */
   *#headsNear({ head }: Pattern): Generator<string> {
     yield '';
     for (let end = head.indexOf('/'); end >= 0; end = head.indexOf('/', end + 1)) yield head.slice(0, end + 1);
@@ -101,7 +102,7 @@ export class ClaimLine<T extends InLine> {
   }
 }
 
-/** True when `other` keeps `claim` waiting, whatever stands before it. */
+/** Returns true if `other` directly blocks `claim`. */
 const isBefore = <T extends InLine>(other: T, claim: T): boolean =>
   order(other, claim) < 0 && !isSameOwner(other, claim) && overlap(patternsOf(other), patternsOf(claim));
 
@@ -116,7 +117,7 @@ function addTo<K, T>(sets: Map<K, Set<T>>, key: K, item: T): void {
   sets.set(key, (sets.get(key) ?? new Set()).add(item));
 }
 
-/** True when it was the last one under this key. */
+/** Deletes an item. Returns true if it was the last one under this key. */
 function deleteFrom<K, T>(sets: Map<K, Set<T>>, key: K, item: T): boolean {
   const items = sets.get(key);
   items?.delete(item);

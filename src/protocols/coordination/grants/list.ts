@@ -1,4 +1,4 @@
-/** Who holds what, and who waits for it: of one name, and page by page. */
+/** Lists holders and waiters, for one name or page by page. */
 
 import { parsePatterns } from '../../../path-patterns.ts';
 import type { Value } from '../../../value.ts';
@@ -8,7 +8,7 @@ import type { Claim, Resource } from './claims.ts';
 import { type GrantQuery, maxListedOfEach, namesInPage } from './commands.ts';
 import type { ClaimLine } from './line.ts';
 
-/** Values of claims in one page, bytes; the first comes whatever its size. Well below an answer's bound. */
+/** The most bytes of claims in a page, well below the answer limit. The first claim is always included. */
 const maxPageBytes = 64 * 1024;
 
 export function listClaims(
@@ -37,7 +37,7 @@ export function listClaims(
   return done({ claims, ...(full < 0 ? {} : { next: page.at(-1)?.key }) });
 }
 
-/** `most`: holders, and waiters, that are listed. Undefined for claims: they are in a list of their own, and there is no number of them that are free. */
+/** Describes a resource with up to `most` holders and `most` waiters. Returns undefined for claims (`listClaims`). */
 export function inspected(resource: Resource | undefined, most: number): Value {
   if (resource === undefined || resource.sort === 'claim') return undefined;
   const { name, sort, permits, used, holders, waiters } = resource;

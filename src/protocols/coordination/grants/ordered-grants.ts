@@ -1,4 +1,4 @@
-/** Locks, semaphores and elections over the ordered state: the same code alone and under validators. */
+/** Locks, semaphores and elections over the ordered state. The same code runs with and without validators. */
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../arguments.ts';
 import { decodeValue } from '../../../codec.ts';
@@ -29,7 +29,7 @@ import type {
 import { HeldGrant } from './held-grant.ts';
 
 const defaultLeaseMs = 10_000;
-/** How long giving back may hold up a mesh that stops, milliseconds. */
+/** How long releasing grants may delay the shutdown of a mesh, in milliseconds. */
 const giveBackMs = 1_000;
 
 export class OrderedGrants implements Grants {
@@ -79,7 +79,7 @@ export class OrderedGrants implements Grants {
     return found.slice(0, limit);
   }
 
-  /** Ends every wait with `STOPPED`, and gives back what is held and the places in line, so that others need not wait for leases. */
+  /** Rejects all waits with `STOPPED`, and releases grants and queue places, so that others need not wait for expiry. */
   async stop(): Promise<void> {
     this.#stopping.abort(stopped());
     const releases = [...this.#held].map((grant) => grant.release());
@@ -97,13 +97,13 @@ export class OrderedGrants implements Grants {
     checkCall('campaign', campaignArguments, options, { name });
     const encoded = encodedWithin(maxLeaderValueBytes, 'What a leader says of itself', options.value);
     const decoded = decodeValue(encoded);
-    // What others will read, rather than the object that was given and may change.
+    // Use the value that other nodes will read, not the caller's object, which may change.
     const value = decoded.ok ? decoded.value : undefined;
     const wanted = { name, sort: 'election', permits: 1, count: 1, value: encoded } as const;
     return this.acquire(options, { ...wanted, timeoutMs: options.timeoutMs, wait: true }, value);
   }
 
-  /** Waits in line, and keeps what is granted until it is given back, or the mesh stops. */
+  /** Waits in the queue, then keeps the grant until it is released or the mesh stops. */
   async acquire(
     { leaseMs = defaultLeaseMs, signal }: GrantOptions,
     wanted: Omit<Wanted, 'signal' | 'leaseMs'>,
@@ -121,7 +121,7 @@ export class OrderedGrants implements Grants {
     });
     this.#held.add(grant);
     if (either.aborted) {
-      // The signal came with the answer: a caller that gave up must not hold anything.
+      // The signal aborted as the answer arrived. A caller that gave up must not hold anything.
       await grant.release();
       throw either.reason;
     }

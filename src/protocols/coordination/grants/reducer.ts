@@ -1,13 +1,18 @@
 /**
- * Locks, semaphores, elections and claims, as one ordered state: a lock is a semaphore of one permit, an election a lock that says something of its holder. All claims
- * are on one resource, where those exclude each other that have a path in common (`line.ts`).
+ * Locks, semaphores, elections and claims, as one ordered state. A lock is a semaphore with one permit. An election is
+ * a lock whose holder publishes a value. All claims on paths share one resource, and conflict if they overlap
+ * (`line.ts`).
  *
- * What is granted is granted until an agreed time (a lease; Gray & Cheriton, SOSP 1989) and with a number from the log (a fencing token). Waiting, too,
- * is until an agreed time, which the waiter moves on by asking again under the same id; so the dead leave the line by themselves.
+ * A grant lasts until an agreed time (a lease; Gray & Cheriton, SOSP 1989) and carries a number from the log (a fencing
+ * token). A wait also lasts until an agreed time, which the waiter extends by repeating its request with the same id.
+ * So dead waiters drop out of the queue.
  *
- * Invariants: tokens rise strictly in the order of grants, over all names; the first in line is granted as soon as what it wants is free, and none
- * before it (of claims: none that excludes it); an id that has ended never waits or holds again, for as long as it is remembered; only the node that made a claim can move or end it; a
- * node that has started again has no claims from before, as soon as it makes one.
+ * Invariants:
+ * - Tokens strictly increase in the order of grants, across all names.
+ * - The first waiter is served as soon as its permits are free, and nothing that conflicts with it is served earlier.
+ * - An id that has ended never waits or holds again, for as long as it is remembered.
+ * - Only the node that made a claim can extend or release it.
+ * - A restarted node loses its earlier claims as soon as it makes a new one.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -39,20 +44,20 @@ import {
 import { ClaimLine } from './line.ts';
 import { inspected, listClaims, listGrants } from './list.ts';
 
-/** Claims at once, waiting and holding, of all nodes and of one. A guess. */
+/** The most claims, waiting or held, in total and per node. A guess. */
 const maxClaims = 50_000;
 const maxClaimsPerNode = 4_096;
-/** What it may cost to compare something with the patterns of a node's claims, and with all. A guess: it bounds the time of a command. */
+/** The most pattern cost per node (`maxPatternSize`: in total). It bounds the time of a command. A guess. */
 const maxPatternSizePerNode = 2_048;
-/** Claims on paths of one node, and how many of these may wait. */
+/** The most claims on paths per node, and how many of these may wait. */
 const maxPathClaimsPerNode = 512;
 const maxPathWaitersPerNode = 64;
 const maxPatternSize = 131_072;
 
-/** To compare two short patterns costs 10; to change one thing in the machine takes so much longer. Measured. */
+/** The cost of one change in the machine, in units where comparing two short patterns costs 10. Measured. */
 const effortOfChange = 64;
 
-/** A claim that waited and is granted holds for this long at most until it says that it knows (`grant.renew`): its process may have died while it waited. */
+/** The longest lease of a queued claim until its node confirms it (`grant.renew`). The waiter may have died. */
 const unconfirmedLeaseMs = 5_000;
 
 export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
@@ -61,12 +66,12 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
   readonly queries = grantQueries;
 
   readonly #resources = new Map<string, Resource>();
-  /** Of the resources. */
+  /** The names of the resources. */
   #names = new Sorted(byText);
   readonly #claims = new Map<string, Claim>();
   readonly #claimsOf = new Map<NodeId, NodeClaims>();
   readonly #ended = new EndedClaims();
-  /** Those that have paths. */
+  /** The claims on paths. */
   #line = new ClaimLine<Claim>();
   #places = 0;
   #token = 0;
@@ -115,7 +120,10 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     if (claim !== undefined) this.#end(claim, 'expired', context);
   }
 
-  /** A lock protects from a process that was only cut off as well, so it has its lease. Nobody waits any more, and claims are given on the word of their holders anyway. */
+  /**
+   * Ends the waits and the claims on paths of a lost process; such claims are only advisory. Its locks keep their
+   * leases, because the process may merely be cut off.
+   */
   lost(node: NodeId, epoch: number, context: Context): void {
     const own = this.#claimsOf.get(node);
     if (own === undefined || own.epoch > epoch) return;
@@ -171,7 +179,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     this.#add(claim, epoch);
     if (obstacle === undefined) {
       this.#grant(resource, claim, leaseMs, context);
-      // A caller that is granted at once hears it in the answer; of a leader others may want to hear as well.
+      // The caller learns of an immediate grant from the answer. Only elections have other listeners.
       if (sort === 'election') emitGranted(claim, context);
     } else {
       resource.waiters.set(key, claim);
@@ -180,7 +188,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     return done(this.#standing(key));
   }
 
-  /** Returns the limit that one more claim would exceed. */
+  /** Returns a refusal if one more claim would exceed a limit. */
   #tooMuch({ name, node, area }: Claim, { holders, waiters }: Resource): Answer | undefined {
     const own = this.#claimsOf.get(node)?.claims ?? new Set();
     if (own.size >= maxClaimsPerNode) return tooMany('locks and claims of one node', maxClaimsPerNode, { name });
@@ -221,7 +229,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     return done();
   }
 
-  /** An id is granted once. Its token rises when it is joined, of which its holder hears later. */
+  /** Returns a held claim. An older token is accepted too, because a join raises it before the holder learns of that. */
   #held(key: string, token: number): Claim | undefined {
     const claim = this.#claims.get(key);
     return claim !== undefined && token <= claim.token ? claim : undefined;
@@ -236,7 +244,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     return done();
   }
 
-  /** No path is free in between: `into` has them all before the other one ends. */
+  /** Joins two claims atomically: `into` gets all the paths before the other claim ends. */
   #onJoin(key: string, into: string, context: Context): Answer {
     const [claim, heir] = [this.#held(key, 1), this.#held(into, 1)];
     if (heir === undefined) return this.#notHeld(into, 0);
@@ -281,9 +289,9 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     this.#names.delete(resource.name);
   }
 
-  /** Ends the claims of a process that is dead: its node has started again. */
+  /** Ends claims of a process that has died. */
   #endAll(claims: readonly Claim[], context: Context): void {
-    // Those that wait first, or they would be granted what the others held. The order is the same at a replica that took over a snapshot.
+    // End waiters first, or they would get what the holders free. The order must not depend on snapshot restores.
     const inOrder = claims.toSorted((a, b) => a.token - b.token || (a.key < b.key ? -1 : 1));
     for (const claim of inOrder) this.#end(claim, 'withdrawn', context);
   }
@@ -292,7 +300,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     const next = ended.area === undefined ? resource.waiters.values() : this.#nextOnPaths(ended.area, context);
     for (const claim of next) {
       if (claim.until <= context.time) {
-        // Its wait ended before now, only later in the order of deadlines.
+        // Its wait has expired too, but its deadline has not been handled yet.
         this.#remove(resource, claim, 'expired', context);
         emit(claim.name, { type: 'expired', node: claim.node, id: claim.id }, context);
         continue;
@@ -307,12 +315,12 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     }
   }
 
-  /** Returns those that may have waited for a claim with this area. Those whose wait is over have a deadline that is due. */
+  /** Returns the waiters that this area may have blocked. Expired waiters are left to their deadlines. */
   #nextOnPaths({ patterns }: Area, { time }: Context): readonly Claim[] {
     return this.#line.meeting(patterns).filter(({ token, until }) => token === 0 && until > time);
   }
 
-  /** Returns what this claim has to wait for. */
+  /** Returns a claim that this one must wait for. */
   #obstacleOf(claim: Claim, { permits, used, holders, waiters }: Resource): Claim | undefined {
     if (claim.area !== undefined) return this.#line.obstacleOf(claim);
     const [next = claim] = waiters.values();
@@ -374,7 +382,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
         return [name, sort, permits, [...holders.values(), ...waiters.values()].map(claimRow.pack)];
       }),
       ended: this.#ended.all(),
-      // Left out where there are none, as in states from before there were any.
+      // Omitted when empty, as in snapshots from before epochs existed.
       ...(epochs.length === 0 ? {} : { epochs: epochs.sort(byKey) }),
     };
   }
@@ -425,7 +433,7 @@ function wrongTerms({ name, id, sort, permits, count, value }: AcquireCommand): 
 const sizeOf = (claims: Iterable<Claim>): number =>
   Iterator.from(claims).reduce((sum, { area }) => sum + (area?.size ?? 0), 0);
 
-/** Tells who holds what others wait for; of a claim also what it is for. */
+/** Describes the holder that others wait for. For a claim on paths, includes its terms. */
 const holderIn = ({ node, token, area, value }: Claim): { readonly holder: KnownHolder } => ({
   holder: { node, token, ...(area === undefined || value === undefined ? {} : { value }) },
 });

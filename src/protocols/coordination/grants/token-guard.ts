@@ -1,6 +1,6 @@
 /**
- * Protects a resource from former holders of a lock: it refuses each token that is lower than the highest one it has seen. Tokens only rise, so
- * a resource that has seen a higher one knows that this one is late. (What Chubby calls a sequencer: Burrows, OSDI 2006, section 2.4.)
+ * Protects a resource from former holders of a lock, by rejecting any token lower than the highest it has seen.
+ * Tokens only increase, so a lower one is stale. (Chubby calls this a sequencer: Burrows, OSDI 2006, section 2.4.)
  */
 import { QuorateError } from '../../../errors.ts';
 
@@ -8,8 +8,8 @@ export class TokenGuard {
   #highest: number;
 
   /**
-   * `highest`: what was seen before, kept with the resource. A guard that forgets at a restart lets one late holder through, so keep it
-   * where the protected thing is kept, and write both at once.
+   * Creates a guard. `highest` is the highest token seen so far. Store it with the protected data, and write both
+   * atomically: a guard that loses it in a restart lets one stale holder through.
    *
    * @example
    * const guard = new TokenGuard(row.token);
@@ -24,7 +24,10 @@ export class TokenGuard {
     return this.#highest;
   }
 
-  /** Lets the same or a higher token pass and remembers it. Throws `STALE_TOKEN` for a lower one, `INVALID_ARGUMENT` for a number that is not a valid token. */
+  /**
+   * Accepts and records a token that is at least `highest`. Throws `STALE_TOKEN` for a lower one, and
+   * `INVALID_ARGUMENT` for a number that is not a valid token.
+   */
   check(token: number): void {
     if (whole(token) < this.#highest) {
       throw new QuorateError(

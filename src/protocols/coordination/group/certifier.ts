@@ -1,4 +1,4 @@
-/** Gathers certificates: what enough validators have signed alike. */
+/** Builds certificates by collecting matching signatures from enough validators. */
 import { pause } from '../../../clock.ts';
 import { duration } from '../../../duration.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -16,7 +16,7 @@ import type { GroupTools } from './traffic.ts';
 
 type Certified = Extract<GroupFrame, { type: 'certified' }>;
 
-/** Validators execute a moment apart, so one that knows nothing yet is asked again for so long, this often. Milliseconds. */
+/** Validators execute at slightly different times, so ask again for this long, at this interval (milliseconds). */
 const settleMs = 500;
 const againMs = 25;
 
@@ -61,7 +61,7 @@ export class Certifier {
   }
 }
 
-/** Makes a certificate of what the validators said, or undefined. Liars may be among them: bad signatures and false ways from the founders are left out. */
+/** Builds a certificate from the answers, or returns undefined. Skips bad signatures and invalid successions. */
 function assemble(
   definition: GroupDefinition,
   query: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * Which group of validators a mesh has: the name, the founders, and the constants all must share. Its hash is the group's id, part of everything that is
- * signed.
+ * The definition of a group of validators: its name, its founders, and the constants that all must share.
+ * Its hash is the group's id, which every signature covers.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -18,7 +18,7 @@ export interface GroupDefinition {
   readonly id: Uint8Array;
 }
 
-/** Throws `INVALID_ARGUMENT` for ids that are not valid or repeat, and for n < 3f + 1. */
+/** Defines a group. Throws `INVALID_ARGUMENT` for invalid or duplicate ids, and for n < 3f + 1. */
 export function defineGroup(name: string, validators: readonly NodeId[], f: number): GroupDefinition {
   // The same founders are one group, in any order.
   const founders = foundingGroup(validators.toSorted(), f);
@@ -27,7 +27,7 @@ export function defineGroup(name: string, validators: readonly NodeId[], f: numb
 }
 
 const schema = v.strictObject({
-  /** That of the mesh, or `<mesh>/<zone>`. */
+  /** The name of the mesh, or `<mesh>/<zone>`. */
   name: v.pipe(v.string(), v.regex(/^[\w.-]{1,64}(\/[\w.-]{1,64})?$/)),
   validators: v.pipe(v.array(v.custom<NodeId>(isNodeId)), v.maxLength(maxValidators)),
   f: integer,
@@ -41,7 +41,7 @@ export function encodeDefinition({ name, founders }: GroupDefinition): Uint8Arra
 
 export const idOf = ({ id }: GroupDefinition): string => Buffer.from(id).toString('hex');
 
-/** The definition in bytes from a peer or a file, or undefined. */
+/** Decodes a definition from a peer or a file. Returns undefined if it is not valid. */
 export function decodeDefinition(bytes: Uint8Array): GroupDefinition | undefined {
   const decoded = decodedAs(schema, bytes, maxDefinitionBytes);
   if (decoded === undefined) return undefined;

@@ -1,11 +1,11 @@
 /**
- * A client's view of the events of the machine: one counts when f + 1 validators told it alike, since one of them is honest.
+ * A client's view of the machine's events. An event counts once f + 1 validators have sent it, since one is honest.
  *
- * Each validator tells a topic in the order of the log, so order is kept by dropping what comes late. What was told before enough validators knew of a
- * subscription is lost; the subscriber hears of a gap then, and reads.
+ * Each validator sends a topic's events in log order, so dropping late events preserves the order. Events from before
+ * enough validators had the subscription are lost. The subscriber is then notified of a gap, and reads the state.
  *
- * A topic outlives its last subscriber for a while: a node that comes to a barrier again and again need not subscribe each time and ask what it has
- * missed.
+ * A topic stays subscribed for a while after its last subscriber leaves. So a node that keeps returning to a barrier
+ * need not subscribe and reread each time.
  */
 import { hash } from 'node:crypto';
 import { Alarm } from '../../../alarm.ts';
@@ -17,27 +17,27 @@ import type { Subscriber, Topics } from '../ordering.ts';
 import type { GroupFrame } from './frames.ts';
 
 /**
- * Events of one topic that one validator told and not yet enough others; beyond it that validator's oldest is dropped, so a liar can't displace those of
- * others.
+ * The most unconfirmed events per topic and validator. Beyond it, that validator's oldest is dropped, so a malicious
+ * validator cannot displace the events of others.
  */
 const maxOpen = 256;
-/** Topics without a subscriber that are kept; the one unused for longest ends first. */
+/** The most topics kept without a subscriber. The least recently used one ends first. */
 const maxDormant = 64;
-/** Events without a subscriber after which a topic ends. */
+/** A topic without a subscriber ends after this many events. */
 const maxUnwanted = 16;
 const gapPauseMs = 1_000;
-/** Validators that did not confirm a subscription are asked again after this, and then ever more rarely. Milliseconds. */
+/** An unconfirmed subscription is retried after this many milliseconds, with exponential backoff. */
 const askAgainMs = 250;
 const longestAskMs = 8_000;
 
 interface Topic {
-  /** The last event that counted. */
+  /** The revision of the last confirmed event. */
   revision: number;
   readonly subscribed: Set<NodeId>;
   established: boolean;
-  /** Validator → revision → digest of the payload: what a liar tells must not fill the memory. */
+  /** Validator → revision → digest of the payload. Only digests are kept, to bound memory use. */
   readonly told: Map<NodeId, Map<number, string>>;
-  /** Events that counted while it had no subscriber. */
+  /** The number of events confirmed while the topic had no subscriber. */
   unwanted: number;
 }
 
@@ -48,10 +48,10 @@ export class EventFeed {
   readonly #send: (to: NodeId, frame: GroupFrame) => void;
   readonly #clock: Clock;
   #group: Group;
-  /** Asks again those that did not confirm. */
+  /** Retries unconfirmed subscriptions. */
   readonly #asking: Alarm;
   #againMs = askAgainMs;
-  /** Validators that told of a gap just now, and whether they did again since. */
+  /** Validators that recently reported a gap, and whether they have reported another since. */
   readonly #gaps = new Map<NodeId, { readonly timer: Timer; again: boolean }>();
 
   constructor(
@@ -108,12 +108,12 @@ export class EventFeed {
     for (const name of [...this.#topics.keys()]) this.#subscribers.emit(name, undefined);
   }
 
-  /** The channel to a validator is new: everything is asked of it again. */
+  /** Repeats all subscriptions after the channel to a validator was reopened. */
   resubscribe(validator: NodeId): void {
     if (!this.#group.validators.includes(validator)) return;
     for (const [name, topic] of this.#topics) {
       topic.subscribed.delete(validator);
-      // Too few are left that certainly tell: when enough do again, something may have been missed.
+      // If too few subscriptions remain, events may be missed. Report a gap once there are enough again.
       topic.established &&= this.#enough(topic);
       this.#ask(validator, name);
     }
@@ -146,7 +146,7 @@ export class EventFeed {
     else if (frame.type === 'event') this.#onEvent(from, frame.topic, frame.revision, frame.payload);
   }
 
-  /** Every subscriber reads then, so that one validator brings it about once a second at most. */
+  /** Reports a gap, at most once a second per validator, because every subscriber then reads the state. */
   #onGap(from: NodeId): void {
     const before = this.#gaps.get(from);
     if (before !== undefined) {
@@ -179,7 +179,7 @@ export class EventFeed {
     this.#subscribers.emit(name, undefined);
   }
 
-  /** A quorum tells: f of it may lie or die, and f + 1 are left. */
+  /** Returns true if a quorum has confirmed the subscription: f of them may fail, and f + 1 remain. */
   #enough({ subscribed }: Topic): boolean {
     return subscribed.size >= Math.min(quorumOf(this.#group), this.#group.validators.length);
   }

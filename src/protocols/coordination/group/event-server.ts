@@ -1,9 +1,9 @@
-/** A validator's side of events: who subscribed to what. */
+/** A validator's table of event subscriptions. */
 import type { NodeId } from '../../../node-id.ts';
 import type { MachineEvent } from '../machine/machine.ts';
 import type { GroupFrame } from './frames.ts';
 
-/** Topics one peer may have; a node of 1,000 agents that all wait for a lock has as many. */
+/** The most topics per peer. A node whose 1,000 agents each wait for a different lock needs 1,000. */
 const maxTopicsPerPeer = 4_096;
 const maxPeers = 4_096;
 
@@ -41,7 +41,7 @@ export class EventServer {
     for (const peer of this.#byTopic.get(topic) ?? []) this.#send(peer, { type: 'event', topic, revision, payload });
   }
 
-  /** The state was replaced as a whole: what happened in between was not told. */
+  /** Notifies all subscribers that events were skipped, because the whole state was replaced. */
   gap(): void {
     for (const peer of this.#byPeer.keys()) this.#send(peer, { type: 'gap' });
   }

@@ -1,6 +1,6 @@
 /**
- * The coordination machine as the agreement protocol runs it. Events are kept by the sequence they came from: a validator tells them only when that is
- * settled on its disk.
+ * Adapts the coordination machine to the agreement protocol. Events are buffered by sequence, because a validator
+ * sends them only once that sequence is on its disk.
  */
 import type { NodeId } from '../../../node-id.ts';
 import type { InboundBudget } from '../../../p2p/inbound-budget.ts';
@@ -54,7 +54,7 @@ export class EventfulApplication implements Application {
     return events;
   }
 
-  /** True once after the state was replaced: events are missing. */
+  /** Returns true once after each replacement of the state, which loses events. */
   wasReplaced(): boolean {
     const replaced = this.#replaced;
     this.#replaced = false;

@@ -1,8 +1,9 @@
 /**
- * Finds the group of validators that this node follows: named by its operator, remembered from an earlier start, or learnt from peers. Tells those that ask.
+ * Finds the group of validators that this node follows: configured by the operator, saved by an earlier run, or learnt
+ * from peers. Also answers peers that ask for the group.
  *
- * A definition proves nothing but itself, so an operator who must be sure pins the id (`coordination.group`) or the founders. The way from the founders to the present
- * validators proves itself.
+ * A definition is not authenticated, so an operator who must be sure pins the id (`coordination.group`) or the
+ * founders. The succession from the founders to the current validators is signed, and needs no such trust.
  */
 import type { Timer } from '../../../clock.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -19,11 +20,11 @@ import { type GroupFrame, maxGroupFrameBytes } from './frames.ts';
 import { type Rivalry, Rivals, type RivalsParts } from './rivals.ts';
 import type { GroupTools } from './traffic.ts';
 
-/** Peers that a node asks for the group when it starts: two that agree settle it. */
+/** How many peers a starting node asks for the group. Two matching answers settle it. */
 const fewPeers = 2;
-/** All peers are asked no more often than this, milliseconds. */
+/** The minimum interval between queries to all peers, in milliseconds. */
 const askAllGapMs = 2_000;
-/** How long a lone answer may be contradicted, milliseconds. */
+/** How long to wait for a contradiction before accepting a single answer, in milliseconds. */
 const settleMs = 300;
 const maxAnswers = 64;
 
@@ -35,20 +36,20 @@ export interface GroupMemory {
 export interface FinderParts {
   readonly tools: GroupTools;
   readonly meshName: string;
-  /** Undefined: learnt from peers. */
+  /** If undefined, the founders are learnt from peers. */
   readonly founders: { readonly validators: readonly NodeId[]; readonly f: number } | undefined;
   /** Hexadecimal id of the only group to accept from peers. */
   readonly pinned: string | undefined;
   readonly memory: GroupMemory;
-  /** What live nodes say of themselves: validators, for which group they decide. */
+  /** The shared entries in which live validators announce their group. */
   readonly entries: RivalsParts['entries'];
   readonly network: Pick<Network, 'peers' | 'on'>;
-  /** Returns the way from the founders to the present validators, as far as it is known here. */
+  /** Returns the encoded succession from the founders to the latest validators known here. */
   readonly way: () => Uint8Array | undefined;
   readonly onWay: (from: NodeId, way: Uint8Array) => void;
-  /** `from`: the peers that this node has learnt it from, if any. */
+  /** `from` lists the peers that the group was learnt from, if any. */
   readonly onFound: (definition: GroupDefinition, from: readonly NodeId[]) => void;
-  /** Another group is here, the roles have changed, or there is none any more. */
+  /** Called when a rival group appears or disappears, or when precedence changes. */
   readonly onRivalry: (rivalry: Rivalry | undefined) => void;
   readonly onConflict: (message: string) => void;
 }
@@ -56,7 +57,7 @@ export interface FinderParts {
 export class GroupFinder {
   readonly rivals: Rivals;
   readonly #parts: FinderParts;
-  /** What peers say that the group is, until that is settled. */
+  /** The group that each peer has named so far. */
   readonly #said = new Map<NodeId, GroupDefinition>();
   #settling: Timer | undefined;
   readonly #unsubscribe: (() => void)[] = [];
@@ -64,9 +65,9 @@ export class GroupFinder {
   #hasStarted = false;
   #isStopped = false;
   #definition: GroupDefinition | undefined;
-  /** What enough peers have said before this node started. */
+  /** The group that enough peers have named. It is kept in case this node has not started yet. */
   #heard: { readonly definition: GroupDefinition; readonly from: readonly NodeId[] } | undefined;
-  /** Peers that were asked; all of them once a caller here waits for the answer. */
+  /** The peers that were asked. Once a caller waits for the group, all peers are asked. */
   readonly #asked = new Set<NodeId>();
   #askEverybody = false;
   #askedAllAt = Number.NEGATIVE_INFINITY;
@@ -103,7 +104,7 @@ export class GroupFinder {
   /** Resolves with the group, or with undefined when it is still to be learnt. */
   async start(): Promise<GroupDefinition | undefined> {
     const { founders, meshName, network } = this.#parts;
-    // What peers say of the group counts for less than what this node was told by its operator, or has followed before.
+    // The operator's configuration and the saved group take precedence over what peers report.
     const own =
       founders === undefined ? await this.#remembered() : defineGroup(meshName, founders.validators, founders.f);
     this.#hasStarted = true;
@@ -113,7 +114,7 @@ export class GroupFinder {
         // A node that has just started on this machine may have founded the group, and named this one its validator.
         if (this.#definition === undefined) void this.#recall();
       }),
-      // Its channel is closed: when it is back, it is asked again.
+      // Its channel is closed, so ask it again when it reconnects.
       network.on('peer:disconnected', ({ peer }) => void this.#asked.delete(peer)),
     );
     const definition = own ?? this.#heard?.definition;
@@ -139,7 +140,7 @@ export class GroupFinder {
     await this.#remembering;
   }
 
-  /** Asks all peers: a caller waits for the group, or its validators don't answer. */
+  /** Asks all peers. Used when a caller waits for the group, or when its validators do not answer. */
   askAll(): void {
     const now = this.#parts.tools.clock.now();
     if (now - this.#askedAllAt < askAllGapMs) return;
@@ -152,7 +153,7 @@ export class GroupFinder {
 
   onWhich(peer: NodeId): void {
     const way = this.#parts.way();
-    // A longer one is asked for by the agreement protocol, once the group is known.
+    // A longer succession is fetched by the agreement protocol, once the group is known.
     const catchUp = way !== undefined && way.length <= maxGroupFrameBytes - 2 * maxDefinitionBytes ? way : undefined;
     const definition = this.#definition && encodeDefinition(this.#definition);
     this.#parts.tools.traffic.tell(peer, {
@@ -170,8 +171,8 @@ export class GroupFinder {
   }
 
   /**
-   * Takes the group for which a quorum speaks in its own feeds (`rivals.ts`); else what two peers say alike, or what one says and no other contradicts. Returns false for what is not a
-   * group of this mesh.
+   * Records a peer's answer. Accepts the group that a quorum announces in its own feeds (`rivals.ts`). Otherwise
+   * accepts a group that two peers name, or that one names uncontradicted. Returns false for a group of another mesh.
    */
   #hear(from: NodeId, bytes: Uint8Array): boolean {
     const { pinned, tools } = this.#parts;
@@ -212,7 +213,7 @@ export class GroupFinder {
     return [...this.#said].filter(([, other]) => idOf(other) === idOf(definition)).map(([peer]) => peer);
   }
 
-  /** The definition in `bytes`, if it is one of this mesh's group. */
+  /** Decodes a definition, and returns it if it matches this mesh's name and the pinned id. */
   #acceptable(bytes: Uint8Array): GroupDefinition | undefined {
     const { meshName, pinned } = this.#parts;
     const definition = decodeDefinition(bytes);
@@ -228,7 +229,7 @@ export class GroupFinder {
     this.#found.resolve();
   }
 
-  /** Returns the group of an earlier start, unless another one stands now. That one is only followed, not noted: it may be gone by the next start. */
+  /** Returns the group that an earlier run saved, unless another group now takes precedence. */
   async #remembered(): Promise<GroupDefinition | undefined> {
     const { memory, pinned } = this.#parts;
     const definition = this.#acceptable((await memory.load()) ?? new Uint8Array(0));
@@ -253,14 +254,14 @@ export class GroupFinder {
     return this.#remembering;
   }
 
-  /** Asks a peer, also when the group is known: its validators may have changed. A few peers are enough while no caller here waits. */
+  /** Asks a peer even if the group is known, as its validators may have changed. A few suffice while no caller waits. */
   #ask(peer: NodeId): void {
     if (this.#asked.has(peer) || (this.#asked.size >= fewPeers && !this.#askEverybody)) return;
     this.#asked.add(peer);
     this.#parts.tools.traffic.tell(peer, { type: 'which' });
   }
 
-  /** The way to the validators of another group proves nothing here, and a peer that tells it need not lie. */
+  /** Returns false for another group's definition. Its succession would fail to verify here, even from an honest peer. */
   #isOurs(definition: Uint8Array | undefined): boolean {
     if (this.#definition === undefined || definition === undefined) return true;
     return Buffer.compare(encodeDefinition(this.#definition), definition) === 0;

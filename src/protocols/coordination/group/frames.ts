@@ -1,4 +1,4 @@
-/** What nodes and validators say to each other beside the agreement itself. */
+/** The messages between nodes and validators, other than those of the agreement protocol. */
 import * as v from 'valibot';
 import { encodePayload } from '../../../payload.ts';
 import { maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
@@ -6,7 +6,7 @@ import { bytes, bytesOf, decodedAs, whole } from '../machine/shapes.ts';
 import { maxDefinitionBytes } from './definition.ts';
 
 export const groupProtocol = '/quorate/coordination/1';
-/** An event or statement with its head, or the way to the present validators. */
+/** Fits an event or statement with its header, or the succession to the current validators. */
 export const maxGroupFrameBytes = 1 << 20;
 const maxTopicLength = 1_024;
 
@@ -17,7 +17,7 @@ const succession = v.pipe(v.array(bytes(maxGroupFrameBytes)), v.maxLength(1_024)
 const frames = v.variant('type', [
   /** Which group does this mesh have? */
   v.strictObject({ type: v.literal('which') }),
-  /** The definition, and an encoded `catchUp` of the agreement protocol that leads to the present validators, where there were changes. */
+  /** The definition. If the validators have changed, also an encoded `catchUp` that leads to the current ones. */
   v.strictObject({
     type: v.literal('group'),
     definition: v.optional(bytes(maxDefinitionBytes)),
@@ -31,7 +31,7 @@ const frames = v.variant('type', [
   /** Events may have been missed. */
   v.strictObject({ type: v.literal('gap') }),
   v.strictObject({ type: v.literal('certify'), id: whole(), query: bytes(maxCommandBytes) }),
-  /** Without a statement: it is not settled, as far as this validator knows. */
+  /** Has no `statement` if the result is not final at this validator. */
   v.strictObject({
     type: v.literal('certified'),
     id: whole(),
@@ -41,7 +41,7 @@ const frames = v.variant('type', [
     signature: v.optional(bytesOf(64)),
     succession,
   }),
-  /** How is it going? */
+  /** Asks a validator for its progress. */
   v.strictObject({ type: v.literal('health'), id: whole() }),
   v.strictObject({
     type: v.literal('healthy'),

@@ -1,6 +1,6 @@
 /**
- * Order by the validators of the mesh. Every node is a client of theirs (`session.ts`); one that is a validator also runs a replica
- * (`validator-seat.ts`). Until the group is found (`finder.ts`), commands and queries wait.
+ * Orders commands through the validators of the mesh. Every node is their client (`session.ts`), and a validator also
+ * runs a replica (`validator-seat.ts`). Commands and queries wait until the group is found (`finder.ts`).
  */
 
 import { duration } from '../../../duration.ts';
@@ -24,7 +24,7 @@ import type { Validator } from './validator.ts';
 import { isFullDisk, type SeatEvent, type SeatParts, ValidatorSeat } from './validator-seat.ts';
 
 export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, Pick<SeatParts, 'trustChanges'> {
-  /** Deadline of what names none, milliseconds. */
+  /** The default timeout, in milliseconds. */
   readonly timeoutMs: number;
 }
 
@@ -35,7 +35,7 @@ export interface GroupOrderingParts
   readonly network: Network;
   readonly protocolSuffix?: string;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
-  /** Whether this node has been a validator of the group: then its log says whether it still is, also when no other node is there to tell. */
+  /** Returns true if this node was a validator of the group. Its log then shows whether it still is, even with no peers. */
   readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
   readonly verifier?: SignatureVerifier;
   /** As in `ClientDriver`. */
@@ -51,7 +51,7 @@ export type GroupEvent =
   | { readonly kind: 'learned'; readonly definition: GroupDefinition }
   | { readonly kind: 'group'; readonly group: Group }
   | SeatEvent
-  /** Another group of validators is in this mesh; or none any more. */
+  /** A rival group of validators has appeared in this mesh, or has disappeared. */
   | { readonly kind: 'rivalry'; readonly rivalry: Rivalry | undefined };
 
 export class GroupOrdering implements Ordering {
@@ -97,22 +97,22 @@ export class GroupOrdering implements Ordering {
     return this.#parts.identity.id;
   }
 
-  /** Founds or finds the group; one still to be learnt is not waited for. Rejects when this node must be a validator and cannot. */
+  /** Founds or loads the group, without waiting for peers. Rejects if this node must be a validator and cannot. */
   async start(): Promise<void> {
     const definition = await this.#finder.start();
     if (definition === undefined) return;
     const validates = isValidator(definition.founders, this.self) || (await this.#parts.validatedBefore(definition));
     if (validates) await this.#seat.take(definition);
-    // With a full disk it starts all the same, says so, and decides when there is room.
+    // With a full disk the node still starts. It reports the failure, and validates once there is space.
     if (this.failure !== undefined && !isFullDisk(this.failure)) throw this.failure;
   }
 
-  /** Has this node decide alone, unless it has found a group by now. */
+  /** Makes this node the only validator, unless it has found a group by now. */
   found(): Promise<void> {
     return this.#finder.found();
   }
 
-  /** Resolves when the validators are known. Rejects with `NO_VALIDATORS` at the deadline, or the errors of any command. */
+  /** Resolves when the validators are known. Rejects with `NO_VALIDATORS` on timeout, or the errors of any command. */
   async known(options: OrderingOptions = {}): Promise<void> {
     await this.#ready(options);
   }
@@ -127,7 +127,7 @@ export class GroupOrdering implements Ordering {
     const { session, within } = await this.#ready(options);
     const local = options.consistency === 'local';
     if (local && this.validator !== undefined) return this.validator.query(query);
-    // A group that gives way orders nothing, not even reads; but nothing changes there either, so that any true state is the last.
+    // A group that yields to a rival orders nothing, not even reads. But its state is frozen, so no read is stale.
     const mayOrder = !local && this.rivalry?.givesWay !== true;
     return this.#answered(session.query(query, mayOrder, within));
   }
@@ -151,7 +151,7 @@ export class GroupOrdering implements Ordering {
     return session.certify(query, within);
   }
 
-  /** Votes for other validators as one of the present ones. Gives the sequence after which they rule, 0 while votes are missing. */
+  /** Votes for new validators. Returns the sequence after which they take over, or 0 while votes are missing. */
   async reconfigure(validators: readonly NodeId[], f: number, options: OrderingOptions = {}): Promise<number> {
     const { session, within } = await this.#ready(options);
     this.#requireStanding();
@@ -171,7 +171,7 @@ export class GroupOrdering implements Ordering {
     return this.#session?.client.group;
   }
 
-  /** The validators of an epoch that was proved to this node. */
+  /** Returns the validators of an epoch, if this node has a proof of it. */
   groupAt(epoch: number): Group | undefined {
     return this.#session?.client.groupAt(epoch);
   }
@@ -200,7 +200,7 @@ export class GroupOrdering implements Ordering {
     return this.#session?.client.waitingMs ?? 0;
   }
 
-  /** The validators that are alive, and say that they decide in this group. */
+  /** The validators that are alive and announce that they validate for this group. */
   get present(): readonly NodeId[] {
     const { definition, group } = this;
     if (definition === undefined || group === undefined) return [];
@@ -281,7 +281,7 @@ export class GroupOrdering implements Ordering {
     await untilAborted(this.#finder.whenFound, firstOf(late.signal, this.#stopping.signal, signal));
   }
 
-  /** When the validators do not answer, asks peers: there may be others by now. */
+  /** Awaits an answer. If the validators do not respond, asks the peers whether they have changed. */
   async #answered<T>(answer: Promise<T>): Promise<T> {
     try {
       return await answer;
@@ -313,7 +313,7 @@ export class GroupOrdering implements Ordering {
     else if (number === messageNumbers.status) this.#onStatus(from, bytes);
   }
 
-  /** Validators of a later epoch tell those that they have just elected, which may not know yet. */
+  /** Requests the succession from a validator of a later epoch, which may have just added this node as a validator. */
   #onStatus(from: NodeId, bytes: Uint8Array): void {
     const { definition, group } = this;
     if (definition === undefined || group === undefined) return;
@@ -339,7 +339,7 @@ const forClients: ReadonlySet<number> = new Set([
   messageNumbers.catchUp,
   messageNumbers.status,
 ]);
-/** What validators tell clients. */
+/** The frames that validators send to clients. */
 const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);
 
 function twoGroups(definition: GroupDefinition, { other }: Rivalry, isNamed: boolean): QuorateError {

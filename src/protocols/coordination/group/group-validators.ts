@@ -41,7 +41,7 @@ export class GroupValidators implements Validators {
     checkCall('health', orderingArguments, options);
     const answers = await this.#ordering.health({ ...options, timeoutMs: options.timeoutMs ?? healthTimeoutMs });
     const furthest = Math.max(0, ...[...answers.values()].map((health) => health?.executed ?? 0));
-    // The view that most validators are in; a liar's word is one of many.
+    // Use the median view, so that one malicious answer cannot distort it.
     const views = [...answers.values()]
       .flatMap((health) => (health === undefined ? [] : [health.view]))
       .sort((a, b) => a - b);

@@ -1,4 +1,4 @@
-/** Members that offer to become validators, each in its own signed feed: for which group, and whether it is about to leave. */
+/** Offers to become a validator. Each member writes to its signed feed which group, and whether it is leaving. */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
 import { isValidator } from '../../pbft/group.ts';
@@ -11,9 +11,9 @@ const entriesKey = 'offer';
 const offerSchema = v.object({
   /** The group that the member follows. */
   g: bytesOf(32),
-  /** It founded that group. */
+  /** True if the member founded that group. */
   h: v.boolean(),
-  /** It is about to stop. */
+  /** True if the member is about to stop. */
   l: v.boolean(),
 });
 
@@ -42,7 +42,7 @@ export class Offers {
     this.#write(group, true);
   }
 
-  /** By live member; `group`: the id in hexadecimal. */
+  /** Returns the offers of live members for the group with this hexadecimal id. */
   of(group: string): ReadonlyMap<NodeId, Offer> {
     const offers = new Map<NodeId, Offer>();
     for (const [member, entry] of this.#entries.of(entriesKey)) {

@@ -1,8 +1,9 @@
 /**
- * Members become validators by themselves, in meshes whose members trust each other: until there are as many as wanted, and where one is gone for good,
- * the primary votes for the member that has run longest among those that offer to (`offers.ts`), and the others second it. One change at a time.
+ * Promotes members to validators automatically, in meshes whose members trust each other. This happens while there are
+ * too few validators, or when one is permanently gone. The primary votes for the longest-running member that has made
+ * an offer (`offers.ts`), and the others second the vote. One change runs at a time.
  *
- * Off when the options name validators: an attacker that can add members could otherwise come to own the quorum.
+ * Promotion is off if the options name validators. An attacker who can add members could otherwise gain the quorum.
  */
 import { type Clock, every } from '../../../clock.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -11,14 +12,14 @@ import { maxFaulty } from '../../pbft/quorum.ts';
 
 export interface Candidate {
   readonly id: NodeId;
-  /** Wall clock of its start, milliseconds since 1970. */
+  /** When the member started, on its wall clock, in milliseconds since 1970. */
   readonly startedAt: number;
-  /** Its machine founded the mesh. */
+  /** True if the member's machine founded the mesh. */
   readonly isHome: boolean;
 }
 
 export interface KnownCandidate extends Candidate {
-  /** How long this node has seen its offer without a break, milliseconds. */
+  /** How long this node has seen the offer without interruption, in milliseconds. */
   readonly aliveMs: number;
 }
 
@@ -27,16 +28,16 @@ export interface PromotionParts {
   readonly upTo: number;
   readonly candidates: () => readonly Candidate[];
   readonly isAlive: (validator: NodeId) => boolean;
-  /** The group as the replica here sees it; undefined unless this node is its primary and nothing else is being changed. */
+  /** Returns the local replica's group if this node is its primary and no change is in progress. */
   readonly leading: () => Group | undefined;
   readonly propose: (validators: readonly NodeId[], f: number) => Promise<unknown>;
   readonly onError: (error: unknown, where: string) => void;
 }
 
 const lookMs = 5_000;
-/** A member that has been there for less is not long-lived. A guess: longer than a restart loop takes to show. */
+/** The minimum uptime of a candidate. A guess: long enough to reveal a restart loop. */
 const minAliveMs = 10_000;
-/** A validator that was not seen for so long is gone for good. A guess: longer than most machines take to restart. */
+/** A validator unseen for this long counts as permanently gone. A guess: longer than most machines take to restart. */
 const goneMs = 180_000;
 
 /** Returns the validators to vote for next, the same at every node; undefined when nothing is to be changed. */
@@ -60,12 +61,12 @@ export function nextValidators(
   const [first] = eligible;
   if (first === undefined) return undefined;
   if (lost !== undefined) return validators.map((id) => (id === lost ? first : id));
-  // One more raises the quorum, and a validator that is away would then be missed.
+  // Adding a validator raises the quorum, which is risky while another validator is down.
   if (!isComplete) return undefined;
-  // Two decide only together, so the loss of either would stop them: one becomes three.
+  // Two validators need each other, so losing either would stop the group. Grow from one straight to three.
   const more = validators.length === 1 ? 2 : 1;
   if (eligible.length >= more && validators.length + more <= upTo) return [...validators, ...eligible.slice(0, more)];
-  // A server that was restarted gets back what it left to a laptop.
+  // A restarted server takes the role back from the laptop that it handed it to.
   const isHome = (id: NodeId): boolean => candidates.some((one) => one.id === id && one.isHome);
   const returns = validators.length === 1 && !isHome(validators[0] as NodeId) && isHome(first);
   return returns ? [first] : undefined;
@@ -80,17 +81,17 @@ export function validatorsWithout(
   const others = validators.filter((id) => id !== leaving && isAlive(id));
   const rest = others.length > 0 ? others : inOrder(candidates.filter(({ id }) => id !== leaving)).slice(0, 1);
   if (rest.length === 0) return undefined;
-  // Of two that are left, one can go on alone.
+  // If two remain, keep only one, which can continue alone.
   return rest.length === 2 ? rest.slice(0, 1) : rest;
 }
 
-/** Returns how many malicious validators the new number tolerates; 0 if the group was told to tolerate none. */
+/** Returns how many malicious validators the new set tolerates; 0 if the group was configured to tolerate none. */
 export function faultyOf(before: Group, validators: readonly NodeId[]): number {
   const toleratesNone = before.f === 0 && maxFaulty(before.validators.length) > 0;
   return toleratesNone ? 0 : maxFaulty(validators.length);
 }
 
-/** Those of the machine that founded the mesh first, then those that have run longest. */
+/** Sorts candidates: those on the founding machine first, then by longest uptime. */
 const inOrder = (candidates: readonly Candidate[]): NodeId[] =>
   candidates
     .toSorted((a, b) => Number(b.isHome) - Number(a.isHome) || a.startedAt - b.startedAt || (a.id < b.id ? -1 : 1))
@@ -98,7 +99,7 @@ const inOrder = (candidates: readonly Candidate[]): NodeId[] =>
 
 export class Promotion {
   readonly #parts: PromotionParts;
-  /** When each validator was last seen alive, or first missed; on the clock's scale. */
+  /** When each validator was last seen alive, or first missed, on the monotonic clock. */
   #seenAt = new Map<NodeId, number>();
   #offeredAt = new Map<NodeId, number>();
   readonly #timer: () => void;

@@ -19,7 +19,10 @@ export class Questions<Answer> {
     this.#clock = clock;
   }
 
-  /** Asks, and gives what `enough` makes of the answers as soon as it makes something; at the deadline, or when everybody has answered, what there is. */
+  /**
+   * Sends a question, and resolves as soon as `enough` returns a result. Otherwise resolves with the answers so far,
+   * at the deadline or when all peers have answered.
+   */
   async put<Result>(
     whom: readonly NodeId[],
     ask: (id: number) => void,
@@ -49,7 +52,7 @@ export class Questions<Answer> {
     }
   }
 
-  /** False for an answer that this peer was not asked for, and for its second. */
+  /** Records an answer. Returns false if this peer was not asked or has already answered. */
   answer(from: NodeId, id: number, answer: Answer): boolean {
     const open = this.#open.get(id);
     if (open === undefined || !open.asked.has(from) || open.answers.has(from)) return false;

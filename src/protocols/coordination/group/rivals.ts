@@ -1,10 +1,10 @@
 /**
- * Two groups of validators in one mesh, founded apart before their nodes met: a lock could have two holders. So one gives way: it orders nothing more,
- * and all nodes are told.
+ * Handles two groups of validators in one mesh, founded separately before their nodes met. A lock could then have two
+ * holders. So one group gives way: it stops ordering commands, and all nodes are notified.
  *
- * Each validator says in its own signed feed for which group it decides. A group counts when a quorum of its validators say so and are alive. The one
- * with the largest quorum stands: to push it aside, an attacker must bring that many members into the mesh. Of equal ones the older stands, then the
- * lower id. A group never gives way at nodes that pin its id.
+ * Each validator announces its group in its own signed feed. A group counts if a quorum of its validators are alive and
+ * announce it. The group with the largest quorum wins, so an attacker must add that many members to displace it.
+ * Ties go to the older group, then to the lower id. A group never gives way on nodes that pin its id.
  */
 import * as v from 'valibot';
 import type { Clock, Timer } from '../../../clock.ts';
@@ -19,19 +19,19 @@ export interface PresentGroup {
   readonly group: string;
   readonly validators: readonly NodeId[];
   readonly f: number;
-  /** When a quorum of them had begun to decide, by their own clocks; milliseconds since 1970. */
+  /** When a quorum of the validators had started validating, by their own clocks, in milliseconds since 1970. */
   readonly since: number;
 }
 
-/** Another group than the own one is here. */
+/** Describes a group in the mesh other than the one that this node follows. */
 export interface Rivalry {
   readonly other: PresentGroup;
-  /** The own group gives way to it; else the other does. */
+  /** True if this node's group gives way to the other; false if the other gives way. */
   readonly givesWay: boolean;
 }
 
 const entriesKey = 'validators';
-/** The other group counts for so long after it was last seen: a link that comes and goes would else end the truce each time. */
+/** A rival counts for this long after it was last seen, so that a flapping link does not let both groups order. */
 const holdMs = 60_000;
 
 const claimSchema = v.object({
@@ -41,7 +41,7 @@ const claimSchema = v.object({
   s: integer,
 });
 
-/** The groups for which a quorum speaks, the one that stands first. */
+/** Returns the groups that a quorum announces, in order of precedence. */
 export function presentGroups(entries: ReadonlyMap<NodeId, Value>): PresentGroup[] {
   const claims = new Map<string, { readonly claim: v.InferOutput<typeof claimSchema>; readonly since: number[] }>();
   for (const [author, entry] of entries) {
@@ -68,7 +68,7 @@ function inOrder(a: PresentGroup, b: PresentGroup): number {
   return larger || a.since - b.since || (a.group < b.group ? -1 : 1);
 }
 
-/** Where validators, and members that offer to become one, say so. */
+/** The shared entries in which validators and candidates announce themselves. */
 export type GroupEntries = Pick<SharedEntries, 'set' | 'delete' | 'of' | 'onKey'>;
 
 export interface RivalsParts {
@@ -77,9 +77,9 @@ export interface RivalsParts {
   /** Hexadecimal id of the group that this node follows, if any. */
   readonly own: () => string | undefined;
   readonly pinned: boolean;
-  /** These nodes say of themselves that they are validators. */
+  /** Called with the nodes that announce themselves as validators. */
   readonly onEntries: (authors: Iterable<NodeId>) => void;
-  /** Another group is here, the roles have changed, or there is none any more. */
+  /** Called when a rival group appears or disappears, or when precedence changes. */
   readonly onChange: (rivalry: Rivalry | undefined) => void;
 }
 
@@ -105,7 +105,7 @@ export class Rivals {
     return presentGroups(this.#parts.entries.of(entriesKey))[0];
   }
 
-  /** The live nodes that decide in a group, or say so. */
+  /** Returns the live nodes that announce themselves as validators of a group. */
   speakersOf(group: string): ReadonlySet<NodeId> {
     const claims = [...this.#parts.entries.of(entriesKey)].filter(([, entry]) => {
       const { success, output } = v.safeParse(claimSchema, entry);

@@ -1,4 +1,4 @@
-/** This node as a client of a group that it knows: commands, reads, events, certificates, and how the validators are doing. */
+/** This node as a client of a known group: commands, reads, events, certificates and validator health. */
 import type { NodeId } from '../../../node-id.ts';
 import { ClientDriver, type ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { encodeMessage } from '../../pbft/encoding.ts';
@@ -46,7 +46,7 @@ export class GroupSession {
     const { name, founders, parameters } = definition;
     this.#definition = definition;
     this.#tools = tools;
-    // A replica that never runs, for what all nodes derive from the founding state.
+    // This replica never runs. It only provides the context that all nodes derive from the founding state.
     const { context } = createReplica({ self, sign, name, founders, parameters, application: parts.machine });
     this.client = new ClientDriver({
       ...{ self, sign, context, clock, verifier, nameOf, ownFailure },
@@ -61,12 +61,12 @@ export class GroupSession {
     this.#health = new Questions(clock);
   }
 
-  /** The way from the founders to the present validators, as an encoded `catchUp`; undefined while the founders rule. */
+  /** The succession from the founders to the current validators, as an encoded `catchUp`; undefined in epoch 0. */
   get way(): Uint8Array | undefined {
     return this.#way;
   }
 
-  /** `mayOrder`: where no quorum of equal answers is found, the query is ordered. Otherwise the answer may be of an old state. */
+  /** Reads the state. With `mayOrder`, a query that finds no quorum is ordered. Without it, the answer may be stale. */
   query(query: Uint8Array, mayOrder: boolean, options: ClientRequestOptions): Promise<Uint8Array> {
     return this.client.read(query, mayOrder ? orderedRead(query) : undefined, options);
   }
@@ -100,7 +100,7 @@ export class GroupSession {
   }
 
   #onGroup(group: Group, { epochs, checkpoint }: CatchUp, tell: (group: Group) => void): void {
-    // One proof for each change, whatever else came along, so that no peer can swell what is passed on.
+    // Keep only one proof per change, so that no peer can inflate the succession that this node passes on.
     for (const proof of [...epochs, checkpoint]) {
       const { epoch } = proof.head.group;
       if (epoch > proof.epoch && !this.#changes.has(epoch)) this.#changes.set(epoch, proof);

@@ -1,6 +1,6 @@
 /**
- * What travels between this node and the others for coordination: messages of the agreement, and the frames beside it. The cost of each question is
- * charged to the peer that asked it.
+ * The coordination traffic between this node and others: agreement messages, and the frames of `frames.ts`.
+ * The cost of each query is charged to the peer that sent it.
  */
 import type { Clock } from '../../../clock.ts';
 import { QuorateError } from '../../../errors.ts';
@@ -18,7 +18,7 @@ export const pbftProtocol = '/quorate/pbft/1';
 /** A new view of seven validators with full windows has about 3 MB; larger messages are not sent. */
 const maxPbftFrameBytes = 16 << 20;
 
-/** Kept for a peer while a channel to it is being opened, and while it does not read. Bytes. */
+/** The most bytes buffered for a peer while its channel is opening, or while it does not read. */
 const maxQueuedBytes = 4 << 20;
 
 const violations: ReadonlySet<string> = new Set([
@@ -44,28 +44,28 @@ const answers: ReadonlySet<number> = new Set([
   messageNumbers.statePart,
   messageNumbers.catchUp,
 ]);
-/** To encrypt and send an answer takes about so long; a guess, for slow machines. */
+/** The approximate time to encrypt and send an answer. A guess, for slow machines. */
 const msPerByte = 10 / 2 ** 20;
-/** A client that was told of the wrong group repeats its request without end, milliseconds. */
+/** The milliseconds charged for a request signed for another group. Such a client retries without end. */
 const foreignRequestMs = 10;
 
-/** What the parts of a group are made with. */
+/** The shared dependencies of a group's parts. */
 export interface GroupTools {
   readonly identity: Identity;
   readonly clock: Clock;
   readonly traffic: GroupTraffic;
   readonly verifier: SignatureVerifier;
-  /** As `identity.sign`, but what was signed need not be checked again. */
+  /** Signs like `identity.sign`, and caches the signature as valid. */
   readonly sign: (bytes: Uint8Array) => Uint8Array;
   readonly nameOf: (node: NodeId) => string;
-  /** Why the validator of this process does not decide, where that is known. */
+  /** Returns why the validator of this process is not running, if that is known. */
   readonly ownFailure: () => QuorateError | undefined;
   readonly onError: (error: unknown, where: string) => void;
 }
 
 export interface TrafficParts {
   readonly self: NodeId;
-  /** Ends the names of the protocols: a node may follow two groups. */
+  /** Appended to the protocol names, because a node may follow two groups. */
   readonly protocolSuffix: string;
   readonly network: Network;
   readonly clock: Clock;
@@ -75,7 +75,7 @@ export interface TrafficParts {
   readonly onFrame: (from: NodeId, frame: GroupFrame) => void;
   /** A channel for messages was opened, or could not be. */
   readonly onLink: (peer: NodeId, isOpen: boolean) => void;
-  /** A channel for frames was opened anew: what was said before may be lost. */
+  /** A channel for frames was reopened, so earlier frames may have been lost. */
   readonly onOpened: (peer: NodeId) => void;
   /** A peer has no channel for frames to this node any more. */
   readonly onGone: (peer: NodeId) => void;
@@ -107,7 +107,7 @@ export class GroupTraffic {
       protocol: pbftProtocol + parts.protocolSuffix,
       maxFrameBytes: maxPbftFrameBytes,
       onFrame: (from, bytes) => this.#onMessage(from, bytes),
-      // A validator that died is noticed by its broken channel: try it at once, and suspect it when that fails.
+      // A broken channel may mean that a validator died. Reconnect at once, and suspect it if that fails.
       onClosed: (peer) => {
         if (isValidator(peer)) this.#messages.open(peer);
       },
@@ -132,7 +132,7 @@ export class GroupTraffic {
     this.#messages.send(to, bytes);
   }
 
-  /** What does not fit a frame (a way over very many changes of validators) is not sent. */
+  /** Sends a frame. Drops one that is too large, such as a very long succession. */
   tell(to: NodeId, frame: GroupFrame): void {
     let bytes: Uint8Array;
     try {

@@ -1,7 +1,8 @@
 /**
- * The place of a validator in this process: taken once, and left for good by a validator that fails, since starting again does not repair a broken disk. Only after a full disk it starts
- * again by itself. It then knows what its log holds, like one whose process was killed.
- * Other nodes are told for which group it decides; where changes of validators are trusted, it seconds those of others.
+ * Manages the lifecycle of this process's validator. It starts once, and a failure is permanent, because a restart does
+ * not repair a broken disk. The exception is a full disk: the validator then restarts from its log, as after a crash.
+ *
+ * The seat announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
 import type { Timer } from '../../../clock.ts';
 import { messageOf, QuorateError } from '../../../errors.ts';
@@ -17,7 +18,7 @@ import type { GroupTools } from './traffic.ts';
 import { Validator } from './validator.ts';
 
 export type SeatEvent =
-  /** The replica of this process runs. */
+  /** The replica of this process has started. */
   | { readonly kind: 'validating' }
   | { readonly kind: 'replica'; readonly event: ReplicaEvent }
   | { readonly kind: 'failed'; readonly error: QuorateError };
@@ -25,23 +26,23 @@ export type SeatEvent =
 export interface SeatParts {
   readonly tools: GroupTools;
   readonly makeMachine: () => CoordinationMachine;
-  /** The log of this node as a validator; rejects when it may not or cannot have one. */
+  /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
   readonly openLog: (definition: GroupDefinition) => Promise<WriteAheadLog>;
-  /** When this node first was a validator of the group: wall clock, milliseconds since 1970. */
+  /** Returns when this node first became a validator of the group, on the wall clock, in milliseconds since 1970. */
   readonly validatorSince: (definition: GroupDefinition) => Promise<number>;
   /** Second every change of validators that another validator has voted for. */
   readonly trustChanges: boolean;
   readonly rivals: Pick<Rivals, 'claim' | 'withdraw'>;
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly reconfigure: (validators: readonly NodeId[], f: number) => Promise<unknown>;
-  /** The way to the present validators, as this replica knows it. */
+  /** Called with this replica's succession to the current validators. */
   readonly onWay: (way: Uint8Array) => void;
   readonly onEvent: (event: SeatEvent) => void;
 }
 
-/** Codes of the system for a disk without room. */
+/** The system's error codes for a full disk. */
 const fullDisk: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** Between two starts while there is no room. Milliseconds. */
+/** The interval between restarts while the disk is full, in milliseconds. */
 const retryMs = 5_000;
 
 export class ValidatorSeat {
@@ -65,7 +66,7 @@ export class ValidatorSeat {
     return this.#failure;
   }
 
-  /** Resolves when the validator runs, or cannot; does nothing when the seat was taken before. */
+  /** Starts the validator, unless it was started before. Resolves when it is running or has failed. */
   take(definition: GroupDefinition): Promise<void> {
     this.#starting ??= this.#start(definition);
     return this.#starting;

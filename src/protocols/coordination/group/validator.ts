@@ -1,6 +1,6 @@
 /**
- * This process as a validator: a replica that runs the coordination machine, tells subscribers what happened, signs what is settled, and makes agreed
- * time known.
+ * This process as a validator: a replica that runs the coordination machine, sends events to subscribers, signs final
+ * results, and advances agreed time.
  */
 
 import { Writer } from '../../../byte-fields.ts';
@@ -25,17 +25,17 @@ export interface ValidatorParts {
   readonly definition: GroupDefinition;
   readonly machine: CoordinationMachine;
   readonly log: WriteAheadLog;
-  /** Orders a command of this node's own. */
+  /** Orders a command from this node. */
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly onEvent: (event: ReplicaEvent) => void;
   readonly onFailed: (error: QuorateError) => void;
 }
 
-/** The first validator in line makes time known this long after something was due, each next one as much later. Milliseconds. */
+/** The primary ticks when a deadline is due. Each following validator waits this many milliseconds longer. */
 const tickStepMs = 40;
-/** Agreed time may lie behind this clock; then it is tried again. */
+/** The delay before another tick, in case agreed time lags behind this clock. */
 const tickAgainMs = 250;
-/** Changes of validators that a certificate can show; what it takes must fit a frame. */
+/** The most changes of validators in a certificate, which must fit in a frame. */
 const maxSuccession = 1_024;
 
 export class Validator {
@@ -89,7 +89,7 @@ export class Validator {
     this.#events.forget(peer);
   }
 
-  /** The state of this replica as it is: true, perhaps old. */
+  /** Queries this replica's current state, which may be stale. */
   query(query: Uint8Array): Uint8Array {
     return this.#application.query(query);
   }
@@ -103,7 +103,7 @@ export class Validator {
     return this.replica.state.replicated.membership.next;
   }
 
-  /** The way to the present validators, encoded; undefined while the founders rule. */
+  /** Returns the encoded succession to the current validators, or undefined in epoch 0. */
   catchUp(): Uint8Array | undefined {
     const { epochProofs, stable } = this.replica.state;
     if (epochProofs.length === 0) return undefined;
@@ -132,7 +132,7 @@ export class Validator {
       writeProof(writer, proof);
       return writer.finish();
     });
-    // What this replica has executed but not yet on disk it must not vouch for.
+    // Sign only once everything that this replica has executed is on disk.
     this.replica.whenDurable(() => {
       const answer = { type: 'certified', id, epoch: group.epoch, succession } as const;
       if (statement === undefined) traffic.tell(from, answer);
@@ -143,13 +143,13 @@ export class Validator {
     });
   }
 
-  /** Orders a tick when the next deadline of the machine has passed, the validators one after the other. */
+  /** Schedules a tick for the machine's next deadline. The validators are staggered, so usually only one sends it. */
   #planTick(): void {
     const due = this.#application.machine.nextDeadline();
     if (due === this.#tickFor) return;
     this.#tick?.cancel();
     this.#tickFor = undefined;
-    // One that becomes a validator while something is pending plans anew then.
+    // A node that becomes a validator later schedules its tick then.
     if (due !== undefined && isValidator(this.group, this.#parts.tools.identity.id)) this.#wakeFor(due, 0);
   }
 
@@ -167,9 +167,9 @@ export class Validator {
     try {
       await this.#parts.submit(tickCommand);
     } catch {
-      // Without a quorum time stands still; each caller has a deadline of its own.
+      // Without a quorum, agreed time does not advance. Each caller has its own deadline.
     }
-    // Too early perhaps: agreed time can pass a little slower than real time.
+    // The tick may have been too early: agreed time can run a little slower than real time.
     if (this.#tickFor === due) this.#wakeFor(due, tickAgainMs);
   }
 }

@@ -1,11 +1,11 @@
-/** What reducers are given, and what they answer. */
+/** The context that reducers receive, and the answers that they return. */
 import type { ErrorCode } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
 
 /**
- * What a command or query ended with. A refusal is the same at every replica, whatever versions of libraries it runs: so its data are codes, numbers and values of the
- * command, and the few texts in it stay as they are.
+ * The result of a command or query. A refusal must be identical at every replica, whatever library versions it runs.
+ * So its data holds only codes, numbers and values from the command, and its few texts must never change.
  */
 export type Answer =
   | { readonly ok: true; readonly value: Value }
@@ -17,29 +17,32 @@ export const refused = (code: ErrorCode, data: { readonly [key: string]: Value }
   code,
   data,
 });
-/** Refuses what would be one too many. `what`: as people read it, for instance 'open proposals of one node'. */
+/** Returns a `LIMIT_EXCEEDED` refusal. `what` is a readable plural, such as 'open proposals of one node'. */
 export const tooMany = (what: string, limit: number, about: { readonly [key: string]: Value } = {}): Answer =>
   refused('LIMIT_EXCEEDED', { ...about, what, limit });
 
-/** The only world a reducer knows. */
+/** Everything that a reducer may use besides its own state. */
 export interface Context {
-  /** Agreed time, milliseconds since 1970; never goes back. */
+  /** Agreed time in milliseconds since 1970. It never decreases. */
   readonly time: number;
-  /** The validators at this place in the log, in the order of their configuration. */
+  /** The validators at this position in the log, in their configured order. */
   readonly validators: readonly NodeId[];
-  /** What the reducer may take of a snapshot. */
+  /** The most bytes that the reducer may use in a snapshot. */
   readonly maxBytes: number;
-  /** It takes all of that: what would add to it is refused with `LIMIT_EXCEEDED`, the rest goes on. */
+  /** True if `maxBytes` is reached. Commands that add state must then be refused with `LIMIT_EXCEEDED`. */
   readonly isFull: boolean;
-  /** The state has grown by this much, and not by a few times the length of the command at most, bytes. */
+  /** Reports growth of the state in bytes. Needed only if it can exceed a few times the length of the command. */
   grew(bytes: number): void;
-  /** The command has compared or changed so many things; those of `nextToken`, `schedule` and `emit` are counted already. The same at every replica. */
+  /** Reports how many items the command compared or changed, besides `nextToken`, `schedule` and `emit`. Deterministic. */
   worked(things: number): void;
-  /** A number higher than all given before, by any reducer: fencing tokens. */
+  /** Returns a fencing token: a number higher than any returned before, to any reducer. */
   nextToken(): number;
-  /** Calls `expire(key)` at the first command at or after this agreed time; replaces what was wished for the key; undefined takes it back. */
+  /**
+   * Schedules `expire(key)` for the first command at or after this agreed time. Replaces the key's previous deadline;
+   * undefined cancels it.
+   */
   schedule(key: string, at: number | undefined): void;
-  /** Tells the subscribers of the topic. Topics of a reducer begin with its name and a slash. */
+  /** Sends an event to the topic's subscribers. A reducer's topics start with its name and a slash. */
   emit(topic: string, payload: Value): void;
 }
 

@@ -1,4 +1,4 @@
-/** What each reducer wants to be called for, and when, in agreed time. Ties go by reducer and key, so that the order does not depend on how the wishes came about. */
+/** The reducers' deadlines, in agreed time. Ties are broken by reducer and key, never by the order of scheduling. */
 import { byText, Sorted } from './sorted.ts';
 
 export interface Deadline {
@@ -14,7 +14,7 @@ export class Deadlines {
   readonly #wanted = new Map<string, Deadline>();
   #inOrder = new Sorted(byTime);
 
-  /** Replaces the wish of this reducer for this key; undefined takes it back. */
+  /** Replaces this reducer's deadline for this key; undefined cancels it. */
   set(reducer: string, key: string, at: number | undefined): void {
     const id = `${reducer}\0${key}`;
     const before = this.#wanted.get(id);
@@ -39,7 +39,7 @@ export class Deadlines {
     return first;
   }
 
-  /** What those of one reducer take when they are stored, at most. */
+  /** Returns an upper bound on the stored size of one reducer's deadlines, in bytes. */
   bytesOf(reducer: string): number {
     let bytes = 0;
     for (const wanted of this.#wanted.values()) {

@@ -1,28 +1,28 @@
 /**
- * Watches how much each part of the machine takes of a snapshot. No command adds more to the state than a few times its own length. So the sum of the lengths since the
- * state was last measured says what it is at most, and only when that reaches the bound it is measured again. All of this decides about commands, so it is part of the
- * snapshot.
+ * Tracks each reducer's size in a snapshot. No command adds more than a few times its own length to the state.
+ * So the command lengths since the last measurement give an upper bound, and the state is measured again only when
+ * that bound reaches the limit. These numbers decide whether commands are refused, so they are part of the snapshot.
  */
 import { byKey } from './sorted.ts';
 
 interface Weight {
   measured: number;
-  /** It has at most so many bytes now. */
+  /** An upper bound on the current size, in bytes. */
   atMost: number;
   at: number;
 }
 
-/** What a command of this length adds at most: names of it are stored several times, and there are records and deadlines that name them. */
+/** Returns the most that a command of this length adds. Its names recur in several records and deadlines. */
 export const growthOf = (commandBytes: number): number => 8 * commandBytes + 1_024;
-/** A part this near to its bound counts as full: else the last bytes would be measured again and again. */
+/** A reducer counts as full at this fraction of its limit. Otherwise it would be measured constantly near the limit. */
 const fullShare = 15 / 16;
-/** One that is full is measured this often at most, to see whether there is room again; agreed milliseconds. */
+/** The minimum interval between measurements of a full reducer, in milliseconds of agreed time. */
 const againMs = 5_000;
 
 export class Fullness {
   readonly #weights = new Map<string, Weight>();
 
-  /** To be asked before each command of the part. */
+  /** Returns true if the reducer is full. Call it before each of the reducer's commands. */
   isFull(part: string, maxBytes: number, time: number, measure: () => number): boolean {
     const weight = this.#weights.get(part);
     const most = maxBytes * fullShare;
@@ -34,7 +34,7 @@ export class Fullness {
     return weight.measured > most;
   }
 
-  /** A command has added so much at most. */
+  /** Records that a command added at most this many bytes. */
   grew(part: string, bytes: number): void {
     const weight = this.#weights.get(part);
     if (weight === undefined) this.#weights.set(part, { measured: 0, atMost: bytes, at: 0 });

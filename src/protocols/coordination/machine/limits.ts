@@ -1,19 +1,19 @@
-/** Bounds of the coordination machine; every replica must have the same, so they are constants. */
+/** The limits of the coordination machine. They are constants, because every replica must use the same. */
 import { defaultParameters, type GroupParameters } from '../../pbft/group.ts';
 
-/** One command, encoded, bytes. */
+/** The maximum size of an encoded command. */
 export const maxCommandBytes = 64 * 1024;
-/** One query, encoded, bytes: the command that orders it is a little longer. */
+/** The maximum size of an encoded query. The command that orders it is a little longer. */
 export const maxQueryBytes = maxCommandBytes - 64;
-/** One answer or event, encoded, bytes. A larger answer is a failure of its command. */
+/** The maximum size of an encoded answer or event. A larger answer makes its command fail. */
 export const maxAnswerBytes = 128 * 1024;
-/** A user's value (a map entry, a proposal, a vote), encoded, bytes. */
+/** The maximum size of an encoded user value (a map entry, a proposal, a vote). */
 export const maxValueBytes = 32 * 1024;
-/** Names of locks, counters, maps and the like; keys; agent ids. Characters. */
+/** The most characters in a key, an agent id, or the name of a lock, counter, map and so on. */
 export const maxNameLength = 256;
-/** Things of one sort that exist at once (locks, counters, open proposals …), unless a reducer says otherwise. */
+/** The most objects of one kind (counters, maps, open proposals …), unless a reducer sets its own limit. */
 export const maxThings = 100_000;
-/** Events that nobody took; older ones are dropped, and their subscribers read again. */
+/** The most buffered events. Older ones are dropped, and their subscribers read the state again. */
 export const maxUndeliveredEvents = 10_000;
 
 /**
@@ -36,5 +36,5 @@ export const shares = {
   totals: 4 << 20,
 } as const;
 
-/** Results of a bundle of reads may be larger than the bundle; the rest is as the agreement protocol has it. */
+/** The protocol's defaults, with a higher result limit: the results of bundled reads may exceed the bundle's size. */
 export const coordinationParameters: GroupParameters = { ...defaultParameters, maxResultBytes: 1 << 20 };

@@ -1,8 +1,11 @@
 /**
- * The replicated state machine of coordination: reducers side by side, one clock, one source of tokens. Time is what the commands say; deadlines that have passed by
- * then are handled before a command, in an order all replicas share.
+ * The replicated state machine of coordination: independent reducers that share one clock and one source of tokens.
+ * Time comes from the commands. Before each command, the deadlines that have passed are handled in a fixed order.
  *
- * Invariants: bytes that are not a valid command change nothing and are answered; tokens and revisions only rise; `snapshot` and `restore` are inverse, byte for byte.
+ * Invariants:
+ * - An invalid command is refused and changes nothing.
+ * - Tokens and revisions only increase.
+ * - `snapshot` and `restore` are exact inverses.
  */
 import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../codec.ts';
@@ -25,10 +28,10 @@ export interface MachineEvent {
   readonly payload: Uint8Array;
 }
 
-/** To change one thing takes as long as a result of so many bytes. Measured: 3 µs. */
+/** Changing one item takes as long as producing this many result bytes. Measured: 3 µs. */
 const workBytes = 16;
 
-/** Makes agreed time known when nothing else does. */
+/** A no-op that advances agreed time when no other command does. */
 export const tickCommand: Uint8Array = encodePayload({ kind: 'tick' }, 64);
 
 export class CoordinationMachine implements Application {
@@ -38,15 +41,15 @@ export class CoordinationMachine implements Application {
   readonly #deadlines = new Deadlines();
   readonly #fullness = new Fullness();
   #time = 0;
-  /** Of the command being applied; no state. */
+  /** The validators for the current command. Not part of the state. */
   #validators: readonly NodeId[] = [];
   #token = 0;
   #revision = 0;
   #events: MachineEvent[] = [];
-  /** Things that the last command has changed or compared. */
+  /** How many items the last command changed or compared. */
   #worked = 0;
 
-  /** Takes fresh reducers, and is their only user from now on. `maxBytes`: for tests, instead of the share of each. */
+  /** Takes ownership of fresh reducers. `maxBytes` overrides the share of each, for tests. */
   constructor(reducers: readonly AnyReducer[], maxBytes?: number) {
     this.#maxBytes = maxBytes;
     const inOrder = reducers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -69,7 +72,7 @@ export class CoordinationMachine implements Application {
     return encodeAnswer(this.#look(query, (reducer, parsed) => reducer.query(parsed)));
   }
 
-  /** What is settled for good, as bytes to sign; undefined while it is open or unknown. */
+  /** Returns a final result as bytes to sign, or undefined if it is unknown or may still change. */
   settled(query: Uint8Array): Uint8Array | undefined {
     const answer = this.#look(query, (reducer, parsed) => {
       const value = reducer.settled?.(parsed);
@@ -78,12 +81,12 @@ export class CoordinationMachine implements Application {
     return answer.ok ? encodeValue(answer.value) : undefined;
   }
 
-  /** Agreed time at which something is due, if anything is. */
+  /** Returns the agreed time of the next deadline, if there is one. */
   nextDeadline(): number | undefined {
     return this.#deadlines.next()?.at;
   }
 
-  /** The events since the last call, oldest first. */
+  /** Returns the events since the last call, oldest first. */
   takeEvents(): readonly MachineEvent[] {
     const events = this.#events;
     this.#events = [];
@@ -116,7 +119,7 @@ export class CoordinationMachine implements Application {
     this.#time = state.time;
     this.#token = state.token;
     this.#revision = state.revision;
-    // The owner of the machine tells subscribers of a gap.
+    // The owner of the machine notifies subscribers of the gap.
     this.#events = [];
     this.#deadlines.clear();
     for (const [at, reducer, key] of state.deadlines) this.#deadlines.set(reducer, key, at);
@@ -162,7 +165,7 @@ export class CoordinationMachine implements Application {
     return done();
   }
 
-  /** A query that found no quorum of equal answers is ordered instead. */
+  /** Answers a query that was ordered because it found no quorum of equal answers. */
   #orderedRead(value: Value): Answer {
     if (!v.is(readSchema, value)) return refused('INVALID_ARGUMENT', { reason: 'not a valid read' });
     return this.#look(value.query, (reducer, parsed) => reducer.query(parsed));
@@ -212,7 +215,7 @@ export class CoordinationMachine implements Application {
       emit: (topic, payload) => {
         this.#worked += 1;
         const revision = ++this.#revision;
-        // Events are not taken while a log is replayed: only the count of them is state.
+        // Events are not taken while a log is replayed. Only their count is part of the state.
         if (this.#events.length >= maxUndeliveredEvents) this.#events.shift();
         this.#events.push({ topic, revision, payload: encodeValue(payload, maxAnswerBytes) });
       },
@@ -220,14 +223,14 @@ export class CoordinationMachine implements Application {
   }
 }
 
-/** The command that answers a query through the log. */
+/** Returns the command that answers a query through the log. */
 export const orderedRead = (query: Uint8Array): Uint8Array => encodePayload({ kind: 'read', query }, query.length + 64);
 
-/** A validator says that the process which this node began in this epoch has ended. */
+/** A validator's report that the process which `node` started in `epoch` has ended. */
 const lostSchema = v.strictObject({ kind: v.literal('lost'), node, epoch: whole() });
 const readSchema = v.strictObject({ kind: v.literal('read'), query: v.instance(Uint8Array) });
 
-/** Rises when this version could not read what the one before has written, or the other way round: `stored-log.test.ts` tells. */
+/** Increase this when versions cannot read each other's snapshots. `stored-log.test.ts` detects that. */
 const snapshotFormat = 4;
 
 const snapshotSchema = v.strictObject({
@@ -256,7 +259,7 @@ function parse(bytes: Uint8Array): Parsed | undefined {
   return { kind, reducer, value: decoded.value };
 }
 
-/** Does not say why: the messages of a library differ between its versions, and answers must be alike. */
+/** Gives no details: a library's messages differ between its versions, and all replicas must answer identically. */
 const invalid = ({ kind }: Parsed): Answer =>
   refused('INVALID_ARGUMENT', { reason: `not a valid '${kind.slice(0, 64).toWellFormed()}'` });
 

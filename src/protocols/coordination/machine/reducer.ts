@@ -6,29 +6,31 @@ import type { Answer, CommandContext, Context } from './context.ts';
 import type { shares } from './limits.ts';
 
 /**
- * Deterministic: equal commands in equal order give equal answers, events and snapshots at every replica. State is changed in place.
- * Nothing may throw once something has changed. Everything is bounded: one more is refused with `LIMIT_EXCEEDED`.
+ * Must be deterministic: equal commands in equal order give equal answers, events and snapshots at every replica.
+ * State is changed in place, so a reducer must not throw after it has changed anything. Every collection has a limit,
+ * beyond which commands are refused with `LIMIT_EXCEEDED`.
  */
 export interface Reducer<Command extends { kind: string } = never, Query extends { kind: string } = never> {
-  /** Commands and queries are routed by it: `<name>.<verb>`. */
+  /** Routes commands and queries, whose kinds are `<name>.<verb>`. */
   readonly name: keyof typeof shares;
   /** A command or query of another shape is answered with `INVALID_ARGUMENT` and changes nothing. */
   readonly commands: v.GenericSchema<unknown, Command>;
   readonly queries: v.GenericSchema<unknown, Query>;
-  /** It keeps to `maxBytes` by a count of its own. Default: the machine tells it by `isFull`. */
+  /** True if the reducer enforces `maxBytes` by its own count. Otherwise the machine measures it and sets `isFull`. */
   readonly countsBytes?: true;
   /** What it leaves free of its share. Default 0. */
   readonly spareBytes?: number;
   apply(command: Command, context: CommandContext): Answer;
   query(query: Query): Answer;
   expire?(key: string, context: Context): void;
-  /** The process that this node began in this epoch has ended, as a validator says, and so have those before it. */
+  /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
   lost?(node: NodeId, epoch: number, context: Context): void;
-  /** Returns what will never change again, for a certificate; undefined while it may. Without it nothing is ever settled. */
+  /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */
   settled?(query: Query): Value | undefined;
   /**
-   * The whole state; equal states give equal values, maps sorted or in an order that is part of the state. A reducer that was added later returns undefined while it has none, and
-   * `restore` gets that back: so snapshots stay as they were until it is used.
+   * Returns the whole state. Equal states must give equal values, so sort maps unless their order is part of the state.
+   * A reducer added in a later version returns undefined while it is empty, and `restore` then receives undefined.
+   * That keeps snapshots unchanged until the reducer is used.
    */
   snapshot(): Value;
   restore(snapshot: Value): void;

@@ -1,6 +1,6 @@
 /**
- * Shares the room of a reducer among nodes. What is open is charged to the nodes that wrote it, and no node gets more than half. What has ended stays for as long as there is room; then
- * the node that keeps most of it loses its oldest.
+ * Divides a reducer's space among nodes. Open items are charged to the nodes that wrote them, and no node gets more
+ * than half. Ended items are kept while there is space. Then the node with the most ended bytes loses its oldest item.
  */
 import { type Compare, Sorted } from './sorted.ts';
 
@@ -16,17 +16,17 @@ export class Room<Ended = never> {
   #openBytes = 0;
   #bytes = 0;
 
-  /** `byAge`: which of those that have ended came first. */
+  /** `byAge` orders ended items, oldest first. */
   constructor(byAge: Compare<Ended> = () => 0) {
     this.#byAge = byAge;
   }
 
-  /** Of everything. */
+  /** The total size of open and ended items. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** True when a node may add so much to what is open. `most`: of all nodes together; one may take half of it. */
+  /** Returns true if a node may add `more` open bytes. `most` is the limit for all nodes; one node may use half. */
   admits(node: string, more: number, most: number): boolean {
     return this.#openBytes + more <= most && (this.#open.get(node) ?? 0) + more <= most / 2;
   }
@@ -39,7 +39,7 @@ export class Room<Ended = never> {
     else this.#open.set(node, now);
   }
 
-  /** Keeps what has ended, for the node that began it. */
+  /** Keeps an ended item, charged to the node that created it. */
   keep(ended: Ended, node: string, bytes: number): void {
     const kept = this.#ended.get(node) ?? { items: new Sorted(this.#byAge), bytes: 0 };
     this.#ended.set(node, kept);
@@ -58,7 +58,7 @@ export class Room<Ended = never> {
     if (kept.items.first === undefined) this.#ended.delete(node);
   }
 
-  /** Yields what has to go, so that all and `more` take `most` at most. Each must be released before the next. */
+  /** Yields the ended items to evict so that `more` bytes fit within `most`. Release each before taking the next. */
   *inTheWay(more: number, most: number): Generator<Ended, void> {
     while (this.#bytes + more > most) {
       const oldest = this.oldest;
@@ -67,7 +67,7 @@ export class Room<Ended = never> {
     }
   }
 
-  /** What has ended and is forgotten first. */
+  /** The ended item to evict next. */
   get oldest(): Ended | undefined {
     let most: { readonly node: string; readonly kept: Kept<Ended> } | undefined;
     for (const [node, kept] of this.#ended) {

@@ -1,4 +1,4 @@
-/** Shapes that commands and queries of several reducers share. Every replica must accept the same, so a change here is a change of the protocol. */
+/** Schemas that several reducers share. Every replica must accept the same input, so a change is a protocol change. */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
 import { decodePayload } from '../../../payload.ts';
@@ -18,17 +18,17 @@ export const bytes = (most = Number.POSITIVE_INFINITY) =>
     `must have at most ${most} bytes`,
   );
 
-/** For what always has this length. */
+/** Returns a schema for exactly `length` bytes. */
 export const bytesOf = (length: number) =>
   v.custom<Uint8Array>((input) => input instanceof Uint8Array && input.length === length, `must have ${length} bytes`);
 
-/** W3C `traceparent` of what a command belongs to, for those who go on with it. */
+/** The W3C `traceparent` of a command, so that other nodes can continue its trace. */
 export const trace = v.pipe(v.string(), v.regex(/^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/));
 
-/** The id of a node that a command names. Not checked further: another text is the id of no node. */
+/** A node id in a command. Only its length is checked: an invalid id matches no node. */
 export const node = v.custom<NodeId>((input) => typeof input === 'string' && input.length > 0 && input.length <= 64);
 
-/** In a snapshot or an agreed answer: the id of a client that was authenticated. */
+/** The id of an authenticated client, in a snapshot or an agreed answer. */
 export const knownNode = v.custom<NodeId>((input) => typeof input === 'string');
 
 /** Writes and reads a record that is stored as a list of its fields. */
@@ -37,7 +37,7 @@ export interface Row<Stored> {
   readonly pack: (stored: Stored) => readonly Value[];
 }
 
-/** Returns a record whose fields are stored in this order: their names are written here once, and in no snapshot. */
+/** Returns a codec that stores a record's fields in this order, so that snapshots need not contain their names. */
 export function row<const Entries extends v.ObjectEntries>(
   entries: Entries,
 ): Row<v.InferOutput<v.StrictObjectSchema<Entries, undefined>>> {
@@ -54,7 +54,7 @@ export function row<const Entries extends v.ObjectEntries>(
   };
 }
 
-/** Returns what bytes from outside say; undefined where they are too many, or of another shape. */
+/** Decodes untrusted bytes. Returns undefined if there are more than `most`, or if they do not match the schema. */
 export function decodedAs<S extends v.GenericSchema>(
   schema: S,
   encoded: Uint8Array,

@@ -1,23 +1,23 @@
-/** Below 0 where `a` comes before `b`, 0 for the same item. */
+/** Returns a negative number if `a` comes before `b`, and 0 for the same item. */
 export type Compare<T> = (a: T, b: T) => number;
 
-/** By UTF-16 code units, which is the same everywhere. */
+/** Compares by UTF-16 code units, which does not depend on the locale. */
 export const byText: Compare<string> = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
-/** For the entries of a map. */
+/** Compares map entries by key. */
 export const byKey = ([a]: readonly [string, ...unknown[]], [b]: readonly [string, ...unknown[]]): number =>
   byText(a, b);
 
-/** Items that move at most when one is added or deleted. In one array of 50,000, each change took 0.1 ms. */
+/** The most items that an insertion or deletion moves. In a single array of 50,000, each change took 0.1 ms. */
 const maxBlock = 512;
 
-/** Different items, in order. */
+/** A sorted set. */
 export class Sorted<T> {
   readonly #compare: Compare<T>;
-  /** None is empty. */
+  /** No block is empty. */
   readonly #blocks: T[][] = [];
 
-  /** Takes the items in any order, each once. */
+  /** Takes distinct items in any order. */
   constructor(compare: Compare<T>, items: readonly T[] = []) {
     this.#compare = compare;
     const all = items.toSorted(compare);
@@ -48,7 +48,7 @@ export class Sorted<T> {
     return this.#blocks.flat();
   }
 
-  /** From the first that is not below `start` and above `after`. */
+  /** Yields, in order, the items that are at least `start` and greater than `after`. */
   *from(start: T, after: T | undefined): Generator<T> {
     const first = after === undefined || this.#compare(after, start) < 0 ? start : after;
     const { index, at } = this.#placeOf(first);
@@ -63,7 +63,7 @@ export class Sorted<T> {
     return at < block.length && this.#compare(block[at] as T, item) === 0;
   }
 
-  /** The place of the first that is not below the item; the end of the last block if all are. */
+  /** Returns the position of the first element that is at least `item`, or else the end of the last block. */
   #placeOf(item: T): { readonly index: number; readonly block: T[]; readonly at: number } {
     const isBelow = (other: T | undefined): boolean => this.#compare(other as T, item) < 0;
     const index = countOf(this.#blocks.length - 1, (n) => isBelow(this.#blocks[n]?.at(-1)));
@@ -72,7 +72,7 @@ export class Sorted<T> {
   }
 }
 
-/** How many of the first `most` numbers are low: all below some number are, and no others. */
+/** Counts the numbers below `most` for which `isLow` is true, by binary search. They must form a prefix. */
 function countOf(most: number, isLow: (n: number) => boolean): number {
   let [low, high] = [0, most];
   while (low < high) {

@@ -1,8 +1,10 @@
 /**
- * The names that this node alone has in the mesh, all under one lease: what `registry.register(id, …, { consistency: 'strong' })` stands on.
+ * The exclusive names that this node holds, all under one lease. This implements
+ * `registry.register(id, …, { consistency: 'strong' })`.
  *
- * The lease is over by this process's clocks before it is over for the validators. A name that they hold for this node without its knowing (a claim whose outcome was
- * unknown, a release that failed) is found by the count that each renewal answers, and given back.
+ * The lease expires on this process's clocks before it expires at the validators. After a claim with an unknown outcome
+ * or a failed release, the validators may hold a name that this node has no record of. Each renewal returns the number
+ * of names, which reveals such a name, and it is then released.
  */
 import * as v from 'valibot';
 import { type ErrorData, QuorateError, stopped } from '../../../errors.ts';
@@ -18,9 +20,9 @@ import { integer, knownNode } from '../machine/shapes.ts';
 import type { OrderingOptions, ReadOptions } from '../ordering.ts';
 import { type CoordinationTools, newId } from '../tools.ts';
 
-/** Lease of a node's names, milliseconds: longer than a restart; a guess. */
+/** The lease of a node's names, in milliseconds. A guess: longer than a restart takes. */
 const leaseMs = 30_000;
-/** Agreed time may jump so far when a primary lies (`maxClockSkewMs`), and this node must know before others can have the names. */
+/** A malicious primary can advance agreed time by `maxClockSkewMs`, so this node gives up its names that much earlier. */
 const usableMs = leaseMs - 5_000;
 
 interface Session {
@@ -35,10 +37,10 @@ export interface NameOwner {
   readonly grantedAt: number;
 }
 
-/** A name this node has. */
+/** A name that this node holds. */
 export class HeldName {
   readonly id: AgentId;
-  /** Higher than that of every earlier owner of the name: fencing. */
+  /** The fencing token, higher than that of every earlier owner of the name. */
   readonly token: number;
   readonly #check: () => void;
   readonly #ended = new AbortController();
@@ -49,13 +51,13 @@ export class HeldName {
     this.#check = check;
   }
 
-  /** False once it is released or its lease is over, by this process's clocks; asks them at each use. */
+  /** False once the name is released or its lease has expired. Each read checks this process's clocks. */
   get held(): boolean {
     this.#check();
     return !this.#ended.signal.aborted;
   }
 
-  /** Aborts, with `GRANT_LOST` as the reason, when it is not held any more. */
+  /** Aborts with `GRANT_LOST` when the name is no longer held. */
   get signal(): AbortSignal {
     return this.#ended.signal;
   }
@@ -65,13 +67,13 @@ export class HeldName {
   }
 }
 
-/** How long giving back may hold up a mesh that stops, milliseconds; the lease does it otherwise. */
+/** How long releasing the names may delay shutdown, in milliseconds. After that, the lease frees them. */
 const closeMs = 1_000;
 
 export class NameClaims {
   readonly #tools: CoordinationTools;
   readonly #held = new Map<AgentId, HeldName>();
-  /** Being claimed or released; what the validators hold of them is open. */
+  /** Names with a claim or release in flight, whose state at the validators is unknown. */
   readonly #open = new Set<AgentId>();
   #nonce: string;
   #attempts = 0;
@@ -84,8 +86,8 @@ export class NameClaims {
   }
 
   /**
-   * Takes the name if it is free. Rejects with `ALREADY_REGISTERED` (`data.node` has it), `LIMIT_EXCEEDED`, `INVALID_ARGUMENT`, and the errors of any command;
-   * after `UNKNOWN_OUTCOME` the name is given back by itself if it was granted.
+   * Claims the name if it is free. Rejects with `ALREADY_REGISTERED` (`data.node` is the owner), `LIMIT_EXCEEDED`,
+   * `INVALID_ARGUMENT`, or the errors of any command. After `UNKNOWN_OUTCOME`, a granted name is released automatically.
    */
   async claim(id: AgentId, options: OrderingOptions = {}): Promise<HeldName> {
     checkNames({ id });
@@ -103,7 +105,7 @@ export class NameClaims {
     }
   }
 
-  /** Gives the name back; false when it was not held. If the command fails, it is given back with a later renewal. */
+  /** Releases the name. Returns false if it was not held. If the command fails, a later renewal releases it. */
   async release(id: AgentId, options: OrderingOptions = {}): Promise<boolean> {
     this.#checkLease();
     const held = this.#held.get(id);
@@ -124,12 +126,12 @@ export class NameClaims {
     return understood(ownerSchema, accepted(await this.#tools.client.query({ kind: 'names.owner', id }, options)));
   }
 
-  /** Proves to a third party that the name was granted with this token: to which node and when. Only while it is held; else `NOT_SETTLED`. */
+  /** Returns proof of which node got the name with this token, and when. Rejects with `NOT_SETTLED` unless it is held. */
   certify(id: AgentId, token: number, options?: OrderingOptions): Promise<Certificate> {
     return this.#tools.client.certify({ kind: 'names.grant', id, token }, options);
   }
 
-  /** Gives all names back, as far as the validators can be reached; the lease frees the rest. */
+  /** Releases all names if the validators are reachable. Otherwise the lease frees them. */
   async stop(): Promise<void> {
     this.#stopped = true;
     const session = this.#session;
@@ -141,7 +143,7 @@ export class NameClaims {
     return this.#tools.client.submit({ kind: 'names.release', session, id, token }, options);
   }
 
-  /** Claims the name within the session that there is, or a new one. `attempt`: a claim that is repeated is granted once. */
+  /** Claims the name in the current session, or in a new one. `attempt` makes a repeated claim idempotent. */
   async #claimOnce(
     wanted: { readonly id: AgentId; readonly attempt: number },
     options: OrderingOptions,
@@ -152,14 +154,14 @@ export class NameClaims {
     this.#requireRunning();
     this.#checkLease();
     if (session === this.#session?.number && !answer.ok && answer.code === 'NOT_FOUND') this.#lose('unknown');
-    // The session ended meanwhile, and with it what was granted; the next try opens another.
+    // The session ended meanwhile, and its grants with it. The next attempt opens a new one.
     if (session !== this.#session?.number) throw unknownOutcome(wanted.id);
     const claim = new HeldName(wanted.id, tokenOf(answer), () => this.#checkLease());
     this.#held.set(claim.id, claim);
     return claim;
   }
 
-  /** Returns the number of the session. Claims that open one at the same time open the same: the nonce says so. */
+  /** Returns the session number, opening a session if needed. Concurrent claims share a nonce, and so a session. */
   async #openSession(options: OrderingOptions): Promise<number> {
     if (this.#session !== undefined) return this.#session.number;
     const tools = this.#tools;
@@ -184,7 +186,7 @@ export class NameClaims {
     this.#session?.lease.check();
   }
 
-  /** Everything is lost; the next claim opens another session, which ends this one for the validators as well. */
+  /** Gives up all names. The next claim opens a new session, which also ends this one at the validators. */
   #lose(reason: LossReason): void {
     this.#session?.lease.end();
     this.#session = undefined;
@@ -210,7 +212,7 @@ export class NameClaims {
     return undefined;
   }
 
-  /** The validators hold more for this node than it knows, or less. What fails here is found again by the next renewal. */
+  /** Reconciles this node's names with the validators' list. If that fails, the next renewal triggers it again. */
   async #reconcile(session: number): Promise<void> {
     try {
       const known = [...this.#held.values()];
@@ -242,7 +244,7 @@ export class NameClaims {
     try {
       await this.#tools.client.submit({ kind: 'names.close', session }, { timeoutMs: closeMs });
     } catch (error) {
-      // The lease frees what could not be given back.
+      // The lease frees the names that could not be released.
       if (!isExpected(error)) this.#tools.onError(error, 'giving back names');
     }
   }

@@ -1,10 +1,11 @@
 /**
- * Exclusive names: which node has which.
+ * Exclusive names, and the nodes that own them.
  *
- * A node opens a session, which has the lease, and claims names under it (as in Chubby: Burrows, OSDI 2006, section 2.8). A process that comes back with the same key
- * opens another session, which ends the one before.
+ * A node opens a session, which has the lease, and claims names under it (as in Chubby: Burrows, OSDI 2006,
+ * section 2.8). A process that restarts with the same key opens a new session, which ends the previous one.
  *
- * Locks have leases too (`grants/`), and this stays apart from them: these commands are in stored logs, and records of the registry carry proofs of `names.grant`.
+ * Locks have leases too (`grants/`), but names cannot be merged with them: these commands are in stored logs, and
+ * registry records carry proofs of `names.grant`.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -15,9 +16,9 @@ import { maxThings } from '../machine/limits.ts';
 import type { Reducer } from '../machine/reducer.ts';
 import { name as id, knownNode, whole } from '../machine/shapes.ts';
 
-/** Names of one node. As many as agents by default (`registry.maxAgentsPerNode`). */
+/** The most names per node; equal to the default of `registry.maxAgentsPerNode`. */
 export const maxNamesPerNode = 10_000;
-/** Nodes that have names at once. */
+/** The most nodes that can hold names at once. */
 const maxSessions = 10_000;
 const maxPage = 256;
 
@@ -30,7 +31,7 @@ const nameCommand = v.variant('kind', [
     leaseMs: whole(minLeaseMs, maxLeaseMs),
   }),
   v.strictObject({ kind: v.literal('names.renew'), session }),
-  /** `attempt` rises with every claim of the session; one that is sent again keeps its number. */
+  /** `attempt` increases with every claim of the session. A resent claim keeps its number. */
   v.strictObject({ kind: v.literal('names.claim'), session, id, attempt: whole() }),
   v.strictObject({ kind: v.literal('names.release'), session, id, token: whole() }),
   v.strictObject({ kind: v.literal('names.close'), session }),
@@ -39,7 +40,7 @@ const nameQuery = v.variant('kind', [
   v.strictObject({ kind: v.literal('names.owner'), id }),
   /** The names of a session, in the order of the ids. */
   v.strictObject({ kind: v.literal('names.held'), session, after: v.optional(id) }),
-  /** That the name was granted with this token: never changes, and is known while it is held. */
+  /** States that the name was granted with this token. The answer is final, and available while the name is held. */
   v.strictObject({ kind: v.literal('names.grant'), id, token: whole() }),
 ]);
 const nameSnapshot = v.array(
@@ -183,7 +184,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
       return refused('ALREADY_REGISTERED', { id: name, node: owned.session.node, token: owned.token });
     }
     if (owned?.attempt === attempt) return done(owned.token);
-    // It was overtaken by a later claim: the node that sent it has given up on it.
+    // A later claim overtook this one, so the node has already abandoned it.
     if (owned !== undefined && owned.attempt > attempt) return refused('CONFLICT', { id: name, attempt });
     if (owned === undefined && session.names.size >= maxNamesPerNode) {
       return tooMany('exclusive names of one node', maxNamesPerNode);
@@ -198,7 +199,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     return done(token);
   }
 
-  /** By its token: a release that was overtaken by another claim frees nothing. */
+  /** Releases a name only if the token matches, so a release that a later claim overtook frees nothing. */
   #release(session: Session, { id: name, token }: Release): boolean {
     const owned = this.#grants.get(name);
     if (owned?.session !== session || owned.token !== token) return false;

@@ -1,4 +1,4 @@
-/** Exclusive names as the registry wants them: with a proof that travels with the record. */
+/** Adapts exclusive names to the registry, which stores a proof with each record. */
 import * as v from 'valibot';
 import { decodeValue } from '../../../codec.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
@@ -12,7 +12,7 @@ import { verifyCertificate } from '../certificates/verify.ts';
 import type { OrderingOptions } from '../ordering.ts';
 import type { NameClaims } from './name-claims.ts';
 
-/** The validators of all epochs that a node has seen proved. */
+/** The validators of all epochs that a node has proofs of. */
 export interface KnownGroup {
   readonly id: Uint8Array;
   /** The last epoch known. */
@@ -24,7 +24,7 @@ export class RegistryNames implements ExclusiveNames {
   readonly #names: NameClaims;
   readonly #group: () => KnownGroup | undefined;
 
-  /** `group`: undefined while this node knows none. */
+  /** `group` returns undefined while this node knows no group. */
   constructor(names: NameClaims, group: () => KnownGroup | undefined) {
     this.#names = names;
     this.#group = group;
@@ -34,7 +34,7 @@ export class RegistryNames implements ExclusiveNames {
     const { token, signal } = await this.#names.claim(id, options);
     try {
       const certificate = await this.#names.certify(id, token, options);
-      // Members know who ruled when; the way there would make the proof longer with every change of validators.
+      // Members know each epoch's validators. The succession would lengthen the proof with every change.
       const proof = encodeCertificate({ ...certificate, succession: [] });
       return { token, proof, signal };
     } catch (error) {
@@ -49,7 +49,7 @@ export class RegistryNames implements ExclusiveNames {
     try {
       await this.#names.release(id);
     } catch {
-      // The claim counts as lost here, and is given back with a later renewal or when the lease ends.
+      // The name already counts as lost here. A later renewal, or the end of the lease, releases it.
     }
   }
 
@@ -58,7 +58,7 @@ export class RegistryNames implements ExclusiveNames {
     if (known === undefined) return undefined;
     try {
       const certificate = decodeCertificate(proof);
-      // What it speaks of is read first: the proof of another grant costs no check of signatures.
+      // Check the subject first, so that a proof of another grant costs no signature verification.
       const query = decodePayload(certificate.query);
       const statement = decodeValue(certificate.statement);
       const grant = { id: v.literal(id), token: v.literal(token) };

@@ -1,6 +1,8 @@
 /**
- * Quotas of a rate: the validators hold one token bucket for each limit, and nodes take what they will use soon. A node that is cut off from a quorum gets none.
- * And totals of a period, of which nodes reserve, and report what they spent.
+ * Rate quotas: the validators hold one token bucket per limit, and nodes take the tokens that they will use soon.
+ * A node that is cut off from a quorum gets none.
+ *
+ * Totals: a budget per period. Nodes reserve parts of it, and report what they spent.
  */
 import * as v from 'valibot';
 import { within } from '../../../waiting.ts';
@@ -10,7 +12,7 @@ import type { CoordinationTools } from '../tools.ts';
 import type { TotalsCommand } from './totals-reducer.ts';
 
 export interface QuotaRequest {
-  /** Names the bucket, which is made full by the first request: 1 to 256 characters. */
+  /** The name of the bucket, 1 to 256 characters. The first request creates a full bucket. */
   readonly limit: string;
   /** Requests per second of agreed time. */
   readonly rate: number;
@@ -23,34 +25,35 @@ export interface QuotaRequest {
 export interface Quota {
   /** Whole tokens, 0 to `want`. */
   readonly granted: number;
-  /** When the rest of what was wanted, or a part of it, may be had: milliseconds from then. 0 when all was granted. */
+  /** The milliseconds until at least some of the remaining tokens may be available; 0 if all were granted. */
   readonly retryAfterMs: number;
 }
 
-/** What a node tells of a total, and what it wants of it. */
+/** A node's usage of a total, and the amounts that it wants to reserve. */
 export interface TotalReport extends Pick<TotalsCommand, 'limit' | 'per' | 'total' | 'spent' | 'reserved'> {
   readonly wants: readonly number[];
 }
 
 export interface TotalState {
-  /** What was reserved of what the report wanted. */
+  /** How much of the wanted amounts was reserved. */
   readonly granted: number;
-  /** In this period, and for running calls, by all nodes. */
+  /** What all nodes together have spent in this period, and have reserved for running calls. */
   readonly spent: number;
   readonly reserved: number;
-  /** Agreed time, milliseconds since 1970. */
+  /** The end of the period, in agreed time (milliseconds since 1970). */
   readonly endsAt: number;
 }
 
 export interface Quotas {
   /**
-   * Takes up to `want` tokens. Rejects with `CONFLICT` where the limit is in use with another rate or capacity (`data.rate`, `data.capacity`), with `LIMIT_EXCEEDED`
-   * where there are too many limits, and as `Ordering.submit` does; after `UNKNOWN_OUTCOME` the tokens may have been taken, and are lost.
+   * Takes up to `want` tokens. Rejects with `CONFLICT` if the limit is in use with another rate or capacity
+   * (`data.rate`, `data.capacity`), with `LIMIT_EXCEEDED` if there are too many limits, and like `Ordering.submit`.
+   * After `UNKNOWN_OUTCOME` the tokens may have been taken, and are lost.
    */
   take(request: QuotaRequest, options?: OrderingOptions): Promise<Quota>;
   /**
-   * Reports until the validators have answered, however long that takes: one report of a total at a time. Rejects with `LIMIT_EXCEEDED` where there are too many totals, and then nothing was
-   * counted; with `STOPPED`.
+   * Sends a report, and retries without a deadline until the validators answer. Reports of one total are sent one at a
+   * time. Rejects with `STOPPED`, or with `LIMIT_EXCEEDED` if there are too many totals; then nothing was counted.
    */
   report(report: TotalReport): Promise<TotalState>;
 }
@@ -58,14 +61,14 @@ export interface Quotas {
 const amount = v.pipe(v.number(), v.minValue(0));
 const granted = v.tuple([amount, amount]);
 const totalState = v.tuple([amount, amount, amount, amount]);
-/** The last reports of a node that stops have so long. */
+/** How long a stopping node waits for its last reports. */
 const lastReportsMs = 1_000;
 
 type QuotasTools = Pick<CoordinationTools, 'client' | 'clock' | 'epoch'>;
 
 export class OrderedQuotas implements Quotas {
   readonly #tools: QuotasTools;
-  /** The last report of each limit: the next one waits for it. */
+  /** The last report for each limit. The next report waits for it. */
   readonly #reports = new Map<string, Promise<unknown>>();
   #number = 0;
 
@@ -102,7 +105,7 @@ export class OrderedQuotas implements Quotas {
     }
   }
 
-  /** Gives the reports under way a moment. */
+  /** Waits briefly for the reports in flight. */
   async stop(): Promise<void> {
     await within(this.#tools.clock, lastReportsMs, Promise.allSettled(this.#reports.values()));
   }

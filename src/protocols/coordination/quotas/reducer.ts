@@ -1,8 +1,11 @@
 /**
- * Quotas: one token bucket by limit, filled in agreed time. Only the validators give out tokens, so what nodes use together is bounded by what was given.
+ * Quotas: one token bucket per limit, refilled in agreed time. Only the validators issue tokens, which bounds the
+ * combined usage of all nodes.
  *
- * Invariants: between any two moments of agreed time at most `rate × time + capacity` tokens of a limit are granted; while a node that got less lately is hungry, half
- * of the bucket is kept for it; a limit is forgotten only when its bucket is full, which takes a day at most.
+ * Invariants:
+ * - In any interval of agreed time, at most `rate × time + capacity` tokens of a limit are granted.
+ * - While a node that recently got fewer tokens wants more, half of the bucket is reserved for it.
+ * - A limit is removed only when its bucket is full, which takes at most a day.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -14,17 +17,17 @@ import { Room } from '../machine/room.ts';
 import { knownNode, name as limit, row, whole } from '../machine/shapes.ts';
 import { byKey } from '../machine/sorted.ts';
 
-/** Nodes remembered for each limit; of more the one seen longest ago is forgotten. */
+/** The most nodes tracked per limit. The least recently seen is evicted first. */
 export const maxClients = 64;
-/** Tokens per second, and of a bucket. */
+/** The highest rate in tokens per second, and the largest capacity. */
 const maxQuotaRate = 1e9;
-/** A limit that no node has asked for in this time, and whose bucket is full, is forgotten. Agreed milliseconds, as those below. */
+/** A limit with a full bucket is removed after being unused this long. This and the next times are agreed milliseconds. */
 const forgottenAfterMs = 60_000;
-/** How long an empty bucket may take to fill, so that no limit is kept for ever. Milliseconds. */
+/** The longest time that an empty bucket may take to fill, so that no limit is kept forever. */
 export const maxFillMs = 86_400_000;
-/** What each node got is counted for one to two of these. */
+/** The length of a counting window. A node's grants count for one to two windows. */
 const countedMs = 1_000;
-/** A node that got less than it wanted counts as wanting more for so long. */
+/** A node that got less than it wanted counts as wanting more for this long. */
 const askedAgainMs = 250;
 
 const rate = v.pipe(v.number(), v.minValue(1e-6), v.maxValue(maxQuotaRate));
@@ -37,26 +40,26 @@ const take = v.strictObject({
   capacity,
   want: whole(1),
 });
-/** What a limit is in use with: `[rate, capacity]`, or nothing. */
+/** Queries a limit's `[rate, capacity]`; undefined if it is not in use. */
 const terms = v.strictObject({ kind: v.literal('quotas.terms'), limit });
 
 export type QuotasCommand = v.InferOutput<typeof take>;
 export type QuotasQuery = v.InferOutput<typeof terms>;
 
 interface Client {
-  /** Granted in this stretch of `countedMs`, and in the one before. */
+  /** The tokens granted in the current window of `countedMs`, and in the previous one. */
   granted: number;
   grantedBefore: number;
   stretch: number;
-  /** It wanted more than it got, and counts as wanting it until then. */
+  /** If the node got less than it wanted, it counts as wanting more until this time. */
   hungryUntil: number;
 }
 
 interface Quota {
-  /** The first to use it, which pays for its name. */
+  /** The node that used the limit first, and is charged for its name. */
   readonly by: NodeId;
   readonly bucket: TokenBucket;
-  /** The one seen last at the end. */
+  /** Ordered from least to most recently seen. */
   readonly clients: Map<NodeId, Client>;
 }
 
@@ -104,7 +107,7 @@ export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
     return done(answer);
   }
 
-  /** Puts the node last among those seen. Where there is no room for more, it takes the place of the first. */
+  /** Marks the node as most recently seen. If there is no room for it, it replaces the least recently seen. */
   #seat({ clients }: Quota, node: NodeId, maxBytes: number): void {
     const known = clients.get(node);
     const [longestUnseen] = clients.keys();
@@ -155,11 +158,11 @@ export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
   }
 }
 
-/** Above what a limit takes in a snapshot, with its deadline; and a node of it. */
+/** Upper bounds on the snapshot size of a limit with its deadline, and of each of its nodes. */
 const bytesOf = (name: string): number => 192 + 2 * Buffer.byteLength(name);
 const clientBytes = 112;
 
-/** `[granted, retryAfterMs]`. */
+/** Grants tokens, and returns `[granted, retryAfterMs]`. */
 function grant({ bucket, clients }: Quota, node: NodeId, want: number, time: number): Value {
   const client = clients.get(node) as Client;
   roll(client, time);
@@ -179,7 +182,7 @@ function grant({ bucket, clients }: Quota, node: NodeId, want: number, time: num
   client.granted += granted;
   client.hungryUntil = granted < want ? time + askedAgainMs : 0;
   if (granted === want) return [granted, 0];
-  // Soon enough for a good part of the rest, and the later the more there are who want it.
+  // Retry once a good part of the rest has refilled. The more nodes compete, the longer that takes.
   const worthIt = Math.min(want - granted, Math.max(1, capacity / 2));
   return [granted, Math.max(1, Math.ceil(Math.min(askedAgainMs / 2, (worthIt * (1 + hungry) * 1_000) / rate)))];
 }

@@ -1,11 +1,16 @@
 /**
- * Totals: how much of something may be used in an hour, a day or a month of agreed time, in UTC. It is reserved first, and spent later.
+ * Totals: a budget per hour, day or month of agreed time, in UTC. Amounts are reserved first, and spent later.
  *
- * Intuition: each node reports what it has spent since its last report, and what its running calls have reserved. It is granted more while that of all nodes stays within the total. The
- * reservations of a node end with its process: when that has started again, or when nothing was heard of it for a minute.
+ * Intuition: each node reports what it has spent since its last report, and what its running calls have reserved.
+ * It is granted more while the sum over all nodes stays within the total. A node's reservations end when it restarts,
+ * or when it has not reported for a minute.
  *
- * Invariants: a report counts once, however often it arrives; nothing is granted beyond the total, so only calls that cost more than was reserved, and what nodes reserved without
- * being granted it, can exceed it; a period that is over leaves nothing behind but reservations; a total of which nothing was spent is forgotten a minute after its last report.
+ * Invariants:
+ * - A report counts once, however often it arrives.
+ * - Nothing is granted beyond the total. Only calls that cost more than they reserved, and amounts that nodes reserved
+ *   without a grant, can exceed it.
+ * - Only reservations carry over into the next period.
+ * - A total with nothing spent is removed a minute after its last report.
  */
 import * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
@@ -21,10 +26,10 @@ export type Period = (typeof periods)[number];
 
 /** Highest total. */
 export const maxTotal = 1e12;
-/** Reservations of a node that reports no more end after so long. Agreed milliseconds. */
+/** A node's reservations end this long after its last report, in milliseconds of agreed time. */
 export const reservedMs = 60_000;
 
-/** Amounts wanted in one report. */
+/** The most amounts that one report can request. */
 export const maxWants = 256;
 
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(maxTotal));
@@ -34,13 +39,13 @@ const report = v.strictObject({
   limit,
   per: v.picklist(periods),
   total: amount,
-  /** Higher with each start of the node; `number` with each of its reports. */
+  /** `epoch` increases with each start of the node, and `number` with each of its reports. */
   epoch: whole(),
   number: whole(1),
   /** Since the last report. */
   spent: amount,
   reserved: amount,
-  /** To be reserved besides, each whole or not at all; none before the one that it follows. */
+  /** Further amounts to reserve. Each is granted in full or not at all, strictly in order. */
   wants: v.pipe(v.array(amount), v.maxLength(maxWants)),
 });
 
@@ -56,7 +61,7 @@ interface Share {
 }
 
 interface Total {
-  /** The first to report of it, which pays for its name. */
+  /** The node that reported first, and is charged for the total's name. */
   readonly by: NodeId;
   spent: number;
   endsAt: number;
@@ -79,7 +84,7 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
   readonly #totals = new Map<string, Total>();
   readonly #room = new Room();
 
-  /** Answers `[granted, spent, reserved, endsAt]`; the last three are of all nodes together. */
+  /** Answers `[granted, spent, reserved, endsAt]`. The last three apply to all nodes together. */
   apply(command: TotalsCommand, context: CommandContext): Answer {
     const { time, client, maxBytes } = context;
     const key = `${command.per} ${command.limit}`;
@@ -93,7 +98,7 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
     this.#totals.set(key, total);
     if (total.endsAt <= time) Object.assign(total, { spent: 0, endsAt: endOf(command.per, time) });
     for (const [node, share] of total.shares) {
-      // Its number stays: the same report may come again.
+      // Keep the report number, because the same report may arrive again.
       if (share.until <= time) total.shares.set(node, { ...share, reserved: 0, granted: 0 });
     }
     const share = reported(total, command, client, time);
@@ -134,11 +139,11 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
   }
 }
 
-/** Above what a total takes in a snapshot, with its deadline; and the share of a node. */
+/** Upper bounds on the snapshot size of a total with its deadline, and of each node's share. */
 const bytesOf = (key: string): number => 192 + 2 * Buffer.byteLength(key);
 const shareBytes = 128;
 
-/** Takes over what a node reports, and grants what it wants as far as there is any. A report that came before changes nothing. */
+/** Applies a node's report, and grants what the remaining budget allows. A duplicate or older report changes nothing. */
 function reported(total: Total, command: TotalsCommand, node: NodeId, time: number): Share {
   const { epoch, number, spent, reserved, wants } = command;
   const before = total.shares.get(node);

@@ -1,4 +1,4 @@
-/** Definitions of state machines, and how one runs: schemas, the reducer, its state. */
+/** Defines user state machines and runs them: their schemas, reducer and state. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { checked, wholeFrom } from '../../../arguments.ts';
@@ -22,14 +22,15 @@ import type {
   StateMachineOptions,
 } from './state-machines.ts';
 
-/** A state of plain data, about, bytes. */
+/** The approximate maximum size of a plain-data state, in bytes. */
 export const maxPlainBytes = 16 * 1024 * 1024;
-/** What `submit` or `query` resolves with, encoded, bytes. */
+/** The maximum encoded size of the result of `submit` or `query`. */
 const maxResultBytes = 64 * 1024;
 const maxMessageLength = 1_024;
 
 /**
- * Defines a replicated state machine. Throws `INVALID_OPTIONS`, `INVALID_ARGUMENT` for an option that it does not have, and `UNSUPPORTED_VALUE` for an initial state that cannot be stored.
+ * Defines a replicated state machine. Throws `INVALID_OPTIONS` for an invalid option, `INVALID_ARGUMENT` for an unknown
+ * one, and `UNSUPPORTED_VALUE` for an initial state that cannot be stored.
  *
  * @example
  * const tally = defineStateMachine({
@@ -59,7 +60,7 @@ export function defineStateMachine<State, Command, Result, Query, Answered, Comm
 
 const defined = new WeakSet<object>();
 
-/** What was given as an option. Throws `INVALID_OPTIONS` unless `defineStateMachine` made it. */
+/** Returns the option as a definition. Throws `INVALID_OPTIONS` unless `defineStateMachine` created it. */
 export function asStateMachine(given: { readonly name: string }): AnyStateMachine {
   if (defined.has(given)) return given as AnyStateMachine;
   throw wrong(`'${given.name}' was not made by defineStateMachine`);
@@ -67,10 +68,10 @@ export function asStateMachine(given: { readonly name: string }): AnyStateMachin
 
 class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput> implements RunningMachine {
   readonly #options: StateMachineOptions<State, Command, Result, Query, Answered, CommandInput, QueryInput>;
-  /** Plain states are sealed; others are the user's business. */
+  /** True for a plain-data state, which is sealed. The user manages any other state. */
   readonly #plain: boolean;
   #state: State;
-  /** Of a plain state. */
+  /** The size of a plain state, in bytes. */
   #size = 0;
 
   constructor(options: StateMachineOptions<State, Command, Result, Query, Answered, CommandInput, QueryInput>) {
@@ -92,7 +93,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
       const bytes = encodePayload(step.result, maxResultBytes);
       if (this.#plain) {
         const size = seal(step.state);
-        // What is too large may still become smaller.
+        // A state that is too large may still shrink.
         const grown = size - this.#size;
         if (grown > 0 && room.isFull) return full;
         if (grown > 0 && size > maxPlainBytes) {
@@ -116,7 +117,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
     });
   }
 
-  /** Keys stay in the order in which they came about, which is the same at every replica, and after `restore`. */
+  /** Serializes the state. Keys keep their insertion order, which is the same at every replica and after `restore`. */
   snapshot(): Uint8Array {
     const { snapshot } = this.#options;
     if (snapshot === undefined) return encodeState(this.#state);
@@ -125,7 +126,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
       return encodeState(value);
     } catch {
       const bytes = encodeState(withWholeText(value));
-      // This replica goes on from what others will take over.
+      // Continue from the repaired state, because that is what other replicas will restore.
       this.restore(bytes);
       return bytes;
     }
@@ -134,7 +135,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
   restore(snapshot: Uint8Array): void {
     const value = read(snapshot);
     const { restore } = this.#options;
-    // A plain state is what its snapshot is: `encodeState` and `decodeState` are inverse for sealed values.
+    // A plain state equals its snapshot: `encodeState` and `decodeState` are inverse for sealed values.
     this.#state = this.#accepted(restore === undefined ? (value as State) : restore(value));
   }
 
@@ -150,7 +151,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
   }
 }
 
-/** The value with U+FFFD for each half of a surrogate pair: what is left of a text that was cut in the middle of a letter cannot be stored. */
+/** Replaces lone surrogates with U+FFFD. A string that was cut inside a surrogate pair cannot be stored. */
 function withWholeText(value: Value): Value {
   if (typeof value === 'string') return value.toWellFormed();
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array || value instanceof Date) return value;
@@ -181,8 +182,8 @@ function guarded(run: () => Answer): Answer {
 const invalid = (what: string): Answer => refused('INVALID_ARGUMENT', { reason: `not a valid ${what}` });
 
 /**
- * What a thrown error says, alike at every replica. The words of the engine, of Node.js, of schema libraries and of this one differ between versions, so of their
- * errors only the name is told.
+ * Describes a thrown error identically at every replica. Messages of the JavaScript engine, Node.js, schema libraries
+ * and Quorate differ between versions, so only the name of such an error is reported.
  */
 function described(error: unknown): { readonly name: string; readonly message: string } {
   if (!(error instanceof Error)) return { name: 'Error', message: typeof error === 'string' ? cut(error) : '' };
@@ -208,7 +209,7 @@ const engineErrors = [
   DOMException,
 ];
 
-/** What a schema says. Without one everything is valid. */
+/** Validates the input. Without a schema, everything is valid. */
 function judged<T>(schema: Schema<T> | undefined, input: unknown): StandardSchemaV1.Result<T> {
   if (schema === undefined) return { value: input as T };
   const result = (schema as StandardSchemaV1<unknown, T>)['~standard'].validate(input);

@@ -1,4 +1,4 @@
-/** State machines as their users see them, and how a validator says which it has. */
+/** The handles of user state machines, and the command by which a validator declares its machines. */
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { duration } from '../../../duration.ts';
@@ -59,8 +59,9 @@ export function stateMachinesOver({ client, nameOf, timeoutMs: defaultMs }: Coor
 }
 
 /**
- * Tells the group, in the name of this validator, which machines it has the code for; to be called at each start, and when this node becomes a
- * validator. Tries until it is told, `signal` aborts (its reason is thrown), or it turns out that this node is not a validator (`NOT_PERMITTED`).
+ * Declares to the group which machines this validator has the code for. Call it at each start, and when this node
+ * becomes a validator. Retries until it succeeds. Rejects with the reason of `signal`, or with `NOT_PERMITTED` if this
+ * node is not a validator.
  */
 export async function declareMachines(
   { client }: Pick<CoordinationTools, 'client'>,
@@ -78,7 +79,7 @@ type NameOf = CoordinationTools['nameOf'];
 
 const eventSchema = v.object({ version: v.number() });
 
-/** The types are the word of the definition, whose code every validator runs. */
+/** Decodes a result, or throws its refusal. The type is not checked: every validator runs the definition's code. */
 function opened<T>(answer: Answer, nameOf: NameOf): T {
   const bytes = accepted(answer, {
     STATE_MACHINE_MISSING: (data) => missing(data, nameOf),

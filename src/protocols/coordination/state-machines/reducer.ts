@@ -1,8 +1,11 @@
 /**
- * The users' machines, side by side in the coordination machine. Validators say in the log which machines they have the code for. A machine begins, or goes on in
- * another version, at the command by which that is true of all of them.
+ * Runs the users' state machines inside the coordination machine. Validators declare in the log which machines they
+ * have the code for. A machine starts, or moves to a new version, at the command after which all validators have it.
  *
- * Invariants: the active version of a machine only rises; a refused command changes no machine; a replica without the code of an active machine stops.
+ * Invariants:
+ * - The active version of a machine only increases.
+ * - A refused command changes no machine.
+ * - A replica that lacks the code of an active machine stops.
  */
 import * as v from 'valibot';
 import { QuorateError } from '../../../errors.ts';
@@ -18,7 +21,7 @@ import { byKey } from '../machine/sorted.ts';
 import { maxPlainBytes } from './define.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
-/** Machines of a group, and definitions of one validator. */
+/** The most machines per group, and the most definitions per validator. */
 const maxMachines = 64;
 
 const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,64}$/));
@@ -31,7 +34,7 @@ const machineCommand = v.variant('kind', [
 ]);
 const machineQuery = v.variant('kind', [
   v.strictObject({ kind: v.literal('machines.query'), name, version, query: bytes(maxValueBytes) }),
-  /** The version that is active; 0 for none. */
+  /** Queries the active version; 0 if there is none. */
   v.strictObject({ kind: v.literal('machines.version'), name }),
 ]);
 const machineSnapshot = v.strictObject({
@@ -58,7 +61,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
   readonly #definitions = new Map<string, AnyStateMachine>();
   readonly #declared = new Map<NodeId, readonly (readonly [string, number])[]>();
   readonly #active = new Map<string, Active>();
-  /** Versions that could not take over the state; tried again only when a validator declares them again, so that all try at the same command. */
+  /** Versions whose migration failed. They are retried only when declared again, so that all replicas retry together. */
   readonly #failed = new Set<string>();
   /** The validators for which `#activate` last ran. Not state: running it again changes nothing. */
   #settledFor: readonly NodeId[] | undefined;
@@ -132,7 +135,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     return done();
   }
 
-  /** Begins the machines that all validators have, in the highest version that works. Looks again whenever the validators have changed. */
+  /** Activates the machines that all validators have, in the highest version that works. Reruns if validators change. */
   #activate(context: Context): void {
     const { validators } = context;
     if (this.#settledFor === validators) return;
@@ -164,7 +167,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     return refused('STATE_MACHINE_MISSING', { name: wanted.name, version: wanted.version, active, waitingFor });
   }
 
-  /** All others have it; without it this replica cannot go on. */
+  /** Returns a machine's definition. All other validators have it, so a replica without it must stop. */
   #code(of: string, at: number): AnyStateMachine {
     const definition = this.#definitions.get(idOf(of, at));
     if (definition !== undefined) return definition;
@@ -178,7 +181,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
 export const topicOf = (machine: string): string => `machines/${machine}`;
 const idOf = (of: string, at: number): string => `${of}@${at}`;
 
-/** False, alike everywhere, when the new version cannot take over the state: the old one stays. */
+/** Migrates the state. Returns false, at every replica alike, if that fails; the old version then stays active. */
 function migrated(running: RunningMachine, before: Active): boolean {
   try {
     running.migrate(before.running.snapshot(), before.version);

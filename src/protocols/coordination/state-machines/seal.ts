@@ -1,6 +1,6 @@
 /**
- * Makes a state one that nobody can change, and finds out that it can be stored and how large it is. What was sealed before needs no second look, so the cost depends
- * on what is new. The contents of bytes and dates cannot be protected.
+ * Deep-freezes a state, checks that it can be stored, and computes its size. Objects that were sealed before are
+ * skipped, so the cost depends only on what is new. The contents of byte arrays and dates cannot be frozen.
  */
 
 import { QuorateError } from '../../../errors.ts';
@@ -9,23 +9,23 @@ import { isCrowded } from '../../../map-keys.ts';
 import { maxDepth } from '../../../value.ts';
 
 interface Seal {
-  /** It takes no more bytes than this, all it holds included. */
+  /** An upper bound on the size in bytes, including everything nested. */
   readonly size: number;
   /** Levels of nesting. */
   readonly height: number;
 }
 
-/** A pure function of the object, which cannot change any more, so it may be shared by all machines of the process. */
+/** A seal depends only on its frozen object, so all machines of the process can share this cache. */
 const seals = new WeakMap<object, Seal>();
 
-/** How many bytes the value takes at most, alike everywhere. Throws `UNSUPPORTED_VALUE` for what would not be read back the same. */
+/** Seals a value and returns a deterministic size bound in bytes. Throws `UNSUPPORTED_VALUE` if it cannot be stored. */
 export function seal(value: unknown): number {
   return sealed(value, 0).size;
 }
 
 const small: Seal = { size: 9, height: 0 };
 
-/** `above`: how many containers it is in. */
+/** `above` is the number of enclosing containers. */
 function sealed(value: unknown, above: number): Seal {
   switch (typeof value) {
     case 'string':
@@ -49,7 +49,7 @@ function sizeOfText(text: string): number {
 }
 
 function sealedObject(value: object, above: number): Seal {
-  // Whatever was sealed before must fit where it is now, as it would for a replica that has not seen it before.
+  // Check the depth of a cached object too, as a replica without the cache entry would.
   const found = above < maxDepth ? (seals.get(value) ?? fresh(value, above)) : tooDeep();
   if (above + found.height > maxDepth) tooDeep();
   seals.set(value, found);
@@ -77,10 +77,10 @@ function fresh(value: object, above: number): Seal {
     for (let index = 0; index < value.length; index++) add(value[index]);
     Object.freeze(value);
   } else if (value instanceof Map && prototype === Map.prototype) {
-    // Each copy of it would take far longer than another of its size.
+    // Colliding keys would make every copy of the Map far slower than its size suggests.
     if (value.size > 1_000 && isCrowded(value.keys())) throw unsupported('a Map whose keys are made to collide');
     for (const [key, entry] of value) {
-      // Read back, an object is another one, and would not be found by the old.
+      // An object key has a new identity after a restore, so lookups with the old key would fail.
       if (typeof key === 'object' && key !== null) throw unsupported('a Map with objects as keys');
       add(key);
       add(entry);

@@ -1,8 +1,8 @@
 /**
  * The user's own replicated state machines: a reducer that every validator runs on the same commands in the same order.
  *
- * Reducers are code, so every validator must have them: definitions are given as `coordination.machines` when the mesh is created. A machine
- * becomes active once all validators have declared it, at the same place of the order for all.
+ * Reducers are code, so every validator must have them: pass the definitions as `coordination.machines` when you create
+ * the mesh. A machine becomes active once all validators have declared it, at the same log position everywhere.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { NodeId } from '../../../node-id.ts';
@@ -10,13 +10,16 @@ import type { Value } from '../../../value.ts';
 import type { Answer, Context } from '../machine/context.ts';
 import type { OrderingOptions, ReadOptions } from '../ordering.ts';
 
-/** Gives a reducer all that it may use besides its state and its command. It must use no clock, no randomness, no I/O, and no memory outside of its state. */
+/**
+ * Everything that a reducer may use besides its state and its command. A reducer must use no clock, no randomness,
+ * no I/O, and no memory outside its state.
+ */
 export interface StateMachineContext {
-  /** Agreed time, milliseconds since 1970; never goes back. */
+  /** Agreed time in milliseconds since 1970. It never decreases. */
   readonly time: number;
   /** The node that submitted the command, authenticated. */
   readonly client: NodeId;
-  /** A number higher than all given before in this group: fencing tokens, ids. */
+  /** Returns a number higher than any issued before in this group, for fencing tokens or ids. */
   nextToken(): number;
 }
 
@@ -27,19 +30,21 @@ export interface Step<State, Result> {
 }
 
 /**
- * What `defineStateMachine` takes.
+ * The options of `defineStateMachine`.
  *
- * Without `snapshot` and `restore` the state is plain data (what may travel, see `Value`) that `apply` never changes: it returns another,
- * which shares with the old one what did not change. The library freezes it, so that a reducer that throws has changed
- * nothing. One level of it is copied with each change, so keep levels small (hundreds of entries), or bucket them. At most 16 MiB.
+ * Without `snapshot` and `restore`, the state is plain data (see `Value`) of at most 16 MiB. `apply` never modifies it,
+ * but returns a new state that shares the unchanged parts. Quorate freezes the state, so a reducer that throws has
+ * changed nothing. Each change copies the levels that it touches, so keep them to hundreds of entries, or use buckets.
  *
- * With both, the state is whatever you like, an instance of your own class, say, and may be changed in place, at any size: then `apply` must throw
- * before it changes anything. `checkDeterminism` of `quorate/conformance` sees whether it does.
+ * With both, the state can be anything, such as an instance of your own class, and `apply` may modify it in place.
+ * `apply` must then throw before it changes anything. `checkDeterminism` from `quorate/conformance` tests that.
  *
- * All machines of a group together may have about 32 MiB. Beyond, commands that would add are refused (`LIMIT_EXCEEDED`): those that make a plain state
- * larger, and of other states all but those that `frees` names.
+ * All machines of a group share 32 MiB, and count as full from about 16 MiB, so that the last command still fits.
+ * Commands that add data are then refused with `LIMIT_EXCEEDED`. For a plain state, these are the commands that make it
+ * larger. For any other state, they are all commands except those for which `frees` returns true.
  *
- * Where clients choose the keys of a Map, take texts: numbers can be chosen so that they collide and make the Map slow. A plain state refuses those beyond about a thousand.
+ * If clients choose the keys of a Map, use strings: numbers can be chosen to collide, which makes the Map slow.
+ * A plain state rejects a Map with colliding keys beyond about a thousand entries.
  */
 export interface StateMachineOptions<
   State,
@@ -52,23 +57,32 @@ export interface StateMachineOptions<
 > {
   /** 1 to 64 characters of `a-z A-Z 0-9 . _ -`. */
   readonly name: string;
-  /** A whole number of at least 1. Raise it with every change of what `apply` does; give validators the old version too until all have the new. */
+  /**
+   * An integer of at least 1. Increase it whenever the behaviour of `apply` changes. Keep the old version defined on
+   * the validators until all of them have the new one.
+   */
   readonly version: number;
-  /** Checks commands where they are submitted and again at every validator (any synchronous Standard Schema). */
+  /** Validates commands on submission, and again at every validator. Any synchronous Standard Schema works. */
   readonly command?: StandardSchemaV1<CommandInput, Command>;
-  /** Checks queries likewise. */
+  /** Validates queries in the same way. */
   readonly queryInput?: StandardSchemaV1<QueryInput, Query>;
   readonly initial: () => State;
-  /** Deterministic. What it throws refuses the command (`HANDLER_FAILED`). */
+  /** Applies a command. Must be deterministic. If it throws, the command is refused with `HANDLER_FAILED`. */
   readonly apply: (state: State, command: Command, context: StateMachineContext) => Step<State, Result>;
-  /** Deterministic, and changes nothing. */
+  /** Answers a query. Must be deterministic, and must not change the state. */
   readonly query?: (state: State, query: Query) => Answer;
-  /** Equal states give equal values. Must not throw: the validators would stop. */
+  /** Serializes the state. Equal states must give equal values. Must not throw, or the validators stop. */
   readonly snapshot?: (state: State) => Value;
-  /** Beside `snapshot`: true for a command that adds nothing to the state, so that it is taken when the state may not grow any more. Deterministic. Default: none does. */
+  /**
+   * Returns true for a command that adds nothing to the state, so that it is accepted even when the state is full.
+   * Requires `snapshot`, and must be deterministic. Default: false for every command.
+   */
   readonly frees?: (command: Command) => boolean;
   readonly restore?: (snapshot: Value) => State;
-  /** Makes the state of this version of a snapshot of an older one; what it throws keeps the old version. Default: the snapshot is taken as it is. */
+  /**
+   * Builds this version's state from the snapshot of an older version. If it throws, the old version stays active.
+   * Default: the snapshot is restored unchanged.
+   */
   readonly migrate?: (snapshot: Value, fromVersion: number) => State;
 }
 
@@ -76,9 +90,12 @@ export interface StateMachine<CommandInput, Result, QueryInput, Answer> {
   readonly name: string;
   readonly version: number;
   /**
-   * Runs a command once and resolves with its result. Rejects with `INVALID_ARGUMENT` (the schema says no), `HANDLER_FAILED` (the reducer
-   * threw; nothing changed), `STATE_MACHINE_MISSING` (not active yet: `data.waitingFor` names the validators without it),
-   * `LIMIT_EXCEEDED` (the state would be too large), `PAYLOAD_TOO_LARGE` (32 KiB), and the errors of any command.
+   * Runs a command once and resolves with its result. Rejects with the errors of any command, and with:
+   * - `INVALID_ARGUMENT` if the schema rejects the command.
+   * - `HANDLER_FAILED` if the reducer threw. Nothing was changed.
+   * - `STATE_MACHINE_MISSING` if the machine is not active yet. `data.waitingFor` names the validators that lack it.
+   * - `LIMIT_EXCEEDED` if the state would be too large.
+   * - `PAYLOAD_TOO_LARGE` if the command exceeds 32 KiB.
    *
    * @example
    * const balance = await mesh.coordination.stateMachine(accounts).submit({ deposit: 10, to: 'ada' });
@@ -95,23 +112,23 @@ export interface StateMachines {
   ): StateMachine<CommandInput, Result, QueryInput, Answer>;
 }
 
-/** What `defineStateMachine` gives. The types are those of `submit` and `query`. */
+/** The result of `defineStateMachine`. The type parameters are those of `submit` and `query`. */
 export interface StateMachineDefinition<CommandInput, Result, QueryInput, Answer> {
   readonly name: string;
   readonly version: number;
-  /** Never there; carries the types. */
+  /** Carries the types only. It is never set at run time. */
   readonly types?: (command: CommandInput, query: QueryInput) => readonly [Result, Answer];
-  /** Throws `INVALID_ARGUMENT` when the schema says no. */
+  /** Throws `INVALID_ARGUMENT` if the schema rejects the command. */
   checkCommand(command: unknown): void;
   checkQuery(query: unknown): void;
-  /** A machine in its initial state. */
+  /** Returns a new machine in its initial state. */
   start(): RunningMachine;
 }
 
 /** Any definition, whatever its types. */
 export type AnyStateMachine = StateMachineDefinition<never, unknown, never, unknown>;
 
-/** What the group has room for: see `Context`. */
+/** The group's remaining space: see `Context`. */
 export type Room = Pick<Context, 'isFull' | 'grew'>;
 
 /** One replica of one machine, as the reducer holds it. The value of an answer is encoded. */
@@ -120,6 +137,6 @@ export interface RunningMachine {
   query(query: Value): Answer;
   snapshot(): Uint8Array;
   restore(snapshot: Uint8Array): void;
-  /** Takes over the snapshot of an older version. Throws, and has changed nothing, when that fails. */
+  /** Loads the snapshot of an older version. If that fails, throws and changes nothing. */
   migrate(snapshot: Uint8Array, fromVersion: number): void;
 }

@@ -50,7 +50,7 @@ export interface WriteAheadLog {
 }
 
 export interface FileLogOptions {
-  /** Bytes of zeros written ahead to make syncs cheap. Compaction starts when three quarters are used. Default 4 MiB. */
+  /** Bytes of zeros written ahead to make syncs cheap. Compaction starts at three quarters full. Default 4 MiB. */
   readonly reserveBytes?: number;
   /** The log fails if more bytes than this are queued. Default 1 GiB, the size of the largest record. */
   readonly maxQueuedBytes?: number;
