@@ -106,7 +106,7 @@ export class CommandClient {
     return () => void this.#latencyListeners.delete(listener);
   }
 
-  /** Returns a call's timeout in milliseconds. For a call without one, throws if certainly no validator would answer. */
+  /** Returns a call's timeout in milliseconds. For a call without one, throws if no validator is reachable. */
   patience(timeoutMs: number | undefined): number {
     if (timeoutMs === undefined) this.#parts.checkReach?.();
     return timeoutMs ?? this.#parts.timeoutMs;

@@ -155,7 +155,7 @@ export class KeptLease {
       if (lost !== undefined) this.#lose(lost);
       else if (lease.beganAt > this.#lease.beganAt) this.#renewed(lease);
     } catch (error) {
-      if (signal.aborted) return; // That has ended the submission.
+      if (signal.aborted) return; // The abort caused this error.
       if (isQuorateError(error, 'STOPPED')) this.#lose('stopped');
       else if (!isRetryable(error)) tools.onError(error, `renewing ${what}`);
     }

@@ -49,6 +49,6 @@ export interface Ordering {
   query(query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   /** Subscribes to the events of one topic, until the returned function is called. */
   subscribe(topic: string, subscriber: Subscriber): () => void;
-  /** Returns a final result, signed by enough validators to convince a third party. Rejects with `NOT_SETTLED` if it is not final yet. */
+  /** Returns a result signed by enough validators for third parties. Rejects with `NOT_SETTLED` until it is final. */
   certify(query: Uint8Array, options?: OrderingOptions): Promise<Certificate>;
 }

@@ -20,7 +20,7 @@ export interface Progress {
 export interface ValidatorHealth {
   readonly id: NodeId;
   readonly primary: boolean;
-  /** Undefined if the validator did not answer in time. `lag` is how many batches it is behind the most advanced one. */
+  /** Undefined if the validator did not answer in time. `lag` is how many batches it trails the most advanced one. */
   readonly health: (Progress & { readonly epoch: number; readonly lag: number }) | undefined;
 }
 

@@ -111,7 +111,7 @@ export function onCheckpoint(turn: Turn, vote: Checkpoint): void {
 function checkStable(turn: Turn, seq: number): void {
   const { state } = turn;
   const snapshot = state.snapshots.get(seq);
-  if (snapshot === undefined) return; // Behind: a status will bring the proof and the way to get the state.
+  if (snapshot === undefined) return; // This replica lags. Peers answer its status with the proof.
   const byDigest = new Map<Digest, Checkpoint[]>();
   for (const vote of state.checkpoints.get(seq)?.values() ?? []) {
     const same = byDigest.get(vote.digest) ?? [];

@@ -132,7 +132,7 @@ function answerRead(turn: Turn, to: NodeId, read: Read): void {
   try {
     result = state.replicated.application.query(read.query, to);
   } catch {
-    return; // A query the application cannot answer gets no quorum; ordered, it fails alike everywhere.
+    return; // The query gets no quorum. Its client then orders it, and it fails at every replica.
   }
   if (result.length > parametersOf(state).maxResultBytes) return;
   answer(turn, to, { type: 'readReply', number: read.number, epoch: state.group.epoch, result });

@@ -61,7 +61,7 @@ export function askForParts(turn: Turn): void {
   const { transfer } = state;
   if (transfer === undefined) return;
   if (transfer.proof.head.seq <= state.log.low) {
-    state.transfer = undefined; // Got there by itself.
+    state.transfer = undefined; // This replica reached the checkpoint without the transfer.
     return;
   }
   if (reachedAlone(turn, transfer.proof, transfer.epochs)) return;

@@ -119,7 +119,9 @@ export interface StrongMap<V = Value> {
    * `skipped`. The watch survives the loss of a quorum. It ends when `signal` aborts or you leave the loop.
    *
    * @example
-   * for await (const { key, value, deleted } of flags.watch({ prefix: 'beta/', signal })) console.log(key, deleted ? 'off' : value);
+   * for await (const { key, value, deleted } of flags.watch({ prefix: 'beta/', signal })) {
+   *   console.log(key, deleted ? 'off' : value);
+   * }
    */
   watch(options?: WatchOptions): AsyncIterable<MapChange<V>>;
 }

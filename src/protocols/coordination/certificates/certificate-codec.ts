@@ -33,7 +33,7 @@ export function encodeCertificate(certificate: Certificate): Uint8Array {
     .finish();
 }
 
-/** Decodes a certificate without checking signatures. Throws `CERTIFICATE_INVALID` (reason `malformed`) if it cannot. */
+/** Decodes a certificate without checking signatures. Throws `CERTIFICATE_INVALID` (`malformed`) if it cannot. */
 export function decodeCertificate(bytes: Uint8Array): Certificate {
   if (bytes.length > maxCertificateBytes) throw malformed('it is too large');
   const r = new Reader(bytes);

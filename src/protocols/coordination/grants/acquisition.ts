@@ -169,7 +169,7 @@ export class Acquisition {
     return state;
   }
 
-  /** Retries until answered or out of time. Rejects with the ordering's error, which is more useful than `TIMED_OUT`. */
+  /** Retries until answered or out of time. Rejects with the ordering's error, which explains more than `TIMED_OUT`. */
   async #insist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T> {
     const { signal } = this.#wanted;
     const withinMs = this.#leftMs();

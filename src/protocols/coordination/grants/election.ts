@@ -52,7 +52,7 @@ function stateIn(payload: unknown): LeaderState | undefined {
   return value === undefined ? undefined : { token, leader: { node, value } };
 }
 
-/** Returns true if `state` is newer. Terms are ordered by token, a vacancy follows its term, and vacancies are equal. */
+/** Returns true if `state` is newer. Terms go by token, a vacancy follows its term, and two vacancies are equal. */
 export function isAfter(state: LeaderState, last: LeaderState): boolean {
   if (state.leader === undefined && last.leader === undefined) return false;
   if (state.token !== last.token) return state.token > last.token;

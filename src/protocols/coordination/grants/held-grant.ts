@@ -110,7 +110,7 @@ export class HeldGrant implements Permit, Leadership {
       // A refusal means that the grant has already ended.
       await client.repeat({ kind: 'grant.release', id, token }, { withinMs: leaseMs * 1.1, isPatient: true });
     } catch (error) {
-      if (isQuorateError(error, 'STOPPED')) return; // The release can't be sent any more; the lease ends by itself.
+      if (isQuorateError(error, 'STOPPED')) return; // The release cannot be sent, so the lease will expire.
       if (!isRetryable(error)) tools.onError(error, `releasing '${this.name}'`);
       await pause(clock, Math.max(0, runsOutAt - clock.now()));
     }

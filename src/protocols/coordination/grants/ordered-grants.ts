@@ -79,7 +79,7 @@ export class OrderedGrants implements Grants {
     return found.slice(0, limit);
   }
 
-  /** Rejects all waits with `STOPPED`, and releases grants and queue places, so that others need not wait for expiry. */
+  /** Rejects all waits with `STOPPED`, and releases grants and queue places, so others need not wait for expiry. */
   async stop(): Promise<void> {
     this.#stopping.abort(stopped());
     const releases = [...this.#held].map((grant) => grant.release());

@@ -154,7 +154,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
       return refused('ALREADY_EXISTS', { name, sort: isSort, permits: has, askedSort: sort, asked: permits });
     }
     const { leaseMs } = command;
-    const value = command.value?.slice(); // Not the whole command for the sake of a few bytes of it.
+    const value = command.value?.slice(); // Copy it: a view would retain the whole command.
     const area = sort === 'claim' && value !== undefined ? areaOf(value, id, maxPatterns) : undefined;
     const claim: Claim = {
       key,
@@ -229,7 +229,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     return done();
   }
 
-  /** Returns a held claim. An older token is accepted too, because a join raises it before the holder learns of that. */
+  /** Returns a held claim. An older token is accepted too: a join raises it before the holder learns of that. */
   #held(key: string, token: number): Claim | undefined {
     const claim = this.#claims.get(key);
     return claim !== undefined && token <= claim.token ? claim : undefined;
@@ -278,7 +278,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
 
   #end(claim: Claim, how: Ending, context: Context): void {
     const resource = this.#resources.get(claim.name);
-    if (resource === undefined) return; // A claim is always on something; the type does not know.
+    if (resource === undefined) return; // Unreachable: every claim has a resource.
     this.#remove(resource, claim, how, context);
     if (how === 'expired') emit(claim.name, { type: 'expired', node: claim.node, id: claim.id }, context);
     this.#promote(resource, claim, context);
@@ -306,7 +306,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
         continue;
       }
       if (this.#obstacleOf(claim, resource) !== undefined) {
-        if (claim.area === undefined) return; // None passes the first in line.
+        if (claim.area === undefined) return; // No waiter overtakes the first.
         continue;
       }
       resource.waiters.delete(claim.key);

@@ -92,7 +92,7 @@ function isProven(certificate: Certificate, { name, founders, parameters }: Grou
     verifyCertificate(certificate, { mesh: name, validators: founders.validators, f: founders.f, parameters });
     return true;
   } catch {
-    return false; // A liar's way from the founders; another validator shows a true one.
+    return false; // The succession is forged. An honest validator sends a valid one.
   }
 }
 

@@ -254,14 +254,14 @@ export class GroupFinder {
     return this.#remembering;
   }
 
-  /** Asks a peer even if the group is known, as its validators may have changed. A few suffice while no caller waits. */
+  /** Asks a peer even if the group is known, as its validators may have changed. A few suffice if no caller waits. */
   #ask(peer: NodeId): void {
     if (this.#asked.has(peer) || (this.#asked.size >= fewPeers && !this.#askEverybody)) return;
     this.#asked.add(peer);
     this.#parts.tools.traffic.tell(peer, { type: 'which' });
   }
 
-  /** Returns false for another group's definition. Its succession would fail to verify here, even from an honest peer. */
+  /** Returns false for another group's definition. Its succession would not verify, even from an honest peer. */
   #isOurs(definition: Uint8Array | undefined): boolean {
     if (this.#definition === undefined || definition === undefined) return true;
     return Buffer.compare(encodeDefinition(this.#definition), definition) === 0;

@@ -35,7 +35,7 @@ export interface GroupOrderingParts
   readonly network: Network;
   readonly protocolSuffix?: string;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
-  /** Returns true if this node was a validator of the group. Its log then shows whether it still is, even with no peers. */
+  /** Returns true if this node was a validator of the group. Its log then shows whether it still is. */
   readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
   readonly verifier?: SignatureVerifier;
   /** As in `ClientDriver`. */

@@ -33,7 +33,7 @@ export interface Context {
   readonly isFull: boolean;
   /** Reports growth of the state in bytes. Needed only if it can exceed a few times the length of the command. */
   grew(bytes: number): void;
-  /** Reports how many items the command compared or changed, besides `nextToken`, `schedule` and `emit`. Deterministic. */
+  /** Reports how many items were compared or changed, besides `nextToken`, `schedule` and `emit`. Deterministic. */
   worked(things: number): void;
   /** Returns a fencing token: a number higher than any returned before, to any reducer. */
   nextToken(): number;

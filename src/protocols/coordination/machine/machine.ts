@@ -23,7 +23,7 @@ import { node, whole } from './shapes.ts';
 /** Something that happened, for subscribers of its topic. */
 export interface MachineEvent {
   readonly topic: string;
-  /** Rises by one with every event of the machine; the same at every replica. */
+  /** Increases by one with every event of the machine; the same at every replica. */
   readonly revision: number;
   readonly payload: Uint8Array;
 }
@@ -60,7 +60,7 @@ export class CoordinationMachine implements Application {
   apply(command: Uint8Array, { time, client, validators }: CommandContext): Uint8Array {
     this.#validators = validators;
     this.#advance(time);
-    this.#worked = 0; // What was due is not the fault of this client.
+    this.#worked = 0; // Do not charge this client for expired deadlines.
     return encodeAnswer(this.#run(command, client));
   }
 

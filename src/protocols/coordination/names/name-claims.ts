@@ -22,7 +22,7 @@ import { type CoordinationTools, newId } from '../tools.ts';
 
 /** The lease of a node's names, in milliseconds. A guess: longer than a restart takes. */
 const leaseMs = 30_000;
-/** A malicious primary can advance agreed time by `maxClockSkewMs`, so this node gives up its names that much earlier. */
+/** A malicious primary can advance agreed time by `maxClockSkewMs`, so this node's lease ends that much earlier. */
 const usableMs = leaseMs - 5_000;
 
 interface Session {
@@ -87,7 +87,7 @@ export class NameClaims {
 
   /**
    * Claims the name if it is free. Rejects with `ALREADY_REGISTERED` (`data.node` is the owner), `LIMIT_EXCEEDED`,
-   * `INVALID_ARGUMENT`, or the errors of any command. After `UNKNOWN_OUTCOME`, a granted name is released automatically.
+   * `INVALID_ARGUMENT`, or the errors of any command. After `UNKNOWN_OUTCOME`, a granted name is freed automatically.
    */
   async claim(id: AgentId, options: OrderingOptions = {}): Promise<HeldName> {
     checkNames({ id });
@@ -126,7 +126,7 @@ export class NameClaims {
     return understood(ownerSchema, accepted(await this.#tools.client.query({ kind: 'names.owner', id }, options)));
   }
 
-  /** Returns proof of which node got the name with this token, and when. Rejects with `NOT_SETTLED` unless it is held. */
+  /** Certifies which node got the name with this token, and when. Rejects with `NOT_SETTLED` unless it is held. */
   certify(id: AgentId, token: number, options?: OrderingOptions): Promise<Certificate> {
     return this.#tools.client.certify({ kind: 'names.grant', id, token }, options);
   }

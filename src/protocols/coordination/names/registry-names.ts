@@ -64,7 +64,7 @@ export class RegistryNames implements ExclusiveNames {
       const grant = { id: v.literal(id), token: v.literal(token) };
       if (!query.ok || !v.is(v.object({ ...grant, kind: v.literal('names.grant') }), query.value)) return false;
       if (!statement.ok || !v.is(v.object({ ...grant, node: v.literal(node) }), statement.value)) return false;
-      if (certificate.epoch > known.epoch) return undefined; // Validators that this node has not heard of yet.
+      if (certificate.epoch > known.epoch) return undefined; // This node does not know that epoch yet.
       const epoch = known.groupAt(certificate.epoch);
       if (epoch === undefined) return undefined;
       verifyCertificate(certificate, { id: known.id, epoch });

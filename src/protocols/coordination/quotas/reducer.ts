@@ -21,7 +21,7 @@ import { byKey } from '../machine/sorted.ts';
 export const maxClients = 64;
 /** The highest rate in tokens per second, and the largest capacity. */
 const maxQuotaRate = 1e9;
-/** A limit with a full bucket is removed after being unused this long. This and the next times are agreed milliseconds. */
+/** A limit with a full bucket is removed after being unused this long. All times here are in agreed time. */
 const forgottenAfterMs = 60_000;
 /** The longest time that an empty bucket may take to fill, so that no limit is kept forever. */
 export const maxFillMs = 86_400_000;

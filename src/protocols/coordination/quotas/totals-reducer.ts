@@ -143,7 +143,7 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
 const bytesOf = (key: string): number => 192 + 2 * Buffer.byteLength(key);
 const shareBytes = 128;
 
-/** Applies a node's report, and grants what the remaining budget allows. A duplicate or older report changes nothing. */
+/** Applies a report, and grants what the remaining budget allows. A duplicate or older report changes nothing. */
 function reported(total: Total, command: TotalsCommand, node: NodeId, time: number): Share {
   const { epoch, number, spent, reserved, wants } = command;
   const before = total.shares.get(node);

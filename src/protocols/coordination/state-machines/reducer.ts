@@ -61,7 +61,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
   readonly #definitions = new Map<string, AnyStateMachine>();
   readonly #declared = new Map<NodeId, readonly (readonly [string, number])[]>();
   readonly #active = new Map<string, Active>();
-  /** Versions whose migration failed. They are retried only when declared again, so that all replicas retry together. */
+  /** Versions whose migration failed. They are retried only when declared again, so all replicas retry together. */
   readonly #failed = new Set<string>();
   /** The validators for which `#activate` last ran. Not state: running it again changes nothing. */
   #settledFor: readonly NodeId[] | undefined;
@@ -135,7 +135,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     return done();
   }
 
-  /** Activates the machines that all validators have, in the highest version that works. Reruns if validators change. */
+  /** Activates the machines that all validators have, in the highest version that works. Reruns for new validators. */
   #activate(context: Context): void {
     const { validators } = context;
     if (this.#settledFor === validators) return;
@@ -187,7 +187,7 @@ function migrated(running: RunningMachine, before: Active): boolean {
     running.migrate(before.running.snapshot(), before.version);
     return true;
   } catch {
-    return false; // A caller that submits to the new version is told that it is not active.
+    return false; // Commands for the new version are refused as not active.
   }
 }
 

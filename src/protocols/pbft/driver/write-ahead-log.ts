@@ -280,7 +280,7 @@ class FileLog implements WriteAheadLog {
 
   #startCompaction(): void {
     const finished = this.#parts
-      .begin([...this.#live]) // What settles from now on goes to `missing`, and must not be copied twice.
+      .begin([...this.#live]) // A copy: later records go to `missing`, and must not be written twice.
       .then((writer) => this.#catchUp(writer))
       .catch((error: unknown) => {
         // Running out of file descriptors is not a disk failure. Keep the current log; the next checkpoint retries.
