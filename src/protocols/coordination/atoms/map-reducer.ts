@@ -63,6 +63,7 @@ const costOfMap = (of: string): number => 64 + 3 * of.length;
 
 export class MapReducer implements Reducer<MapCommand, MapQuery> {
   readonly name = 'map';
+  readonly maxStateBytes = 44 << 20;
   readonly commands = mapCommand;
   readonly queries = mapQuery;
   readonly countsBytes = true;

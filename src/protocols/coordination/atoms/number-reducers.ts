@@ -70,6 +70,7 @@ class NumberTable {
 
 export class SequenceReducer extends NumberTable implements Reducer<SequenceCommand, SequenceQuery> {
   readonly name = 'sequence';
+  readonly maxStateBytes = 4 << 20;
   readonly commands = next;
   readonly queries = last;
 
@@ -82,6 +83,7 @@ export class SequenceReducer extends NumberTable implements Reducer<SequenceComm
 
 export class CounterReducer extends NumberTable implements Reducer<CounterCommand, CounterQuery> {
   readonly name = 'counter';
+  readonly maxStateBytes = 4 << 20;
   readonly commands = add;
   readonly queries = value;
 

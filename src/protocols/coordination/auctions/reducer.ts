@@ -54,6 +54,7 @@ const forgetKey = 'forget';
 
 export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
   readonly name = 'auction';
+  readonly maxStateBytes = 6 << 20;
   readonly commands = commandSchema;
   readonly queries = querySchema;
   /** In opening order. */

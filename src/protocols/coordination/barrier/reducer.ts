@@ -35,6 +35,7 @@ type CommandOf<Kind extends BarrierCommand['kind']> = Extract<BarrierCommand, { 
 
 export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
   readonly name = 'barrier';
+  readonly maxStateBytes = 8 << 20;
   readonly commands = commandSchema;
   readonly queries = querySchema;
   readonly #verify: VerifySignature;

@@ -62,6 +62,7 @@ const unconfirmedLeaseMs = 5_000;
 
 export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
   readonly name = 'grant';
+  readonly maxStateBytes = 16 << 20;
   readonly commands = grantCommands;
   readonly queries = grantQueries;
 

@@ -86,6 +86,7 @@ interface Worker {
 
 export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
   readonly name = 'journal';
+  readonly maxStateBytes = 16 << 20;
   readonly commands = journalCommands;
   readonly queries = journalQueries;
   readonly countsBytes = true;

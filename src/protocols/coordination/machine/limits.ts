@@ -16,25 +16,5 @@ export const maxThings = 100_000;
 /** The most buffered events. Older ones are dropped, and their subscribers read the state again. */
 export const maxUndeliveredEvents = 10_000;
 
-/**
- * What each reducer may take of a snapshot, bytes: one that is full leaves the others working. Together with what is kept of clients they are less than
- * a group can move (`limits.test.ts`), so no group stops because its state grew.
- */
-export const shares = {
-  map: 44 << 20,
-  machines: 32 << 20,
-  proposals: 20 << 20,
-  tasks: 20 << 20,
-  grant: 16 << 20,
-  journal: 16 << 20,
-  names: 8 << 20,
-  barrier: 8 << 20,
-  auction: 6 << 20,
-  sequence: 4 << 20,
-  counter: 4 << 20,
-  quotas: 4 << 20,
-  totals: 4 << 20,
-} as const;
-
 /** The protocol's defaults, with a higher result limit: the results of bundled reads may exceed the bundle's size. */
 export const coordinationParameters: GroupParameters = { ...defaultParameters, maxResultBytes: 1 << 20 };

@@ -16,7 +16,7 @@ import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, type Context, done, refused } from './context.ts';
 import { Deadlines } from './deadlines.ts';
 import { Fullness, growthOf } from './fullness.ts';
-import { maxAnswerBytes, maxCommandBytes, maxUndeliveredEvents, shares } from './limits.ts';
+import { maxAnswerBytes, maxCommandBytes, maxUndeliveredEvents } from './limits.ts';
 import type { AnyReducer } from './reducer.ts';
 import { node, whole } from './shapes.ts';
 
@@ -62,6 +62,11 @@ export class CoordinationMachine implements Application {
     this.#advance(time);
     this.#worked = 0; // Do not charge this client for expired deadlines.
     return encodeAnswer(this.#run(command, client));
+  }
+
+  /** The sum of the reducers' shares of a snapshot. */
+  get maxStateBytes(): number {
+    return this.#reducers.values().reduce((sum, { maxStateBytes }) => sum + maxStateBytes, 0);
   }
 
   get work(): number {
@@ -190,8 +195,8 @@ export class CoordinationMachine implements Application {
     if (!countsBytes) this.#fullness.grew(name, bytes);
   }
 
-  #maxBytesOf({ name, spareBytes = 0 }: AnyReducer): number {
-    return this.#maxBytes ?? shares[name] - spareBytes;
+  #maxBytesOf({ maxStateBytes, spareBytes = 0 }: AnyReducer): number {
+    return this.#maxBytes ?? maxStateBytes - spareBytes;
   }
 
   #context(reducer: AnyReducer, isFull: boolean): Context {

@@ -3,7 +3,6 @@ import type * as v from 'valibot';
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
 import type { Answer, CommandContext, Context } from './context.ts';
-import type { shares } from './limits.ts';
 
 /**
  * Must be deterministic: equal commands in equal order give equal answers, events and snapshots at every replica.
@@ -12,13 +11,18 @@ import type { shares } from './limits.ts';
  */
 export interface Reducer<Command extends { kind: string } = never, Query extends { kind: string } = never> {
   /** Routes commands and queries, whose kinds are `<name>.<verb>`. */
-  readonly name: keyof typeof shares;
+  readonly name: string;
+  /**
+   * The reducer's share of a snapshot, so that a full reducer leaves the others working. All shares and the client
+   * table must fit in the group's `maxStateBytes`, or the group could stop. `limits.test.ts` checks the sum.
+   */
+  readonly maxStateBytes: number;
   /** A command or query of another shape is answered with `INVALID_ARGUMENT` and changes nothing. */
   readonly commands: v.GenericSchema<unknown, Command>;
   readonly queries: v.GenericSchema<unknown, Query>;
   /** True if the reducer enforces `maxBytes` by its own count. Otherwise the machine measures it and sets `isFull`. */
   readonly countsBytes?: true;
-  /** What it leaves free of its share. Default 0. */
+  /** The part of its share that the reducer keeps in reserve, beyond `maxBytes`. Default 0. */
   readonly spareBytes?: number;
   apply(command: Command, context: CommandContext): Answer;
   query(query: Query): Answer;

@@ -79,6 +79,7 @@ interface Grant {
 
 export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly name = 'names';
+  readonly maxStateBytes = 8 << 20;
   readonly commands = nameCommand;
   readonly queries = nameQuery;
   readonly #sessions = new Map<number, Session>();

@@ -62,6 +62,7 @@ const deadlineKey = (id: string): string => `deadline/${id}`;
 
 export class ProposalsReducer implements Reducer<Command, Query> {
   readonly name = 'proposals';
+  readonly maxStateBytes = 20 << 20;
   readonly commands = commands;
   readonly queries = queries;
   readonly countsBytes = true;

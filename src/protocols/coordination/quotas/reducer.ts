@@ -76,6 +76,7 @@ const snapshotSchema = v.array(bucketSchema);
 
 export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
   readonly name = 'quotas';
+  readonly maxStateBytes = 4 << 20;
   readonly commands = take;
   readonly queries = terms;
   readonly countsBytes = true;

@@ -78,6 +78,7 @@ const snapshotSchema = v.optional(
 
 export class TotalsReducer implements Reducer<TotalsCommand> {
   readonly name = 'totals';
+  readonly maxStateBytes = 4 << 20;
   readonly commands = report;
   readonly queries = v.never();
   readonly countsBytes = true;

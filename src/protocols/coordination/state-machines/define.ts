@@ -11,7 +11,6 @@ import { pathOf } from '../../../schema-issues.ts';
 import type { Value } from '../../../value.ts';
 import { namesIn } from '../arguments.ts';
 import { type Answer, done, refused, tooMany } from '../machine/context.ts';
-import { shares } from '../machine/limits.ts';
 import { seal } from './seal.ts';
 import type {
   AnyStateMachine,
@@ -22,6 +21,8 @@ import type {
   StateMachineOptions,
 } from './state-machines.ts';
 
+/** The share of a snapshot for all state machines together, in bytes. */
+export const machinesShare = 32 << 20;
 /** The approximate maximum size of a plain-data state, in bytes. */
 export const maxPlainBytes = 16 * 1024 * 1024;
 /** The maximum encoded size of the result of `submit` or `query`. */
@@ -169,7 +170,7 @@ function read(snapshot: Uint8Array): Value {
 }
 
 const plenty: Room = { isFull: false, grew: () => undefined };
-const full = tooMany('bytes of state machines', shares.machines);
+const full = tooMany('bytes of state machines', machinesShare);
 
 function guarded(run: () => Answer): Answer {
   try {

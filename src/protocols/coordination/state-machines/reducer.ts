@@ -18,7 +18,7 @@ import { maxValueBytes } from '../machine/limits.ts';
 import type { Reducer } from '../machine/reducer.ts';
 import { bytes, knownNode, whole } from '../machine/shapes.ts';
 import { byKey } from '../machine/sorted.ts';
-import { maxPlainBytes } from './define.ts';
+import { machinesShare, maxPlainBytes } from './define.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
 /** The most machines per group, and the most definitions per validator. */
@@ -53,9 +53,10 @@ interface Active {
 
 export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuery> {
   readonly name = 'machines';
+  readonly maxStateBytes = machinesShare;
   readonly commands = machineCommand;
   readonly queries = machineQuery;
-  /** One plain state more always has room. */
+  /** Leaves room for one more plain state of the maximum size. */
   readonly spareBytes = maxPlainBytes;
   /** By name and version. */
   readonly #definitions = new Map<string, AnyStateMachine>();

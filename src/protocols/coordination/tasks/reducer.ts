@@ -55,6 +55,7 @@ const maxPageQueues = 64;
 
 export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   readonly name = 'tasks';
+  readonly maxStateBytes = 20 << 20;
   readonly commands = taskCommands;
   readonly queries = taskQueries;
   readonly countsBytes = true;

@@ -4,9 +4,9 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/codec.ts';
 import { decodePayload, encodePayload } from '../../../../src/payload.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/atoms/map-reducer.ts';
-import { shares } from '../../../../src/protocols/coordination/machine/limits.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
+import { createMachine } from '../../../../src/protocols/coordination/primitives.ts';
 import { defaultParameters } from '../../../../src/protocols/pbft/group.ts';
 import type { Value } from '../../../../src/value.ts';
 import { Replica } from './everything.ts';
@@ -23,7 +23,7 @@ const long = (n: number): string => `${n} ${'x'.repeat(200)}`;
 
 it('has room for the shares of all parts and for what is kept of clients', () => {
   const { maxStateBytes, maxSessions, sessionWindow, maxSessionBytes } = defaultParameters;
-  const parts = Object.values(shares).reduce((sum, share) => sum + share, 0);
+  const parts = createMachine(() => true, []).maxStateBytes;
   const replies = maxStateBytes / 4 + maxSessionBytes;
   const sessions = maxSessions * (128 + 2 * sessionWindow * 12);
   expect(parts + replies + sessions).toBeLessThan(maxStateBytes - (1 << 20));
