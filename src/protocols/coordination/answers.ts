@@ -47,7 +47,7 @@ export function decodeStored<V>(bytes: Uint8Array): V {
 }
 
 export const notSettled = (): QuorateError =>
-  new QuorateError('NOT_SETTLED', 'There is nothing to certify yet: the result is open, or unknown.');
+  new QuorateError('NOT_SETTLED', 'There is nothing to certify: the result is unknown or not final yet.');
 
 export const otherVersion = (): QuorateError =>
-  new QuorateError('WRONG_VERSION', 'The validators answered something this version does not understand.');
+  new QuorateError('WRONG_VERSION', 'This version cannot read the answer of the validators. Run the same version on all nodes.');

@@ -70,7 +70,7 @@ export function underLease<T>(
   const working = work();
   const afterMs = clock.now() - begunAt;
   if (afterMs >= leaseMs / 2) {
-    const text = `${what} let nothing else run in its process for ${duration(afterMs)}. Other nodes may consider it dead, and repeat its work. Use a worker thread, or functions that do not block ('exec', not 'execSync').`;
+    const text = `${what} blocked the event loop of its process for ${duration(afterMs)}. Other nodes may consider it dead, and repeat its work. Use a worker thread, or functions that do not block ('exec', not 'execSync').`;
     onBlocked(new QuorateError('TIMED_OUT', text, { afterMs }));
   }
   return working;

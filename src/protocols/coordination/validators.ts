@@ -94,7 +94,7 @@ export class LocalValidators implements Validators {
 async function refuseChange(): Promise<ValidatorChange> {
   throw new QuorateError(
     'NOT_PERMITTED',
-    "A mesh of one process decides by itself; other validators need mode: 'cluster'.",
+    "A single-process mesh has no validators to change. Use mode: 'cluster'.",
     { reason: 'local' },
   );
 }

@@ -294,7 +294,7 @@ export function onCommitted(turn: Turn, from: NodeId, { epoch, seq, digest }: Co
 function decide(slot: Slot, digest: Digest): void {
   if (slot.committed !== undefined && slot.committed !== digest) {
     throw new Error(
-      `Two batches were committed as ${slot.seq}: ${slot.committed} and ${digest}. More validators lie than the group was made for.`,
+      `Two batches were committed as ${slot.seq}: ${slot.committed} and ${digest}. More validators are faulty than the group tolerates.`,
     );
   }
   slot.committed = digest;

@@ -48,7 +48,7 @@ export function restore(setup: ReplicaSetup, records: readonly LogRecord[]): Rep
 function unreadable(record: LogRecord): QuorateError {
   return new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `The log of this validator holds a ${record.kind} record (sequence ${record.seq}, view ${record.view}) that cannot be read. Starting without it could break a promise; restore the file or replace the validator.`,
+    `The log of this validator holds a ${record.kind} record (sequence ${record.seq}, view ${record.view}) that cannot be read. Without it, this validator could contradict its earlier votes. Restore the file or replace the validator.`,
     { kind: record.kind, seq: record.seq, view: record.view },
   );
 }

@@ -81,7 +81,7 @@ export function atomsOver({ client }: CoordinationTools): Atoms {
 function number(answer: Answer, whose: string): number {
   const tooFar = ({ limit }: ErrorData) =>
     limit === undefined
-      ? `${whose} cannot go there: the result would leave the safe integers (±(2^53 − 1)). Nothing was changed.`
+      ? `${whose} was not changed: the result would exceed the safe integers (±(2^53 − 1)).`
       : undefined;
   return understood(integer, accepted(answer, { LIMIT_EXCEEDED: tooFar }));
 }

@@ -49,7 +49,7 @@ export function decodeCertificate(bytes: Uint8Array): Certificate {
     })),
     succession: r.list(maxEpochs, (inner) => own(inner.bytes(maxProofBytes))),
   };
-  if (!r.complete) throw malformed('its bytes do not fit together');
+  if (!r.complete) throw malformed('its encoding is malformed');
   return certificate;
 }
 

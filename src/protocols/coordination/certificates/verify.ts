@@ -176,12 +176,12 @@ function requireSignatures(certificate: Certificate, group: Group): void {
   const foreign = [...signers].find((id) => !isValidator(group, id));
   if (foreign !== undefined) throw invalid('foreign-signature', `${foreign} is not a validator of epoch ${epoch}`);
   if (signatures.length < needed) {
-    throw invalid('too-few-signatures', `${signatures.length} of ${needed} needed signatures are there`);
+    throw invalid('too-few-signatures', `it has ${signatures.length} of the ${needed} required signatures`);
   }
   const bytes = statementBytes(certificate.group, epoch, query, statement);
   const forged = signatures.find(({ validator, signature }) => !isSigned({ signer: validator, bytes, signature }));
   if (forged !== undefined) {
-    throw invalid('forged-signature', `the signature of ${forged.validator} is not its own on this statement`);
+    throw invalid('forged-signature', `the signature of ${forged.validator} is not valid for this statement`);
   }
 }
 

@@ -114,7 +114,7 @@ export class Acquisition {
     } catch (error) {
       if (!isQuorateError(error, 'NO_QUORUM')) throw error;
       const name = this.#title;
-      const why = `'${name}' was granted, and could not be confirmed in time: ${error.message} It is given back, or ends with its lease.`;
+      const why = `'${name}' was granted, and could not be confirmed in time: ${error.message} It will be released, or expire with its lease.`;
       throw new QuorateError('UNKNOWN_OUTCOME', why, { ...error.data, name, reason: 'unconfirmed' }, { cause: error });
     }
   }
@@ -228,7 +228,7 @@ class Place {
     try {
       await client.repeat({ kind: 'grant.withdraw', id: this.id }, { withinMs: waiterMs, isPatient: true });
     } catch (error) {
-      if (!isExpected(error)) onError(error, 'withdrawing from a line');
+      if (!isExpected(error)) onError(error, 'withdrawing a request for a grant');
     }
   }
 }

@@ -14,7 +14,7 @@ type NameOf = (node: string) => string;
 
 export function timedOut(name: string, afterMs: number, holder: KnownHolder | undefined, nameOf: NameOf): QuorateError {
   const claim = holder?.value && termsIn(holder.value);
-  const taken = `${holder?.token === 0 ? 'wanted earlier' : 'held'} by ${holder === undefined ? 'another node' : told(holder, claim, nameOf)}`;
+  const taken = `${holder?.token === 0 ? 'requested earlier' : 'held'} by ${holder === undefined ? 'another node' : told(holder, claim, nameOf)}`;
   const message =
     afterMs === 0
       ? `'${name}' is ${taken}, and this call does not wait. Leave out wait: false to wait for it.`
@@ -34,7 +34,7 @@ function told({ node, token }: KnownHolder, claim: ClaimTerms | undefined, nameO
 
 const sentences: Sentences = {
   IDENTITY_IN_USE: ({ name }) =>
-    `'${name}' was not asked for: another process has started with the identity of this node since. Stop one of them, or give each a data directory of its own.`,
+    `'${name}' was refused: a newer process has started with the identity of this node. Stop one of them, or give each a data directory of its own.`,
   ALREADY_EXISTS: ({ name, sort, permits, askedSort, asked }) =>
     `'${name}' is a ${sort} with ${permits} permits, and was asked for as a ${askedSort} with ${asked}. Use another name, or use the same options everywhere.`,
 };

@@ -95,7 +95,7 @@ export class OrderedGrants implements Grants {
 
   async #campaign(name: string, options: CampaignOptions = {}): Promise<Leadership> {
     checkCall('campaign', campaignArguments, options, { name });
-    const encoded = encodedWithin(maxLeaderValueBytes, 'What a leader says of itself', options.value);
+    const encoded = encodedWithin(maxLeaderValueBytes, 'The value of a leader', options.value);
     const decoded = decodeValue(encoded);
     // Use the value that other nodes will read, not the caller's object, which may change.
     const value = decoded.ok ? decoded.value : undefined;

@@ -32,7 +32,7 @@ export class TokenGuard {
     if (whole(token) < this.#highest) {
       throw new QuorateError(
         'STALE_TOKEN',
-        `Fencing token ${token} is from before ${this.#highest}, which was seen already: the grant it belongs to is over. Stop, and acquire it again.`,
+        `Fencing token ${token} is older than ${this.#highest}, which was already seen, so its grant has ended. Stop, and acquire it again.`,
         { token, highest: this.#highest },
       );
     }

@@ -195,7 +195,7 @@ export class GroupFinder {
     if (definition !== undefined && groups === 1) this.#learn(definition);
     else {
       this.#parts.onConflict(
-        `Peers name ${groups} different groups of validators for this mesh, one each: a peer lies, or two meshes of one name met. Set coordination.group to the id that is right.`,
+        `Peers name ${groups} different groups of validators for this mesh, one each: a peer is malicious, or two meshes have the same name. Set coordination.group to the correct id.`,
       );
     }
   }
@@ -250,7 +250,7 @@ export class GroupFinder {
   #remember(definition: GroupDefinition): Promise<void> {
     this.#remembering = this.#remembering
       .then(() => this.#parts.memory.save(encodeDefinition(definition)))
-      .catch((error) => this.#parts.tools.onError(error, 'noting the group of validators'));
+      .catch((error) => this.#parts.tools.onError(error, 'saving the group of validators'));
     return this.#remembering;
   }
 

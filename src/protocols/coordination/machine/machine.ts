@@ -54,7 +54,7 @@ export class CoordinationMachine implements Application {
     this.#maxBytes = maxBytes;
     const inOrder = reducers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     this.#reducers = new Map(inOrder.map((reducer) => [reducer.name, reducer]));
-    if (this.#reducers.size !== reducers.length) throw new Error('Two reducers have one name.');
+    if (this.#reducers.size !== reducers.length) throw new Error('Two reducers have the same name.');
   }
 
   apply(command: Uint8Array, { time, client, validators }: CommandContext): Uint8Array {

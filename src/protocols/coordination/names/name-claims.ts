@@ -245,7 +245,7 @@ export class NameClaims {
       await this.#tools.client.submit({ kind: 'names.close', session }, { timeoutMs: closeMs });
     } catch (error) {
       // The lease frees the names that could not be released.
-      if (!isExpected(error)) this.#tools.onError(error, 'giving back names');
+      if (!isExpected(error)) this.#tools.onError(error, 'releasing names');
     }
   }
 }
@@ -267,6 +267,6 @@ const taken = (data: ErrorData): QuorateError =>
 const unknownOutcome = (id: AgentId): QuorateError =>
   new QuorateError(
     'UNKNOWN_OUTCOME',
-    `Whether '${id}' was granted is not known; if so, it is given back by itself. Ask owner().`,
+    `It is unknown whether '${id}' was granted. If it was, it is released automatically. Try again.`,
     { id },
   );

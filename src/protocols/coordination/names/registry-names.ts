@@ -40,7 +40,7 @@ export class RegistryNames implements ExclusiveNames {
     } catch (error) {
       await this.release(id);
       if (!isQuorateError(error, 'NO_QUORUM')) throw error;
-      const why = `'${id}' was granted, and too few validators signed the proof in time: ${error.message} It is given back, or ends with the lease.`;
+      const why = `'${id}' was granted, and too few validators signed the proof in time: ${error.message} It will be released, or expire with the lease.`;
       throw new QuorateError('UNKNOWN_OUTCOME', why, { ...error.data, id, reason: 'unproved' }, { cause: error });
     }
   }

@@ -254,7 +254,7 @@ const definitionNames = { ...namesIn(optionsSchema), command: true, queryInput: 
 function checkOptions(options: object): void {
   refuseUnknown('defineStateMachine', options, definitionNames);
   const { snapshot, restore, frees } = checked(optionsSchema, options, notValid, 'INVALID_OPTIONS');
-  if ((snapshot === undefined) !== (restore === undefined)) throw wrong('snapshot and restore belong together');
+  if ((snapshot === undefined) !== (restore === undefined)) throw wrong('give both snapshot and restore, or neither');
   if (frees !== undefined && snapshot === undefined) {
     throw wrong('frees needs snapshot; Quorate measures the growth of a plain state itself');
   }

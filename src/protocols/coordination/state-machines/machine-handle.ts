@@ -95,6 +95,6 @@ function opened<T>(answer: Answer, nameOf: NameOf): T {
 function missing({ name, version, active, waitingFor }: ErrorData, nameOf: NameOf): string {
   const now = active === undefined ? 'is not active yet' : `is active in version ${active} only`;
   const who =
-    Array.isArray(waitingFor) && waitingFor.length > 0 ? ` Without it: ${waitingFor.map(nameOf).join(', ')}.` : '';
+    Array.isArray(waitingFor) && waitingFor.length > 0 ? ` Missing on: ${waitingFor.map(nameOf).join(', ')}.` : '';
   return `State machine '${name}' version ${version} ${now}: all validators must define it, in coordination.machines or by 'quorate up --load FILE'.${who}`;
 }

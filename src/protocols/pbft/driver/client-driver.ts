@@ -167,7 +167,7 @@ export class ClientDriver {
   stop(): void {
     this.#stopped = true;
     this.#alarm.cancel();
-    const error = new QuorateError('STOPPED', 'This mesh has stopped; what was under way may have been ordered.');
+    const error = new QuorateError('STOPPED', 'This mesh has stopped; commands that were in flight may still have run.');
     for (const waiting of [...this.#waiting.values()]) waiting.fail(error);
     this.#waiting.clear();
   }
@@ -293,11 +293,11 @@ function withoutResult(outcome: CommandOutcome, asked: Asked): QuorateError {
     case 'forgotten':
       return new QuorateError(
         'UNKNOWN_OUTCOME',
-        'The validators have forgotten the session of this node, as they do when many others have used theirs since. The command may have run before that. Read the state before you repeat it.',
+        'The validators dropped the session of this node to make room for other nodes. The command may have run before that. Read the state before you repeat it.',
         { reason: 'session-forgotten', validators: group.validators, f: group.f },
       );
     case 'overloaded':
-      return new QuorateError('REJECTED', 'Too many commands of this node wait for the validators; slow down.', {
+      return new QuorateError('REJECTED', 'Too many commands of this node are waiting for the validators. Retry later.', {
         reason: 'overloaded',
       });
     default:
@@ -322,8 +322,8 @@ export const whoWasSilent = (ids: readonly NodeId[], nameOf: NameOf, failure?: s
   failure !== undefined
     ? failure
     : ids.length === 0
-      ? 'All of them are there: raise timeoutMs.'
-      : `Nothing was heard from ${ids.map(nameOf).join(', ')}: check that they are running. 'quorate doctor' says more.`;
+      ? 'All validators are responding: raise timeoutMs.'
+      : `Nothing was heard from ${ids.map(nameOf).join(', ')}: check that they are running. Run 'quorate doctor' for details.`;
 
 function missing({ group, afterMs }: Asked, silent: readonly NodeId[]): Record<string, unknown> {
   const answering = group.validators.filter((id) => !silent.includes(id));

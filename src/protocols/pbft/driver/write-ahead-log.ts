@@ -127,7 +127,7 @@ function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogR
   const { offset, why } = found;
   throw new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `The log of this validator, ${file}, cannot be used: at byte ${offset} ${why}. Starting without what it held could break a promise made to the other validators. Replace this validator by one with a new identity; or restore the file exactly as it was when this validator last ran, because an older copy has forgotten promises too.`,
+    `The log of this validator, ${file}, cannot be used: at byte ${offset} ${why}. Without the log, this validator could contradict its earlier votes. Replace this validator by one with a new identity; or restore the file exactly as it was when this validator last ran, because an older copy lacks votes too.`,
     { file, offset, reason: why },
   );
 }
@@ -155,7 +155,7 @@ function failure(file: string, error: unknown): QuorateError {
   const code = codeOf(error);
   const said = messageOf(error);
   const why = (code === undefined ? undefined : reasons[code]) ?? said;
-  const message = `The log of this validator, ${file}, cannot be written: ${why}${passing.has(code ?? '') ? '' : ', then start again'}. What was acknowledged is in the file; this validator promises nothing more until then.`;
+  const message = `The log of this validator, ${file}, cannot be written: ${why}${passing.has(code ?? '') ? '' : ', then start again'}. All acknowledged records are in the file. This validator does not vote until then.`;
   return new QuorateError('DATA_DIR_UNUSABLE', message, { file, code }, { cause: error });
 }
 

@@ -64,7 +64,7 @@ describe('a group of validators', () => {
     disk.isFull = true;
     const why = { message: expect.stringContaining('the disk is full. Free some space.') };
     await expect(world.settled(add(node, 10, { timeoutMs: 2_000 }))).rejects.toMatchObject(why);
-    expect(node.ordering.failure?.message).toMatch(/the disk is full. Free some space. What was acknowledged/);
+    expect(node.ordering.failure?.message).toMatch(/the disk is full. Free some space. All acknowledged records/);
     await world.run(12_000);
     expect(node.ordering.failure).toBeDefined();
     disk.isFull = false;
