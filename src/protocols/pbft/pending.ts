@@ -165,6 +165,8 @@ function settleClient(
     if (same || standing.kind === 'answered' || (standing.kind === 'unknown-session' && key !== 'stray')) {
       remove(pending, queue, key);
     } else if (key === 'stray' && standing.kind === 'fresh') {
+      // A request of the previous session may still have this number.
+      remove(pending, queue, request.number);
       queue.requests.delete(key);
       queue.requests.set(request.number, entry);
     }

@@ -12,7 +12,7 @@ import {
   takeRequests,
   waitingSince,
 } from '../../../src/protocols/pbft/pending.ts';
-import { createSessionTable, type SessionTable, standingOf } from '../../../src/protocols/pbft/sessions.ts';
+import { createSessionTable, executeOnce, type SessionTable, standingOf } from '../../../src/protocols/pbft/sessions.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 
 const limits = { ...defaultParameters, maxBatchRequests: 6, sessionWindow: 4 };
@@ -141,5 +141,21 @@ describe('pending requests', () => {
     // The primary need not have heard of what was passed on to the one before.
     startOver(pending, 80);
     expect(longestWait(pending, [told], 90)).toBeUndefined();
+  });
+});
+
+describe('the room for pending requests', () => {
+  it('is all free again when a request for a new session replaces one of the old session', () => {
+    const sessions = tableWithSessions(1);
+    const pending = createPending();
+    for (const one of [request(1, 2, 1), request(1, 1, 1)]) admit(pending, one, standingOf(sessions, one, limits), room, 0);
+    const open = request(1, 0, 6);
+    sessions.counter = 1;
+    executeOnce(sessions, open, limits, () => ({ kind: 'refused' }));
+    settle(pending, [open], sessions, limits, 0);
+    const taken = takeRequests(pending, limits);
+    expect(taken).toMatchObject([{ session: 2, number: 1 }]);
+    settle(pending, taken, sessions, limits, 0);
+    expect(pending).toEqual(createPending());
   });
 });
