@@ -31,7 +31,7 @@ import {
 } from './client-state.ts';
 import type { Now } from './effects.ts';
 import { requestBody, requestBytes } from './encoding.ts';
-import { type GroupParameters, weakQuorumOf } from './group.ts';
+import { type GroupParameters, isValidator, weakQuorumOf } from './group.ts';
 import { bodyBytes, type CatchUp, digestOf, type Operation, type Reply, type Request } from './messages.ts';
 import { decodeOutcome, type Outcome } from './outcome.ts';
 import type { Accepted } from './validate.ts';
@@ -337,5 +337,10 @@ function learnGroup(turn: ClientTurn, { epochs, checkpoint }: CatchUp): void {
     state.group = head.group;
     state.views.clear();
     for (const entry of state.outstanding.values()) entry.replies.clear();
+    state.opening?.replies.clear();
+    // Reads are not resent, so keep the answers of the validators that remain.
+    for (const { replies } of state.reads.values()) {
+      for (const from of replies.keys()) if (!isValidator(head.group, from)) replies.delete(from);
+    }
   }
 }

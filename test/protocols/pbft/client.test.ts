@@ -297,3 +297,17 @@ describe('a client', () => {
     expect(desk.submit(2, 'b')).toEqual(['request → r1']);
   });
 });
+
+it('a read does not count the answer of a validator that has been replaced since', () => {
+  const desk = new Desk();
+  const answer: Message = { type: 'readReply', number: 1, epoch: 0, result: Uint8Array.of(66) };
+  desk.feed({ type: 'read', id: 1, query: new Uint8Array(0) });
+  desk.hear(0, answer);
+  const group = { epoch: 1, since: 256, f: 1, validators: [1, 2, 3, 4].map((n) => nodeNumber(n)) };
+  const message = { type: 'catchUp', epochs: [], checkpoint: { head: { group } } };
+  desk.feed({ type: 'message', accepted: { from: nodeNumber(1), message } as never });
+  desk.hear(4, answer);
+  expect(desk.settled.get(1)).toBeUndefined();
+  desk.hear(1, answer);
+  expect(desk.settled.get(1)).toMatchObject({ kind: 'result' });
+});
