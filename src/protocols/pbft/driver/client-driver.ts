@@ -42,6 +42,9 @@ export interface ClientRequestOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** An input that a caller waits for. */
+type Call = Extract<ClientInput, { type: 'submit' | 'read' | 'reconfigure' }>;
+
 interface Waiting {
   readonly since: number;
   settle(outcome: CommandOutcome): void;
@@ -56,7 +59,7 @@ export class ClientDriver {
   readonly #alarm: Alarm;
   #stopped = false;
   #flushing = false;
-  readonly #gathered: ClientInput[] = [];
+  readonly #gathered: Call[] = [];
   readonly #defer: (run: () => void) => void;
 
   constructor(parts: ClientDriverParts) {
@@ -123,7 +126,7 @@ export class ClientDriver {
         if (outcome.kind !== 'refused') throw withoutResult(outcome, asked);
         throw new QuorateError(
           'NOT_PERMITTED',
-          'The vote for other validators was not counted: this node is not a validator, the new list of validators is not valid, or another change is under way. Look at `validators.status()`.',
+          'The vote for other validators was not counted: this node is not a validator, the new list of validators is not valid, or another change is under way. Check `coordination.validators.list()`.',
           { reason: 'refused', validators, f },
         );
       },
@@ -173,7 +176,7 @@ export class ClientDriver {
   }
 
   #ask<T>(
-    input: (id: number) => ClientInput,
+    input: (id: number) => Call,
     { signal, timeoutMs }: ClientRequestOptions,
     read: (outcome: CommandOutcome, asked: Asked) => T,
   ): Promise<T> {
@@ -209,13 +212,14 @@ export class ClientDriver {
   }
 
   /** Bundles the commands of one event-loop turn under one signature. Callers woken by one reply submit together. */
-  #gather(input: ClientInput): void {
+  #gather(input: Call): void {
     this.#gathered.push(input);
     if (this.#flushing) return;
     this.#flushing = true;
     this.#defer(() => {
       this.#flushing = false;
-      const inputs = this.#gathered.splice(0);
+      // Skip the commands that were aborted meanwhile.
+      const inputs = this.#gathered.splice(0).filter(({ id }) => this.#waiting.has(id));
       try {
         this.#feed({ type: 'together', inputs });
       } catch (error) {
@@ -225,9 +229,8 @@ export class ClientDriver {
   }
 
   /** Rejects the callers with an exception that would otherwise be uncaught and end the process. */
-  #failAll(inputs: readonly ClientInput[], error: Error): void {
+  #failAll(inputs: readonly Call[], error: Error): void {
     for (const input of inputs) {
-      if (!('id' in input)) continue;
       const waiting = this.#waiting.get(input.id);
       this.#waiting.delete(input.id);
       waiting?.fail(error);

@@ -6,13 +6,12 @@ import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
 import { createReplica } from '../../../../src/protocols/pbft/state.ts';
 import { HandClock } from '../../../composition/hand-clock.ts';
 
-it('a fault reaches the caller, and does not end the process', async () => {
+function setUp(isBroken: () => boolean) {
   const { id, sign } = createIdentity();
-  let isBroken = true;
   const parts = {
     self: id,
     sign: (bytes: Uint8Array): Uint8Array => {
-      if (isBroken) throw new Error('A fault.');
+      if (isBroken()) throw new Error('A fault.');
       return sign(bytes);
     },
   };
@@ -32,10 +31,27 @@ it('a fault reaches the caller, and does not end the process', async () => {
     onRefused: () => undefined,
     onGroup: () => undefined,
   });
+  return { client, sent };
+}
+
+it('a fault reaches the caller, and does not end the process', async () => {
+  let isBroken = true;
+  const { client, sent } = setUp(() => isBroken);
   await expect(client.submit(new Uint8Array(1), { timeoutMs: 1_000 })).rejects.toThrow('A fault.');
   expect(client.pending).toBe(0);
   isBroken = false;
   client.submit(new Uint8Array(1), { timeoutMs: 1_000 }).catch(() => undefined);
   await expect.poll(() => sent.length).toBe(1);
+  client.stop();
+});
+
+it('a command that is aborted in the turn in which it was submitted is not sent', async () => {
+  const { client, sent } = setUp(() => false);
+  const abort = new AbortController();
+  const submitted = client.submit(new Uint8Array(1), { timeoutMs: 1_000, signal: abort.signal });
+  abort.abort(new Error('Aborted.'));
+  await expect(submitted).rejects.toThrow('Aborted.');
+  await new Promise(setImmediate);
+  expect(sent).toEqual([]);
   client.stop();
 });
