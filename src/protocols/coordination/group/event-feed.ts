@@ -12,7 +12,7 @@ import { Alarm } from '../../../alarm.ts';
 import type { Clock, Timer } from '../../../clock.ts';
 import { Emitter } from '../../../emitter.ts';
 import type { NodeId } from '../../../node-id.ts';
-import { type Group, quorumOf, weakQuorumOf } from '../../pbft/group.ts';
+import { type Group, isValidator, quorumOf, weakQuorumOf } from '../../pbft/group.ts';
 import type { Subscriber, Topics } from '../ordering.ts';
 import type { GroupFrame } from './frames.ts';
 
@@ -99,6 +99,8 @@ export class EventFeed {
     this.#group = group;
     for (const [name, topic] of this.#topics) {
       topic.told.clear();
+      for (const validator of topic.subscribed) if (!isValidator(group, validator)) topic.subscribed.delete(validator);
+      topic.established &&= this.#enough(topic);
       for (const validator of this.#missing(topic)) this.#ask(validator, name);
     }
     this.#tellGap();
@@ -181,7 +183,7 @@ export class EventFeed {
 
   /** Returns true if a quorum has confirmed the subscription: f of them may fail, and f + 1 remain. */
   #enough({ subscribed }: Topic): boolean {
-    return subscribed.size >= Math.min(quorumOf(this.#group), this.#group.validators.length);
+    return subscribed.size >= quorumOf(this.#group);
   }
 
   #onEvent(from: NodeId, name: string, revision: number, payload: Uint8Array): void {

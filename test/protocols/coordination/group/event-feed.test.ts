@@ -157,3 +157,16 @@ test('a validator that tells of gaps without end makes everybody read once a sec
   feed.stop();
   expect(clock.timers).toBe(0);
 });
+
+test('subscribers read again once enough of the new validators send events', () => {
+  const { feed, subscribe, confirm, heard } = setUp();
+  subscribe('a');
+  confirm('a');
+  const successors = [4, 5, 6, 7].map((n) => identityOf(n).id);
+  feed.useGroup({ ...foundingGroup(successors, 1), epoch: 1 });
+  heard.length = 0;
+  for (const validator of successors.slice(0, 2)) feed.onFrame(validator, { type: 'subscribed', topic: 'a' });
+  expect(heard).toEqual([]);
+  feed.onFrame(successors[2]!, { type: 'subscribed', topic: 'a' });
+  expect(heard).toEqual(['gap']);
+});
