@@ -117,6 +117,8 @@ export class Promotion {
   async #look(): Promise<void> {
     const { upTo, leading, isAlive, propose, onError } = this.#parts;
     const candidates = this.#candidates();
+    // Also on a backup: if it becomes the primary again, old sightings must not make a validator look gone.
+    for (const id of this.#seenAt.keys()) if (isAlive(id)) this.#seenAt.set(id, this.#parts.clock.now());
     const group = leading();
     if (group === undefined) return;
     const isComplete = group.validators.every(isAlive);

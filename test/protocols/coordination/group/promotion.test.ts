@@ -107,6 +107,31 @@ describe('promotion', () => {
     promotion.stop();
   });
 
+  test('a node that is primary again does not replace a validator that has only just gone', async () => {
+    const clock = new ManualClock();
+    const proposed: (readonly NodeId[])[] = [];
+    let leading = true;
+    let missing: NodeId | undefined;
+    const promotion = new Promotion({
+      clock,
+      upTo: 3,
+      candidates: () => [candidate(4, 1)],
+      isAlive: (id) => id !== missing,
+      leading: () => (leading ? group : undefined),
+      propose: async (validators) => void proposed.push(validators),
+      onError: (error) => expect.unreachable(String(error)),
+    });
+    await clock.advance(10_000);
+    leading = false;
+    await clock.advance(200_000);
+    [leading, missing] = [true, ids[1]];
+    await clock.advance(120_000);
+    expect(proposed).toEqual([]);
+    await clock.advance(80_000);
+    expect(proposed[0]).toEqual([ids[0], ids[4], ids[2]]);
+    promotion.stop();
+  });
+
   test('only the primary proposes; what fails is told and tried again', async () => {
     const clock = new ManualClock();
     const proposed: (readonly NodeId[])[] = [];
