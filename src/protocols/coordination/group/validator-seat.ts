@@ -131,7 +131,10 @@ export class ValidatorSeat {
 
   async #claim(definition: GroupDefinition): Promise<void> {
     const { rivals, tools, validatorSince } = this.#parts;
-    const since = await validatorSince(definition);
+    const since = await validatorSince(definition).catch((error: unknown) => {
+      tools.onError(error, 'reading when this node became a validator');
+      return Math.floor(tools.clock.wallNow());
+    });
     const group = this.#validator?.group;
     if (this.#isStopped || group === undefined) return;
     const { validators, f } = group;

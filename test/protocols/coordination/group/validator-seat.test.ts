@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { createIdentity } from '../../../../src/identity.ts';
+import { defineGroup } from '../../../../src/protocols/coordination/group/definition.ts';
+import type { GroupTools } from '../../../../src/protocols/coordination/group/traffic.ts';
+import { ValidatorSeat } from '../../../../src/protocols/coordination/group/validator-seat.ts';
+import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
+import { createMemoryLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { ManualClock } from '../local-tools.ts';
+
+test('a validator that cannot read when it began reports that, and still announces itself', async () => {
+  const identity = createIdentity();
+  const errors: unknown[] = [];
+  const claimed = Promise.withResolvers<unknown>();
+  const failure = new Error('Too many open files.');
+  const tools = { identity, sign: identity.sign, clock: new ManualClock(), traffic: {}, onError: errors.push.bind(errors) };
+  const seat = new ValidatorSeat({
+    tools: tools as unknown as GroupTools,
+    makeMachine: () => new CoordinationMachine([]),
+    openLog: async () => createMemoryLog(),
+    validatorSince: () => Promise.reject(failure),
+    trustChanges: false,
+    rivals: { claim: claimed.resolve, withdraw: () => undefined },
+    submit: async () => undefined,
+    reconfigure: async () => undefined,
+    onWay: () => undefined,
+    onEvent: () => undefined,
+  });
+  await seat.take(defineGroup('test', [identity.id], 0));
+  expect(await claimed.promise).toMatchObject({ validators: [identity.id] });
+  expect(errors).toContain(failure);
+  await seat.stop();
+}, 5_000);
