@@ -95,7 +95,7 @@ export class ValidatorSeat {
     const log = await openLog(definition);
     this.#log = log;
     if (this.#isStopped) return;
-    this.#validator = new Validator({
+    const validator = new Validator({
       ...{ tools, definition, machine, log, submit },
       onEvent: (event) => {
         if (event.kind === 'epoch') this.#onValidators(definition);
@@ -104,7 +104,13 @@ export class ValidatorSeat {
       },
       onFailed: (error) => this.#fail(error, definition),
     });
-    this.#validator.start();
+    this.#validator = validator;
+    validator.start();
+    if (this.#validator !== validator) {
+      // It failed while replaying its log, and has scheduled a tick since.
+      validator.stop();
+      return;
+    }
     this.#failure = undefined;
     this.#onValidators(definition);
     onEvent({ kind: 'validating' });
