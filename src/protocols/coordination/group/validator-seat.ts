@@ -11,6 +11,7 @@ import { codeOf } from '../../../p2p/whole-file.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { isValidator } from '../../pbft/group.ts';
+import { decodeOutcome } from '../../pbft/outcome.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { Rivals } from './rivals.ts';
@@ -152,12 +153,14 @@ export class ValidatorSeat {
     const { tools, trustChanges, reconfigure } = this.#parts;
     const self = tools.identity.id;
     if (!trustChanges) return;
-    for (const { request } of results) {
+    for (const { request, result } of results) {
       const { operation, client } = request;
       if (operation.kind !== 'reconfigure' || client === self) continue;
       const group = this.#validator?.group;
       const isOpen = group !== undefined && this.#validator?.nextGroup === undefined;
       if (!isOpen || !isValidator(group, client) || !isValidator(group, self)) continue;
+      // The others second this node's votes in turn. Seconding a refused or an equal vote would never end.
+      if (decodeOutcome(result)?.kind !== 'voted' || this.#validator?.votesLike(client)) continue;
       reconfigure(operation.validators, operation.f).catch((error: unknown) => {
         tools.onError(error, 'seconding a change of validators');
       });

@@ -103,6 +103,12 @@ export class Validator {
     return this.replica.state.replicated.membership.next;
   }
 
+  /** Returns true if this validator and `other` currently vote for the same next validators, or neither votes. */
+  votesLike(other: NodeId): boolean {
+    const { self, replicated } = this.replica.state;
+    return replicated.membership.votes.get(self) === replicated.membership.votes.get(other);
+  }
+
   /** Returns the encoded succession to the current validators, or undefined in epoch 0. */
   catchUp(): Uint8Array | undefined {
     const { epochProofs, stable } = this.replica.state;

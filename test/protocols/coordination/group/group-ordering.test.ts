@@ -6,6 +6,7 @@ import { CounterReducer } from '../../../../src/protocols/coordination/atoms/num
 import { GrantReducer } from '../../../../src/protocols/coordination/grants/reducer.ts';
 import { defineGroup, encodeDefinition } from '../../../../src/protocols/coordination/group/definition.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
+import { FatalApplicationError } from '../../../../src/protocols/pbft/application.ts';
 import { SmallDisk } from '../../small-disk.ts';
 import { clientOf, type GroupNode, GroupWorld } from './group-world.ts';
 
@@ -157,6 +158,40 @@ describe('a group of validators', () => {
     await world.settled(add(later, 4));
     expect(await world.settled(value(later))).toEqual({ ok: true, value: 7 });
     await world.until(() => later.ordering.group?.epoch === 1, 60_000);
+  });
+
+  test.each([
+    { what: 'is refused', f: 5, trusting: 4 },
+    { what: 'finds no quorum', f: 0, trusting: 2 },
+  ])('a vote that $what is not seconded back and forth', async ({ f, trusting }) => {
+    const group = new GroupWorld({ seed: 10, reducers });
+    for (let n = 1; n <= 4; n++) {
+      const identity = createIdentity(new Uint8Array(32).fill(n));
+      await group.start(identity, { founder: true, options: { trustChanges: n <= trusting } });
+    }
+    const voter = group.nodes[0] as GroupNode;
+    await group.world.settled(voter.ordering.reconfigure(group.founders.slice(1), f).catch(() => undefined));
+    for (let n = 0; n < 5; n++) await group.world.settled(add(voter, 1));
+    const votes = voter.events
+      .flatMap((one) => (one.kind === 'replica' && one.event.kind === 'executed' ? one.event.results : []))
+      .filter(({ request }) => request.operation.kind === 'reconfigure');
+    expect(votes).toHaveLength(f === 0 ? trusting : 1);
+  });
+
+  test('a validator that fails while it replays its log does not count as running', async () => {
+    let isBroken = false;
+    class Fragile extends CounterReducer {
+      override apply(...given: Parameters<CounterReducer['apply']>) {
+        if (isBroken) throw new FatalApplicationError('The code is missing.');
+        return super.apply(...given);
+      }
+    }
+    const group = new GroupWorld({ seed: 11, validators: 1, f: 0, reducers: () => [new Fragile()] });
+    const [node] = (await group.found()) as [GroupNode];
+    await group.world.settled(add(node, 1));
+    isBroken = true;
+    await expect(group.restart(node)).rejects.toThrow('The code is missing.');
+    expect(group.nodes[1]?.events.map(({ kind }) => kind)).toEqual(['learned', 'failed']);
   });
 
   test('a vote for other validators ends at its own deadline, and says what became of it', async () => {
