@@ -174,6 +174,18 @@ function settleClient(
   if (queue.requests.size === 0) pending.clients.delete(queue.client);
 }
 
+/** How long a stray request is kept. Its client resends it for as long as it still wants it. */
+const strayMs = 10_000;
+
+/** Drops old stray requests. Backups do not forward them, so one that the primary never got would stay forever. */
+export function expireStrays(pending: Pending, now: number): void {
+  for (const queue of pending.clients.values()) {
+    const stray = queue.requests.get('stray');
+    if (stray !== undefined && !stray.proposed && now - stray.since >= strayMs) remove(pending, queue, 'stray');
+    if (queue.requests.size === 0) pending.clients.delete(queue.client);
+  }
+}
+
 /** Resets the queue for a new view: every request may be proposed again, and all timeouts restart. */
 export function startOver(pending: Pending, now: number): void {
   for (const queue of pending.clients.values()) {

@@ -7,7 +7,7 @@ import { fetchMissing } from './execution.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
 import { type Message, type Status, slotBits, statusSlots } from './messages.ts';
-import { passOn } from './pending.ts';
+import { expireStrays, passOn } from './pending.ts';
 import {
   answerTimeOf,
   broadcast,
@@ -45,6 +45,7 @@ export function behind(state: ReplicaState): number {
 export function tick(turn: Turn): void {
   const { state, now } = turn;
   const { statusIntervalMs, idleStatusMs } = state.options;
+  expireStrays(state.pending, now.monotonicMs);
   state.statusAt = now.monotonicMs + (isBusy(state) ? statusIntervalMs : idleStatusMs);
   reconsider(turn);
   tellStatus(turn);

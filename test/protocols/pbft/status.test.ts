@@ -127,3 +127,11 @@ describe('validators that were cut off together', () => {
     expect(new Set(table.lengths())).toEqual(new Set([4]));
   });
 });
+
+test('a backup drops a request for an unknown session that the primary never got', () => {
+  const table = new Table({ n: 4, f: 1 }).open();
+  table.hand(1, clientNode, table.request(1, 'a', { session: 99 }));
+  expect(table.states[1]?.pending.count).toBe(1);
+  for (let second = 0; second < 12; second++) table.pause(1_000);
+  expect(table.states[1]?.pending).toEqual({ clients: new Map(), count: 0, bytes: 0 });
+});
