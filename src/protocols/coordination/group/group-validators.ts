@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../arguments.ts';
 import { QuorateError } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
-import { maxFaulty, quorum } from '../../pbft/quorum.ts';
+import { maxFaulty, quorum, requireResilience } from '../../pbft/quorum.ts';
 import { orderingArguments, orderingOptions } from '../arguments.ts';
 import type { OrderingOptions } from '../ordering.ts';
 import type {
@@ -93,6 +93,7 @@ export class GroupValidators implements Validators {
       );
     }
     const f = options.f ?? (before.f === 0 ? 0 : maxFaulty(validators.length));
+    requireResilience(validators.length, f);
     const effective = await this.#ordering.reconfigure(validators, f, options);
     const decided = effective > 0;
     return { state: decided ? 'decided' : 'voted', validators, f, effectiveAfter: decided ? effective : undefined };

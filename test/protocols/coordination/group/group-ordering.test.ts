@@ -5,6 +5,7 @@ import { createIdentity } from '../../../../src/identity.ts';
 import { CounterReducer } from '../../../../src/protocols/coordination/atoms/number-reducers.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/grants/reducer.ts';
 import { defineGroup, encodeDefinition } from '../../../../src/protocols/coordination/group/definition.ts';
+import { GroupValidators } from '../../../../src/protocols/coordination/group/group-validators.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
 import { FatalApplicationError } from '../../../../src/protocols/pbft/application.ts';
 import { SmallDisk } from '../../small-disk.ts';
@@ -176,6 +177,14 @@ describe('a group of validators', () => {
       .flatMap((one) => (one.kind === 'replica' && one.event.kind === 'executed' ? one.event.results : []))
       .filter(({ request }) => request.operation.kind === 'reconfigure');
     expect(votes).toHaveLength(f === 0 ? trusting : 1);
+  });
+
+  test('a change with too high an f is refused before anybody votes', async () => {
+    const group = new GroupWorld({ seed: 12, validators: 1, f: 0, reducers });
+    const [node] = (await group.found()) as [GroupNode];
+    const change = new GroupValidators(node.ordering, String).add(createIdentity().id, { f: 1 });
+    const failure = await group.world.settled(change.catch((error: unknown) => error));
+    expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT', data: { minimum: 4 } });
   });
 
   test('a validator that fails while it replays its log does not count as running', async () => {
