@@ -50,4 +50,7 @@ export const notSettled = (): QuorateError =>
   new QuorateError('NOT_SETTLED', 'There is nothing to certify: the result is unknown or not final yet.');
 
 export const otherVersion = (): QuorateError =>
-  new QuorateError('WRONG_VERSION', 'This version cannot read the answer of the validators. Run the same version on all nodes.');
+  new QuorateError(
+    'WRONG_VERSION',
+    'This version cannot read the answer of the validators. Run the same version on all nodes.',
+  );

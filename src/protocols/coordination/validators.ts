@@ -92,9 +92,7 @@ export class LocalValidators implements Validators {
 }
 
 async function refuseChange(): Promise<ValidatorChange> {
-  throw new QuorateError(
-    'NOT_PERMITTED',
-    "A single-process mesh has no validators to change. Use mode: 'cluster'.",
-    { reason: 'local' },
-  );
+  throw new QuorateError('NOT_PERMITTED', "A single-process mesh has no validators to change. Use mode: 'cluster'.", {
+    reason: 'local',
+  });
 }

@@ -32,7 +32,15 @@ import {
 import type { Now } from './effects.ts';
 import { requestBody, requestBytes } from './encoding.ts';
 import { type GroupParameters, isValidator, weakQuorumOf } from './group.ts';
-import { bodyBytes, type CatchUp, digestOf, type Operation, type Reply, type Request } from './messages.ts';
+import {
+  bodyBytes,
+  type CatchUp,
+  digestOf,
+  emptyStatus,
+  type Operation,
+  type Reply,
+  type Request,
+} from './messages.ts';
 import { decodeOutcome, type Outcome } from './outcome.ts';
 import type { Accepted } from './validate.ts';
 
@@ -323,9 +331,7 @@ function askValidators(turn: ClientTurn): void {
  * proof replies with its status.
  */
 function askForGroup({ state, effects }: ClientTurn, whom: readonly NodeId[]): void {
-  const { epoch } = state.group;
-  const nothing = { active: true, suspects: false, stable: 0, executed: 0, viewChanges: [], slots: [] };
-  effects.push({ type: 'send', to: whom, message: { type: 'status', epoch, view: 0, ...nothing } });
+  effects.push({ type: 'send', to: whom, message: emptyStatus(state.group.epoch) });
 }
 
 /** The proofs were checked when the message was accepted. */

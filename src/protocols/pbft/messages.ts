@@ -237,6 +237,12 @@ export type ReadReply = Plain<'readReply'>;
 
 export type Message = Request | PrePrepare | BatchMessage | { [Type in PlainType]: Plain<Type> }[PlainType];
 
+/** Returns the status of a node that has no replica. Validators of a later epoch answer it with a `catchUp`. */
+export function emptyStatus(epoch: number): Status {
+  const nothing = { view: 0, active: true, suspects: false, stable: 0, executed: 0, viewChanges: [], slots: [] };
+  return { type: 'status', epoch, ...nothing };
+}
+
 export function digestOf(bytes: Uint8Array): Digest {
   return hash('sha256', bytes, 'hex');
 }

@@ -16,7 +16,7 @@ import {
   type PreparedCertificate,
   proposalBytes,
 } from './messages.ts';
-import { executeBatch, restoreSnapshot, snapshotFrom } from './replicated.ts';
+import { executeBatch, restoreSnapshot, snapshotOf } from './replicated.ts';
 import { createReplica, executedBy, isPrimary, parametersOf, type ReplicaSetup, type ReplicaState } from './state.ts';
 import { setView } from './view-change.ts';
 
@@ -58,7 +58,7 @@ function restoreCheckpoint(state: ReplicaState, record: LogRecord): void {
   if (stable === undefined) throw unreadable(record);
   const { proof, epochs } = stable;
   if (!restoreSnapshot(state.replicated, stable.state, parametersOf(state))) throw unreadable(record);
-  const snapshot = snapshotFrom(state.replicated, stable.state, parametersOf(state));
+  const snapshot = snapshotOf(stable.state, state.replicated, parametersOf(state));
   if (snapshot.head.root !== proof.head.root) throw unreadable(record);
   for (const { head } of epochs) state.context.groups.set(head.group.epoch, head.group);
   state.epochProofs = [...epochs];

@@ -113,7 +113,8 @@ export function takeSnapshot(state: Replicated, limits: GroupParameters): Snapsh
   return snapshotOf(w.bytes(state.application.snapshot()).finish(), state, limits);
 }
 
-function snapshotOf(bytes: Uint8Array, state: Replicated, limits: GroupParameters): Snapshot {
+/** Builds a snapshot from `bytes`, the serialized `state`, computing its digests. */
+export function snapshotOf(bytes: Uint8Array, state: Replicated, limits: GroupParameters): Snapshot {
   const chunks: Digest[] = [];
   for (let at = 0; at < bytes.length; at += limits.chunkBytes) {
     chunks.push(digestOf(bytes.subarray(at, at + limits.chunkBytes)));
@@ -137,9 +138,4 @@ export function restoreSnapshot(state: Replicated, bytes: Uint8Array, limits: Gr
   state.application.restore(application);
   Object.assign(state, { executed, time, membership, sessions });
   return true;
-}
-
-/** Builds a snapshot from the serialized `state`, computing its digests. */
-export function snapshotFrom(state: Replicated, bytes: Uint8Array, limits: GroupParameters): Snapshot {
-  return snapshotOf(bytes, state, limits);
 }

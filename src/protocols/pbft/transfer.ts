@@ -149,7 +149,9 @@ function install(turn: Turn, transfer: Transfer): void {
   state.transfer = undefined;
   if (proof.head.seq <= state.log.low) return;
   if (!restoreSnapshot(state.replicated, bytes, parametersOf(state))) {
-    throw new Error(`The certified state of checkpoint ${proof.head.seq} cannot be read: over f validators are faulty.`);
+    throw new Error(
+      `The certified state of checkpoint ${proof.head.seq} cannot be read: over f validators are faulty.`,
+    );
   }
   const snapshot: Snapshot = { head: proof.head, bytes, chunks: chunks ?? [] };
   // This replica's later checkpoints were computed from the state that was just replaced.

@@ -12,7 +12,12 @@ import {
   takeRequests,
   waitingSince,
 } from '../../../src/protocols/pbft/pending.ts';
-import { createSessionTable, executeOnce, type SessionTable, standingOf } from '../../../src/protocols/pbft/sessions.ts';
+import {
+  createSessionTable,
+  executeOnce,
+  type SessionTable,
+  standingOf,
+} from '../../../src/protocols/pbft/sessions.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 
 const limits = { ...defaultParameters, maxBatchRequests: 6, sessionWindow: 4 };
@@ -148,7 +153,8 @@ describe('the room for pending requests', () => {
   it('is all free again when a request for a new session replaces one of the old session', () => {
     const sessions = tableWithSessions(1);
     const pending = createPending();
-    for (const one of [request(1, 2, 1), request(1, 1, 1)]) admit(pending, one, standingOf(sessions, one, limits), room, 0);
+    for (const one of [request(1, 2, 1), request(1, 1, 1)])
+      admit(pending, one, standingOf(sessions, one, limits), room, 0);
     const open = request(1, 0, 6);
     sessions.counter = 1;
     executeOnce(sessions, open, limits, () => ({ kind: 'refused' }));

@@ -45,8 +45,8 @@ export interface FinderParts {
   readonly entries: RivalsParts['entries'];
   readonly network: Pick<Network, 'peers' | 'on'>;
   /** Returns the encoded succession from the founders to the latest validators known here. */
-  readonly way: () => Uint8Array | undefined;
-  readonly onWay: (from: NodeId, way: Uint8Array) => void;
+  readonly succession: () => Uint8Array | undefined;
+  readonly onSuccession: (from: NodeId, succession: Uint8Array) => void;
   /** `from` lists the peers that the group was learnt from, if any. */
   readonly onFound: (definition: GroupDefinition, from: readonly NodeId[]) => void;
   /** Called when a rival group appears or disappears, or when precedence changes. */
@@ -152,9 +152,12 @@ export class GroupFinder {
   }
 
   onWhich(peer: NodeId): void {
-    const way = this.#parts.way();
+    const succession = this.#parts.succession();
     // A longer succession is fetched by the agreement protocol, once the group is known.
-    const catchUp = way !== undefined && way.length <= maxGroupFrameBytes - 2 * maxDefinitionBytes ? way : undefined;
+    const catchUp =
+      succession !== undefined && succession.length <= maxGroupFrameBytes - 2 * maxDefinitionBytes
+        ? succession
+        : undefined;
     const definition = this.#definition && encodeDefinition(this.#definition);
     this.#parts.tools.traffic.tell(peer, {
       type: 'group',
@@ -167,7 +170,7 @@ export class GroupFinder {
     if (definition !== undefined && this.#definition === undefined) {
       if (!this.#hear(from, definition)) this.#parts.tools.traffic.count('coordination: another group');
     }
-    if (catchUp !== undefined && this.#isOurs(definition)) this.#parts.onWay(from, catchUp);
+    if (catchUp !== undefined && this.#isOurs(definition)) this.#parts.onSuccession(from, catchUp);
   }
 
   /**

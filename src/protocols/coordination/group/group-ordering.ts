@@ -11,7 +11,7 @@ import { Deadline, firstOf, untilAborted } from '../../../waiting.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { decodeMessage, encodeMessage } from '../../pbft/encoding.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
-import { messageNumbers } from '../../pbft/messages.ts';
+import { emptyStatus, messageNumbers } from '../../pbft/messages.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../ordering.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
@@ -224,8 +224,8 @@ export class GroupOrdering implements Ordering {
       ...{ tools: this.#tools, meshName, memory, entries, network },
       founders: options.founders,
       pinned: options.pinned,
-      way: () => this.validator?.catchUp() ?? this.#session?.way,
-      onWay: (from, way) => this.#session?.client.receive(from, way),
+      succession: () => this.validator?.catchUp() ?? this.#session?.succession,
+      onSuccession: (from, succession) => this.#session?.client.receive(from, succession),
       onFound: (definition, from) => {
         if (from.length > 0) {
           const message = `Learned the validators of this mesh from ${from.map(nameOf).join(', ')}.`;
@@ -246,7 +246,7 @@ export class GroupOrdering implements Ordering {
       rivals: this.#finder.rivals,
       submit: (command) => this.submit(command),
       reconfigure: (validators, f) => this.reconfigure(validators, f),
-      onWay: (way) => this.#session?.client.receive(this.self, way),
+      onSuccession: (succession) => this.#session?.client.receive(this.self, succession),
     });
   }
 
@@ -320,8 +320,7 @@ export class GroupOrdering implements Ordering {
     const decoded = decodeMessage(bytes, definition.parameters);
     if (typeof decoded === 'string' || decoded.message.type !== 'status') return;
     if (decoded.message.epoch <= group.epoch) return;
-    const nothing = { view: 0, active: true, suspects: false, stable: 0, executed: 0, viewChanges: [], slots: [] };
-    this.#traffic.send(from, encodeMessage({ type: 'status', epoch: group.epoch, ...nothing }));
+    this.#traffic.send(from, encodeMessage(emptyStatus(group.epoch)));
   }
 
   #onFrame(from: NodeId, frame: GroupFrame): void {

@@ -37,7 +37,7 @@ export class GroupSession {
   readonly #health: Questions<Health>;
   /** The proved changes of validators, by the epochs they lead to. */
   readonly #changes = new Map<number, CheckpointProof>();
-  #way: Uint8Array | undefined;
+  #succession: Uint8Array | undefined;
 
   constructor(parts: SessionParts) {
     const { tools, definition, defer } = parts;
@@ -62,8 +62,8 @@ export class GroupSession {
   }
 
   /** The succession from the founders to the current validators, as an encoded `catchUp`; undefined in epoch 0. */
-  get way(): Uint8Array | undefined {
-    return this.#way;
+  get succession(): Uint8Array | undefined {
+    return this.#succession;
   }
 
   /** Reads the state. With `mayOrder`, a query that finds no quorum is ordered. Without it, the answer may be stale. */
@@ -106,7 +106,7 @@ export class GroupSession {
       if (epoch > proof.epoch && !this.#changes.has(epoch)) this.#changes.set(epoch, proof);
     }
     const changes = [...this.#changes.values()].sort((a, b) => a.epoch - b.epoch);
-    this.#way = encodeMessage({ type: 'catchUp', epochs: changes, checkpoint });
+    this.#succession = encodeMessage({ type: 'catchUp', epochs: changes, checkpoint });
     this.events.useGroup(group);
     tell(group);
   }

@@ -37,7 +37,7 @@ export interface SeatParts {
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly reconfigure: (validators: readonly NodeId[], f: number) => Promise<unknown>;
   /** Called with this replica's succession to the current validators. */
-  readonly onWay: (way: Uint8Array) => void;
+  readonly onSuccession: (succession: Uint8Array) => void;
   readonly onEvent: (event: SeatEvent) => void;
 }
 
@@ -131,8 +131,8 @@ export class ValidatorSeat {
   }
 
   #onValidators(definition: GroupDefinition): void {
-    const way = this.#validator?.catchUp();
-    if (way !== undefined) this.#parts.onWay(way);
+    const succession = this.#validator?.catchUp();
+    if (succession !== undefined) this.#parts.onSuccession(succession);
     void this.#claim(definition);
   }
 

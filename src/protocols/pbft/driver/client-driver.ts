@@ -170,7 +170,10 @@ export class ClientDriver {
   stop(): void {
     this.#stopped = true;
     this.#alarm.cancel();
-    const error = new QuorateError('STOPPED', 'This mesh has stopped; commands that were in flight may still have run.');
+    const error = new QuorateError(
+      'STOPPED',
+      'This mesh has stopped; commands that were in flight may still have run.',
+    );
     for (const waiting of [...this.#waiting.values()]) waiting.fail(error);
     this.#waiting.clear();
   }
@@ -300,9 +303,13 @@ function withoutResult(outcome: CommandOutcome, asked: Asked): QuorateError {
         { reason: 'session-forgotten', validators: group.validators, f: group.f },
       );
     case 'overloaded':
-      return new QuorateError('REJECTED', 'Too many commands of this node are waiting for the validators. Retry later.', {
-        reason: 'overloaded',
-      });
+      return new QuorateError(
+        'REJECTED',
+        'Too many commands of this node are waiting for the validators. Retry later.',
+        {
+          reason: 'overloaded',
+        },
+      );
     default:
       return new QuorateError('WRONG_VERSION', `The validators answered a command with '${outcome.kind}'.`);
   }

@@ -12,7 +12,13 @@ test('a validator that cannot read when it began reports that, and still announc
   const errors: unknown[] = [];
   const claimed = Promise.withResolvers<unknown>();
   const failure = new Error('Too many open files.');
-  const tools = { identity, sign: identity.sign, clock: new ManualClock(), traffic: {}, onError: errors.push.bind(errors) };
+  const tools = {
+    identity,
+    sign: identity.sign,
+    clock: new ManualClock(),
+    traffic: {},
+    onError: errors.push.bind(errors),
+  };
   const seat = new ValidatorSeat({
     tools: tools as unknown as GroupTools,
     makeMachine: () => new CoordinationMachine([]),
@@ -22,7 +28,7 @@ test('a validator that cannot read when it began reports that, and still announc
     rivals: { claim: claimed.resolve, withdraw: () => undefined },
     submit: async () => undefined,
     reconfigure: async () => undefined,
-    onWay: () => undefined,
+    onSuccession: () => undefined,
     onEvent: () => undefined,
   });
   await seat.take(defineGroup('test', [identity.id], 0));
