@@ -1,8 +1,8 @@
 /**
- * Builds the package, packs it, and looks at it with other people's eyes: publint (is the manifest
- * right?), arethetypeswrong (do the types resolve for ESM users?), and programs in a new folder where npm has installed
- * the tarball: they import and require every entry point, compile against the types, are bundled into a single file, run on
- * the oldest and the newest supported Node.js, and are told so on an older one.
+ * Builds and packs the package, and checks it as users get it. publint checks the manifest, and arethetypeswrong the
+ * types. Then npm installs the tarball in a new folder. Programs there import and require every entry point, compile
+ * against the types, and are bundled into one file. They run on the oldest and the newest supported Node.js, and get a
+ * clear error on an older one.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -33,7 +33,8 @@ const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 let tarball = '';
 
-step('builds', () => void run('node', [join(root, 'scripts', 'build.ts')]));
+// Under `npm test` the build exists, and other checks are using it.
+if (process.env['QUORATE_TEST_BUILD'] !== '1') step('builds', () => void run('node', ['scripts/build.ts']));
 step('packs', () => {
   const packed = run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder]);
   const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
@@ -81,7 +82,7 @@ const linesOf = (line: (name: string, entry: string) => string): string =>
   entries.map((entry, i) => `${line(`e${i}`, `quorate${entry.slice(1)}`)}\n`).join('');
 const check = `for (const e of [${entries.map((_, i) => `e${i}`)}]) if (Object.keys(e).length === 0) process.exit(1);\n`;
 const imports = linesOf((name, entry) => `import * as ${name} from '${entry}';`) + check;
-/** Who requires it and who imports it have the same classes. */
+/** `require` and `import` must give the same classes. */
 const requires = `${linesOf((name, entry) => `const ${name} = require('${entry}');`)}${check}
 import('quorate').then(({ QuorateError }) => process.exit(QuorateError === e0.QuorateError ? 0 : 2));
 `;
@@ -102,7 +103,7 @@ step('the first program of README.md runs in that folder, and goes on where it e
   }
 });
 
-step('errors are told with the lines of the sources', () => {
+step('stack traces name lines of the sources', () => {
   const program = `require('quorate').createMesh({ zone: 1 }).catch((error) => console.log(error.stack));`;
   const stack = run('node', ['--enable-source-maps', '-e', program], folder);
   const [, file = ''] = /\((.*\/src\/options\.ts):\d+:\d+\)/.exec(stack) ?? [];

@@ -1,8 +1,9 @@
 /**
- * `npm test`: every check of the project, cheapest first. Those that need little time run side by side. All of them run even when one fails, so that
- * one round tells everything; the summary at the end says which, and the exit code is 1 if any failed.
- * `npm test -- types imports` runs only the named ones. `npm run test:fast` checks only what a change touches;
- * `npm run test:fast -- test/cli` runs the tests there as well.
+ * `npm test` runs every check of the project, the quick ones first. All run even if one fails, so that one run reports
+ * every problem. It ends with a summary, and exits with 1 if a check failed.
+ *
+ * `npm test -- types imports` runs only the named checks. `npm run test:fast` checks only what a change touches, and
+ * `npm run test:fast -- test/cli` also runs the tests in that folder.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -14,8 +15,10 @@ interface Check {
   readonly name: string;
   readonly what: string;
   readonly command: readonly [string, ...string[]];
-  /** Prints its output as it comes, not only on failure. */
-  readonly live?: boolean;
+  /** When its output is printed. Default: only if it fails. */
+  readonly output?: 'live' | 'at the end';
+  /** Whether it runs `dist` (see `test/programs.ts`). Then the check `build` runs before it. */
+  readonly usesBuild?: boolean;
 }
 
 const root = join(import.meta.dirname, '..');
@@ -28,6 +31,7 @@ type Rows = readonly (readonly Check[])[];
 
 const all: Rows = [
   [
+    { name: 'build', what: 'the package, in dist', command: ['node', 'scripts/build.ts'] },
     { name: 'types', what: 'tsc, strict', command: ['tsc'] },
     {
       name: 'page-types',
@@ -41,41 +45,37 @@ const all: Rows = [
       command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
     },
     { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
-  ],
-  [
-    {
-      name: 'package',
-      what: 'build, publint, types as others see them',
-      command: ['node', 'scripts/check-package.ts'],
-    },
     { name: 'docs', what: 'the site, and its links', command: ['npm', 'run', 'docs'] },
-    {
-      name: 'examples',
-      what: 'each one run to its end',
-      command: ['node', 'scripts/run-examples.ts'],
-    },
   ],
+  // Most of these wait for other processes much of the time. The tests keep the processor busy meanwhile.
   [
+    {
+      // These tests stop and kill processes, and watch how others notice. A test that fails runs once more, and vitest
+      // reports that: other programs may share the machine.
+      name: 'processes',
+      what: 'vitest, real processes',
+      command: ['vitest', 'run', 'test/process', '--retry=1'],
+      output: 'at the end',
+      usesBuild: true,
+    },
     {
       name: 'tests',
       what: 'vitest, all but real processes',
       command: ['vitest', 'run', '--exclude', 'test/process/**'],
-      live: true,
+      output: 'live',
+      usesBuild: true,
     },
-  ],
-  [
+    { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
     {
-      // Without the simulations beside them: these tests stop and kill processes and watch others notice. One that fails is run once more, and
-      // vitest says so: the rest of the machine is not ours.
-      name: 'processes',
-      what: 'vitest, real processes',
-      command: ['vitest', 'run', 'test/process', '--maxWorkers=2', '--retry=1'],
-      live: true,
+      name: 'package',
+      what: 'the packed package, as users get it',
+      command: ['node', 'scripts/check-package.ts'],
+      usesBuild: true,
     },
   ],
 ];
 
-/** The compiler remembers what it has seen, so that the second time it takes seconds. */
+/** Returns the checks for a change. The compiler runs incrementally, so its second run takes seconds. */
 function fast(alsoTests: readonly string[]): Rows {
   const changed = changedFiles(root);
   const tests = [...new Set([...testsOf(root, changed), ...alsoTests])];
@@ -90,7 +90,7 @@ function fast(alsoTests: readonly string[]): Rows {
     name: 'tests',
     what: `vitest, ${tests.length} files or folders`,
     command: ['vitest', 'run', ...tests],
-    live: true,
+    output: 'live',
   };
   return [[types, ...(changed.length > 0 ? [lint] : []), ...(tests.length > 0 ? [run] : [])]];
 }
@@ -109,10 +109,11 @@ async function run(check: Check): Promise<Outcome> {
     env: {
       ...process.env,
       QUORATE_STATE_DIR: '',
+      QUORATE_TEST_BUILD: check.usesBuild ? '1' : '',
       NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node'),
       PATH: `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`,
     },
-    stdio: ['ignore', check.live ? 'inherit' : 'pipe', check.live ? 'inherit' : 'pipe'],
+    stdio: check.output === 'live' ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe'],
   });
   const output: Buffer[] = [];
   child.stdout?.on('data', (chunk: Buffer) => output.push(chunk));
@@ -129,7 +130,7 @@ async function run(check: Check): Promise<Outcome> {
   clearTimeout(limit);
   const passed = code === 0;
   const seconds = (performance.now() - started) / 1000;
-  if (!passed) process.stdout.write(Buffer.concat(output));
+  if (!passed || check.output === 'at the end') process.stdout.write(Buffer.concat(output));
   if (hasTimedOut) console.log(`Time ran out: '${check.name}' was ended after ${limitMinutes} minutes.`);
   console.log(
     `${passed ? 'ok  ' : 'FAIL'}  ${check.name.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s  ${check.what}`,
@@ -152,6 +153,7 @@ if (unknown.length > 0) {
   console.error(`There is no check called ${unknown.join(', ')}. There are: ${names.join(', ')}.`);
   process.exit(2);
 }
+if (rows.flat().some(({ name, usesBuild }) => usesBuild && asked.includes(name))) asked.push('build');
 console.log(`Node ${process.version}\n`);
 const started = performance.now();
 const outcomes: Outcome[] = [];

@@ -1,12 +1,13 @@
 /**
- * Runs every examples/*.ts to its end as a newcomer would, and fails unless each ends by itself with
- * exit code 0, says something, and leaves standard error empty.
+ * Runs every examples/*.ts as a newcomer would. Each must end by itself with exit code 0, print something, and leave
+ * standard error empty.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
+import { execArgv } from '../test/programs.ts';
 
 /** Only an example that hangs takes so long, also on a slow and busy machine. */
 const limitMs = 600_000;
@@ -20,12 +21,12 @@ interface Ended {
 }
 
 async function runToEnd(file: string): Promise<Ended> {
-  // Each begins anew, and keeps nothing in the directories of the user.
+  // Each example starts with empty state, outside the user's directories.
   const state = mkdtempSync(join(tmpdir(), 'quorate-example-'));
   const child = spawn(process.execPath, [file], {
     cwd: root,
     // In the environment rather than as an argument: an example may start processes of its own.
-    env: { ...process.env, NODE_OPTIONS: '--conditions=quorate-source', NO_COLOR: '1', QUORATE_STATE_DIR: state },
+    env: { ...process.env, NODE_OPTIONS: execArgv.join(' '), NO_COLOR: '1', QUORATE_STATE_DIR: state },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { execArgv } from './programs.ts';
 
 const root = join(import.meta.dirname, '..');
 const pages = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md'));
@@ -64,7 +65,7 @@ interface Program {
 }
 
 function run(name: string, args: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Program {
-  const child = spawn(process.execPath, ['--conditions=quorate-source', name, ...args], {
+  const child = spawn(process.execPath, [...execArgv, name, ...args], {
     cwd: directory,
     env: { ...process.env, NO_COLOR: '1', QUORATE_RUNTIME_DIR: join(directory, 'run'), ...env },
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -20,11 +20,7 @@ export class MemoryFiles implements LogFiles {
     this.#files.set(name, file);
     return {
       write: async (bytes, offset) => {
-        if (file.bytes.length < offset + bytes.length) {
-          const longer = new Uint8Array(offset + bytes.length);
-          longer.set(file.bytes);
-          file.bytes = longer;
-        }
+        if (file.bytes.length < offset + bytes.length) file.bytes = extended(file.bytes, offset + bytes.length);
         file.bytes.set(bytes, offset);
         return bytes.length;
       },
@@ -46,4 +42,12 @@ export class MemoryFiles implements LogFiles {
   async sync(): Promise<void> {
     return undefined;
   }
+}
+
+/** Returns `bytes`, padded with zeros to `length`. It doubles the buffer, so that an append does not copy the file. */
+function extended(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<ArrayBuffer> {
+  if (length <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, length);
+  const longer = new Uint8Array(new ArrayBuffer(2 * length), 0, length);
+  longer.set(bytes);
+  return longer;
 }

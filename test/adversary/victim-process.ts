@@ -1,9 +1,8 @@
 /** An honest node in a process of its own, so that its memory and its life can be told from the attacker's. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { createMesh } from '../../src/mesh.ts';
-import type { MeshOptions } from '../../src/options.ts';
-import type { CallContext } from '../../src/protocols/messaging/messaging.ts';
+import type { CallContext, MeshOptions } from 'quorate';
+import { createMesh } from 'quorate';
 
 const options = JSON.parse(process.argv[2] ?? '{}') as MeshOptions;
 const errors: string[] = [];

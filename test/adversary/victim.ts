@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { NodeId } from '../../src/node-id.ts';
 import type { MeshOptions } from '../../src/options.ts';
+import { execArgv } from '../programs.ts';
 
 interface Report {
   /** What is left after a collection. */
@@ -26,7 +27,7 @@ export class Victim {
   }
 
   static async start(options: MeshOptions): Promise<Victim> {
-    const child = fork(join(import.meta.dirname, 'victim-process.ts'), [JSON.stringify(options)]);
+    const child = fork(join(import.meta.dirname, 'victim-process.ts'), [JSON.stringify(options)], { execArgv });
     const [hello] = (await once(child, 'message')) as [{ id: NodeId; address: string }];
     return new Victim(child, hello);
   }

@@ -352,7 +352,7 @@ describe('quorate auction', () => {
     await run('auction', 'bid', 'e1', '7', '--as', 'bo');
     expect(await run('auction', 'bid', 'e1', '9', '--as', 'ada')).toMatchObject({
       code: exitCodes.failure,
-      err: expect.stringContaining('at least 12'),
+      err: expect.stringContaining('the minimum is now 12'),
     });
     expect((await run('auction', 'show', 'e1')).out).toMatch(/least worth bidding: 12\n {2}bo bid 7/);
     expect(await run('auction', 'result', 'e1', '--timeout', '20')).toMatchObject({ code: exitCodes.notInTime });

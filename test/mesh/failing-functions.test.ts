@@ -57,7 +57,7 @@ it('who wants to know who answered, and who judges the answer', async () => {
   mesh.infrastructure.circuitBreaker({ agent: 'a', classify: fails });
   expect(await mesh.call('a', null, { method: 'ok', onAnswered: fails })).toBe(1);
   await isLogged('onAnswered');
-  expect(logged).toContainEqual(expect.stringContaining('classify must answer'));
+  expect(logged).toContainEqual(expect.stringContaining('classify must return'));
 });
 
 it('a strategy, a rule and a constraint', async () => {

@@ -8,10 +8,10 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import type { Finding } from '../../src/finding.ts';
+import { cli } from '../programs.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
 
 const reason = await whyNoHosts();
-const main = join(import.meta.dirname, '../../src/cli/main.ts');
 /** The clock of a process with this module is ahead by three minutes. */
 const lateClock = 'data:text/javascript,const now=Date.now;Date.now=()=>now()+180000';
 
@@ -25,7 +25,7 @@ it.skipIf(reason !== undefined)(
       const [command, ...rest] = hosts.command(host) as [string, ...string[]];
       // Of another host it sees the sockets only, and cannot use them.
       const env = { ...process.env, QUORATE_RUNTIME_DIR: join(folder, `run-${host}`), QUORATE_STATE_DIR: '' };
-      const child = spawn(command, [...rest, process.execPath, ...node, main, ...args], {
+      const child = spawn(command, [...rest, process.execPath, ...node, cli, ...args], {
         env,
         stdio: ['ignore', 'pipe', 'ignore'],
       });

@@ -1,6 +1,7 @@
 /** A node in a process of its own, on a host of its own: registers, unregisters and posts what it is told, and says what it knows. */
-import { createMesh } from '../../src/mesh.ts';
-import type { MeshOptions } from '../../src/options.ts';
+
+import type { MeshOptions } from 'quorate';
+import { createMesh } from 'quorate';
 
 export interface Question {
   /** Registers and unregisters this many agents, and leaves every fiftieth. */

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { MeshOptions } from '../../src/options.ts';
+import { execArgv } from '../programs.ts';
 import type { Question, Report } from './edge-worker.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
 
@@ -45,7 +46,7 @@ async function onHosts(count: number, run: (edge: Edge) => Promise<void>): Promi
       listen: [`/ip4/${hosts.address(host)}/tcp/4700`],
       ...options,
     };
-    const args = [...rest, process.execPath, '--conditions=quorate-source', worker, JSON.stringify(given)];
+    const args = [...rest, process.execPath, ...execArgv, worker, JSON.stringify(given)];
     const child = spawn(command, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
     children[host] = child;
     const [{ address }] = await once(child, 'message');

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { cli } from '../programs.ts';
 import { QuorateProcess, quorate } from './quorate-process.ts';
 
 let folder: string;
@@ -139,9 +140,8 @@ describe('when the other process is killed', () => {
 });
 
 describe('a user id without a name, as in a container', () => {
-  const program = join(import.meta.dirname, '../../src/cli/main.ts');
   const user = { uid: 54_321, gid: 54_321 };
-  const look = ['-e', `require('node:fs').accessSync(${JSON.stringify(program)})`];
+  const look = ['-e', `require('node:fs').accessSync(${JSON.stringify(cli)})`];
   const canTry = process.getuid?.() === 0 && spawnSync(process.execPath, look, user).status === 0;
 
   it.runIf(canTry)('is told how to use the program, and that no node of it runs', () => {
@@ -151,7 +151,7 @@ describe('a user id without a name, as in a container', () => {
     chmodSync(home, 0o777);
     const { QUORATE_RUNTIME_DIR: _, XDG_RUNTIME_DIR: __, ...env } = process.env;
     const run = (...args: string[]) =>
-      spawnSync(process.execPath, [program, ...args], { ...user, env: { ...env, TMPDIR: home }, encoding: 'utf8' });
+      spawnSync(process.execPath, [cli, ...args], { ...user, env: { ...env, TMPDIR: home }, encoding: 'utf8' });
     expect(run('--help')).toMatchObject({ status: exitCodes.ok, stderr: '' });
     expect(run('members')).toMatchObject({
       status: exitCodes.noNode,

@@ -1,6 +1,6 @@
 /** A program that `node:cluster` runs in several workers, each with a node on the default address. */
 import cluster, { type Worker } from 'node:cluster';
-import { createMesh } from '../../src/mesh.ts';
+import { createMesh } from 'quorate';
 
 interface Started {
   readonly address: string;

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { MeshOptions } from '../../src/index.ts';
 import { pollUntil } from '../mesh/poll.ts';
+import { execArgv } from '../programs.ts';
 import type { DarkSaid } from './dark-worker.ts';
 
 export class DarkMesh {
@@ -40,9 +41,11 @@ export class DarkMesh {
         listen: [former?.replace(/\/p2p\/.*/, '') ?? '/ip4/127.0.0.1/tcp/0'],
         bootstrap: former === undefined && first !== undefined ? [first] : [],
       };
-      const child = fork(join(import.meta.dirname, 'dark-worker.ts'), [
-        JSON.stringify({ options, agents: this.#agents }),
-      ]);
+      const child = fork(
+        join(import.meta.dirname, 'dark-worker.ts'),
+        [JSON.stringify({ options, agents: this.#agents })],
+        { execArgv },
+      );
       this.#processes.push(child);
       child.on('message', (said: DarkSaid) => this.#hear(index, said));
       child.once('exit', (code) => {

@@ -1,6 +1,6 @@
 /** A node that keeps agents running, and calls those of all nodes without a pause. Says what was acknowledged. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type AgentContext, createMesh, isQuorateError, type MeshOptions } from '../../src/index.ts';
+import { type AgentContext, createMesh, isQuorateError, type MeshOptions } from 'quorate';
 
 interface Setup {
   readonly options: MeshOptions;

@@ -1,5 +1,5 @@
 /** A program with a state machine of its own: adds one, prints the sum, and runs until SIGTERM. */
-import { createMesh } from '../../src/index.ts';
+import { createMesh } from 'quorate';
 import { sum } from './sum-machine.ts';
 
 const mesh = await createMesh({ mode: 'cluster', coordination: { machines: [sum] } });

@@ -6,6 +6,7 @@ import { expect } from 'vitest';
 import type { MeshOptions } from '../../src/options.ts';
 import { afterEveryTest } from '../after-every-test.ts';
 import { pollUntil } from '../mesh/poll.ts';
+import { execArgv } from '../programs.ts';
 
 interface Said {
   readonly at: number;
@@ -36,7 +37,9 @@ export class MeshProcess {
   #calls = 0;
 
   constructor(options: MeshOptions, agents: readonly string[] = []) {
-    this.#child = fork(join(import.meta.dirname, 'mesh-worker.ts'), [JSON.stringify({ options, agents })]);
+    this.#child = fork(join(import.meta.dirname, 'mesh-worker.ts'), [JSON.stringify({ options, agents })], {
+      execArgv,
+    });
     this.#child.on('message', (message: Said) => this.said.push(message));
     running.push(this);
   }

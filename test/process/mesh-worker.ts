@@ -1,6 +1,7 @@
 /** A node in a process of its own for tests: says what it sees, does what it is told. */
-import { createMesh } from '../../src/mesh.ts';
-import type { MeshOptions } from '../../src/options.ts';
+
+import type { MeshOptions } from 'quorate';
+import { createMesh } from 'quorate';
 
 interface Setup {
   readonly options: MeshOptions;

@@ -1,8 +1,6 @@
 /** The command line as processes of their own, with a runtime directory apart from the user's. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { join } from 'node:path';
-
-const program = join(import.meta.dirname, '../../src/cli/main.ts');
+import { cli, execArgv } from '../programs.ts';
 
 export interface Ended {
   readonly code: number | null;
@@ -21,8 +19,8 @@ export class QuorateProcess {
   #onOut = (): void => undefined;
 
   /** `script`: another program than the command line. */
-  constructor(args: readonly string[], runtimeDirectory: string, env: NodeJS.ProcessEnv = {}, script = program) {
-    this.child = spawn(process.execPath, [script, ...args], {
+  constructor(args: readonly string[], runtimeDirectory: string, env: NodeJS.ProcessEnv = {}, script = cli) {
+    this.child = spawn(process.execPath, [...execArgv, script, ...args], {
       env: { ...process.env, QUORATE_RUNTIME_DIR: runtimeDirectory, NO_COLOR: '1', ...env },
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,

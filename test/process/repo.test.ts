@@ -18,9 +18,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { isAlive } from '../../src/cli/process-state.ts';
+import { cli } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 
-const program = join(import.meta.dirname, '../../src/cli/main.ts');
 const run = promisify(execFile);
 
 let folder: string;
@@ -68,7 +68,7 @@ const environment = (): NodeJS.ProcessEnv => ({
 });
 
 async function quorate(cwd: string, args: readonly string[], more: NodeJS.ProcessEnv = {}): Promise<string> {
-  return (await run(process.execPath, [program, ...args], { cwd, env: { ...environment(), ...more } })).stdout;
+  return (await run(process.execPath, [cli, ...args], { cwd, env: { ...environment(), ...more } })).stdout;
 }
 
 const repo = (at: string, ...args: string[]): Promise<string> => quorate(at, ['repo', ...args]);

@@ -1,5 +1,5 @@
 /** A state machine of an application, as `quorate up --load` takes it. */
-import { defineStateMachine } from '../../src/index.ts';
+import { defineStateMachine } from 'quorate';
 
 export const sum = defineStateMachine({
   name: 'sum',

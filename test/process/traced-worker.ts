@@ -2,7 +2,7 @@
 import { context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { type ReadableSpan, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
-import { createMesh } from '../../src/mesh.ts';
+import { createMesh } from 'quorate';
 
 export interface SpanSaid {
   readonly process: string;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { afterEveryTest } from '../after-every-test.ts';
 import { pollUntil } from '../mesh/poll.ts';
+import { execArgv } from '../programs.ts';
 import type { SpanSaid } from './traced-worker.ts';
 
 const children: ChildProcess[] = [];
@@ -16,7 +17,9 @@ it('a call, a decision, a task and a workflow are one tree', async () => {
   const start = (name: string, ...bootstrap: string[]) => {
     const { promise, resolve } = Promise.withResolvers<readonly string[]>();
     const outcome = Promise.withResolvers<void>();
-    const child = fork(join(import.meta.dirname, 'traced-worker.ts'), [name, `traces-${process.pid}`, ...bootstrap]);
+    const child = fork(join(import.meta.dirname, 'traced-worker.ts'), [name, `traces-${process.pid}`, ...bootstrap], {
+      execArgv,
+    });
     children.push(child);
     child.once('exit', (code) => outcome.reject(new Error(`${name} has ended with ${code}.`)));
     child.on('message', (said: SpanSaid | readonly string[] | 'done') => {

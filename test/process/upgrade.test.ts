@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createMesh, ensureNodeKey } from '../../src/index.ts';
+import { cliSource } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 
 let folder: string;
@@ -22,7 +23,8 @@ afterEach(async () => {
 const later = { NODE_OPTIONS: `--import ${join(import.meta.dirname, 'later-version-process.ts')}` };
 
 function up(args: readonly string[], env: NodeJS.ProcessEnv = {}): QuorateProcess {
-  const node = new QuorateProcess(['up', '--json', '--mesh', 'upgrade', ...args], join(folder, 'run'), env);
+  // The later version is made by patching the sources.
+  const node = new QuorateProcess(['up', '--json', '--mesh', 'upgrade', ...args], join(folder, 'run'), env, cliSource);
   processes.push(node);
   return node;
 }

@@ -1,5 +1,5 @@
 /** A process that runs the workflow `long`: each step has an effect at the agent `sink`. Its arguments are the name of the mesh and its addresses. */
-import { createMesh } from '../../src/mesh.ts';
+import { createMesh } from 'quorate';
 
 export interface Effect {
   readonly key: string;

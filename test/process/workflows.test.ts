@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { createMesh } from '../../src/mesh.ts';
 import { TokenGuard } from '../../src/protocols/coordination/grants/token-guard.ts';
+import { execArgv } from '../programs.ts';
 import type { Effect } from './workflow-worker.ts';
 
 const steps = 12;
@@ -32,7 +33,9 @@ it('has the effect of each step once, and a history that names who was lost', as
   };
   await mesh.registry.register('sink', write, { capabilities: ['sink'] });
   const start = async (): Promise<void> => {
-    const worker = fork(join(import.meta.dirname, 'workflow-worker.ts'), [name, ...mesh.status().addresses]);
+    const worker = fork(join(import.meta.dirname, 'workflow-worker.ts'), [name, ...mesh.status().addresses], {
+      execArgv,
+    });
     const [node] = (await once(worker, 'message')) as [string];
     workers.set(worker, node);
   };

@@ -146,9 +146,7 @@ export class Dialer {
     let refused = true;
     let dialled = 0;
     let left = maxAddresses;
-    let error = new QuorateError('PEER_UNREACHABLE', `${this.#nameOf(peer)} has announced no address to dial.`, {
-      peer,
-    });
+    let error: QuorateError | undefined;
     for (let address = next(); address !== undefined && left > 0 && tried.size < maxAttempts; address = next()) {
       tried.add(address);
       left -= 1;
@@ -177,6 +175,7 @@ export class Dialer {
       if (this.#network.isConnected(peer)) return { ok: true };
       if (this.#stop.signal.aborted) break;
     }
+    error ??= new QuorateError('PEER_UNREACHABLE', `${this.#nameOf(peer)} has announced no address to dial.`, { peer });
     if (dialled > 0 && !this.#network.isConnected(peer)) this.#remember(peer, error);
     return { ok: false, refused: refused && dialled > 0, error };
   }

@@ -8,6 +8,7 @@ import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
+import { cli } from '../../programs.ts';
 
 let directory: string;
 let mesh: Mesh;
@@ -28,10 +29,9 @@ afterEach(async () => {
 
 async function session(agent: string, cwd = directory): Promise<Client> {
   const client = new Client({ name: 'test', version: '1' });
-  const main = join(import.meta.dirname, '../../../src/cli/main.ts');
   const env = { ...process.env, QUORATE_RUNTIME_DIR: directory } as Record<string, string>;
   await client.connect(
-    new StdioClientTransport({ command: process.execPath, args: [main, 'mcp', '--agent', agent], env, cwd }),
+    new StdioClientTransport({ command: process.execPath, args: [cli, 'mcp', '--agent', agent], env, cwd }),
   );
   clients.push(client);
   return client;

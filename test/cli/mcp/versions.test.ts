@@ -11,6 +11,7 @@ import { Session } from '../../../src/cli/mcp/session.ts';
 import type { WebServer } from '../../../src/cli/web/server.ts';
 import { connectControl } from '../../../src/control/client.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
+import { cli } from '../../programs.ts';
 
 let directory: string;
 let mesh: Mesh;
@@ -33,7 +34,7 @@ afterAll(async () => {
 
 const transports = {
   stdio() {
-    const args = [join(import.meta.dirname, '../../../src/cli/main.ts'), 'mcp'];
+    const args = [cli, 'mcp'];
     const env = { ...process.env, QUORATE_RUNTIME_DIR: directory } as Record<string, string>;
     return new StdioClientTransport({ command: process.execPath, args, env, cwd: directory });
   },

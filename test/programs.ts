@@ -1,0 +1,16 @@
+/**
+ * Chooses the code that tests run in other processes. `npm test` builds the package first, and the processes run that
+ * build: it is what users get, and it starts in a third of the time. In any other run they use the sources, so that a
+ * test never sees a stale build.
+ */
+import { join } from 'node:path';
+
+const root = join(import.meta.dirname, '..');
+const isBuilt = process.env['QUORATE_TEST_BUILD'] === '1';
+
+/** The options of `node` for a program that imports `quorate`. */
+export const execArgv: string[] = isBuilt ? [] : ['--conditions=quorate-source'];
+
+export const cliSource = join(root, 'src/cli/main.ts');
+/** The program `quorate`. */
+export const cli = isBuilt ? join(root, 'dist/cli/main.js') : cliSource;
