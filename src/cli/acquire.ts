@@ -1,8 +1,8 @@
-/** What a node holds for a client: a lock, a claim, a task. The request that asked for it stays open, and holds it. */
+/** Acquires a lock, a claim or a task through a node. The node holds it for as long as the request stays open. */
 import type { ControlClient } from '../control/client.ts';
 import type { Value } from '../index.ts';
 
-/** An operation that answers once, as it holds something, and ends when that is over. */
+/** An operation that replies once when it has acquired the resource, and ends when the resource is released. */
 export interface Wanted {
   readonly operation: string;
   readonly input: Readonly<Record<string, Value>>;
@@ -10,11 +10,11 @@ export interface Wanted {
 
 export interface Acquired<Answer> {
   readonly answer: Answer;
-  /** Resolves when it is held no more: with the reason, or with undefined when it was given back. */
+  /** Resolves when the hold ends: with the error if the resource was lost, or with undefined if it was released. */
   readonly over: Promise<unknown>;
 }
 
-/** Undefined when the node had nothing to give, or the wait was interrupted. */
+/** Acquires the resource. Returns undefined if the node had nothing to hand out, or if the wait was interrupted. */
 export async function acquire<Answer>(
   client: ControlClient,
   { operation, input }: Wanted,
@@ -28,7 +28,7 @@ export async function acquire<Answer>(
   const first = await stream.next().finally(() => interrupted?.removeEventListener('abort', onInterrupt));
   if (first.done === true) return undefined;
   if (interrupted?.aborted) {
-    await stream.return?.(); // The answer came at the same time.
+    await stream.return?.(); // The reply and the interrupt arrived together.
     return undefined;
   }
   const over = stream.next().then(

@@ -1,9 +1,12 @@
-/** Addresses as people type them: multiaddrs, or the shorter `4700`, `127.0.0.1:4700`, `[::1]:4700`, `wss://node.example`. */
+/**
+ * Parses addresses from the command line: multiaddrs, or the short forms `4700`, `127.0.0.1:4700`, `[::1]:4700` and
+ * `wss://node.example`.
+ */
 import { type Kind, words } from '../control/field.ts';
 
 export const addresses: Kind<readonly string[]> = { ...words, parse: (...typed) => typed.map(asMultiaddr) };
 
-/** Returns any other text as it is: `createMesh` checks it, and names what is wrong. */
+/** Expands a short form into a multiaddr. Returns any other text unchanged, for `createMesh` to validate. */
 export function asMultiaddr(typed: string): string {
   const [, scheme, place = ''] = /^(wss?):\/\/([^/]+)\/?$/.exec(typed) ?? [];
   if (scheme !== undefined) {

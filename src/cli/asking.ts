@@ -1,4 +1,4 @@
-/** The command of an operation: asks a running node, and prints its answers. */
+/** Turns an operation into a command that sends it to a running node and prints the replies. */
 import { toJson } from '../control/json.ts';
 import type { Operation } from '../control/operation.ts';
 import { paint } from '../control/text.ts';
@@ -10,7 +10,7 @@ import { exitCodes } from './exit-codes.ts';
 import { readable, readableReply } from './readable.ts';
 import { chooseNode } from './running-node.ts';
 
-/** An answer that comes sooner, for instance a refusal, needs no notice. */
+/** The notice is printed only if no reply or error has arrived within this time. */
 const noticeAfterMs = 200;
 
 export function asking(operation: Operation): CliCommand {
@@ -38,7 +38,7 @@ export function asking(operation: Operation): CliCommand {
         clearTimeout(timer);
         client.close();
       }
-      // An error as the reason: no program reads the output any more, which is not a failure.
+      // If the abort reason is a `QuorateError`, the output was closed. That does not count as an interrupt.
       const isCutOff = interrupted.aborted && !isQuorateError(interrupted.reason) && !operation.isEndless;
       return isCutOff ? exitCodes.interrupted : code;
     },
@@ -49,7 +49,7 @@ function linesOf(operation: Operation, answer: Value): readonly unknown[] {
   return operation.json?.(answer) ?? (Array.isArray(answer) ? answer : [answer]);
 }
 
-/** Splits an answer that has a certificate beside its other fields. */
+/** Separates the certificate from the other fields of a reply. */
 function certified(item: Value): { readonly certificate: Value; readonly answer: Value } {
   const { certificate, ...answer } = item as { readonly [key: string]: Value };
   return { certificate, answer };

@@ -1,9 +1,9 @@
-/** Certificates as files: JSON, as this program writes them, or the bytes of `encodeCertificate`. */
+/** Reads and writes certificate files. Writes JSON, and reads both JSON and the bytes of `encodeCertificate`. */
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { messageOf, QuorateError } from '../errors.ts';
 import type { Certificate, Value } from '../index.ts';
 
-/** More than any certificate has, in either form. */
+/** Larger than any certificate, in either format. */
 const maxFileBytes = 64 * 1024 * 1024;
 
 /** Writes a certificate that a node sent. Throws `INVALID_ARGUMENT` when the file cannot be written. */
@@ -21,7 +21,10 @@ export async function writeCertificate(file: string, certificate: Value): Promis
   }
 }
 
-/** Throws `INVALID_ARGUMENT` when the file cannot be read, `CERTIFICATE_INVALID` when it holds no certificate. */
+/**
+ * Reads a certificate. Throws `INVALID_ARGUMENT` if the file cannot be read, and `CERTIFICATE_INVALID` if it does not
+ * contain a certificate.
+ */
 export async function readCertificate(file: string): Promise<Certificate> {
   const { certificateFromJson, decodeCertificate } = await import('../certificates.ts');
   let bytes: Buffer;

@@ -1,11 +1,13 @@
-/** A command of the command line: one declaration has its flags, their help and their types. Commander parses what is typed. */
+/**
+ * Defines commands. One declaration provides the flags, their help texts and their types. Commander does the parsing.
+ */
 import { type Command, Option } from 'commander';
 import { checkInput, type Fields, type Input, type Signature, type Typed } from '../control/operation.ts';
 import { isQuorateError, QuorateError } from '../errors.ts';
 import { exitCodes } from './exit-codes.ts';
 import { reportError, type Terminal } from './output.ts';
 
-/** The terminal and the user in front of it. */
+/** The terminal that a command runs in. */
 export interface Shell {
   readonly terminal: Terminal;
   /** Aborts on Ctrl-C. */
@@ -13,17 +15,17 @@ export interface Shell {
 }
 
 export interface CommandContext extends Shell {
-  /** Programs read the output. */
+  /** Whether to print JSON (`--json`). */
   readonly json: boolean;
-  /** The running node that the user chose. */
+  /** The value of `--node`. */
   readonly node: string | undefined;
   readonly typed: Typed;
 }
 
 export interface CliCommand<Of extends Fields = Fields> extends Signature<Of> {
-  /** Asks no running node. */
+  /** Whether the command works without a running node. */
   readonly isOffline?: boolean;
-  /** Where the usage is more than the fields show. */
+  /** Replaces the usage line that is generated from the fields. */
   readonly usage?: string;
   /** Printed after the flags. */
   readonly help?: string;
@@ -31,12 +33,12 @@ export interface CliCommand<Of extends Fields = Fields> extends Signature<Of> {
   run(input: Input<Of>, context: CommandContext): Promise<number>;
 }
 
-/** Declares a command, so that `run` knows the types of its input. */
+/** Declares a command, and infers the input type of `run` from its fields. */
 export function command<Of extends Fields>(declared: CliCommand<Of>): CliCommand {
   return declared;
 }
 
-/** An option that has the name of its field, which is also what errors call it. */
+/** An option that is stored under the name of its field. Error messages use the same name. */
 class FieldOption extends Option {
   readonly #field: string;
 
@@ -53,7 +55,7 @@ class FieldOption extends Option {
 
 const isArgument = ({ usage }: Fields[string]): boolean => !usage.startsWith('--');
 
-/** Adds the command to its group. `exit` gets the exit code when it has run. */
+/** Adds the command to its group. Calls `exit` with the exit code after the command has run. */
 export function addCommand(group: Command, declared: CliCommand, shell: Shell, exit: (code: number) => void): void {
   const { name, summary, hint, input, isDefault = false, isOffline = false, usage, help } = declared;
   const built = group
@@ -95,7 +97,7 @@ function typedFor({ input, arrange }: CliCommand, built: Command): Typed {
   return arrange?.(typed, built.parent?.args ?? []) ?? typed;
 }
 
-/** Throws `INVALID_ARGUMENT` for what was typed wrongly. */
+/** Parses and validates the arguments. Throws `INVALID_ARGUMENT` if they are not valid. */
 async function inputFrom(declared: CliCommand, typed: Typed): Promise<Input<Fields>> {
   const input: Record<string, unknown> = {};
   for (const [name, word] of Object.entries(typed)) {
@@ -105,7 +107,7 @@ async function inputFrom(declared: CliCommand, typed: Typed): Promise<Input<Fiel
   return checkInput(declared, input);
 }
 
-/** Replaces what a program would call, in an error, by the command that does the same. */
+/** Replaces library calls in an error message with the equivalent commands. */
 function withCommands(error: unknown): unknown {
   if (!isQuorateError(error)) return error;
   const message = error.message
@@ -117,8 +119,8 @@ function withCommands(error: unknown): unknown {
 }
 
 /**
- * Replaces the names of options in an error by the flags that are typed: `timeoutMs` by `--timeout`, `onLost: 'proceed'` by `--on-lost proceed`, `wait: false` by `--no-wait`.
- * Plain English words stay.
+ * Replaces option names in an error message with their flags: `timeoutMs` with `--timeout`, `onLost: 'proceed'` with
+ * `--on-lost proceed`, and `wait: false` with `--no-wait`. Leaves names that are used as ordinary English words.
  */
 export function withFlags(error: unknown, { options }: Pick<Command, 'options'>): unknown {
   if (!isQuorateError(error)) return error;
@@ -129,10 +131,10 @@ export function withFlags(error: unknown, { options }: Pick<Command, 'options'>)
       message = message.replaceAll(`${name}: false`, `${option.long}`);
       continue;
     }
-    // With a value, it is not plain English either.
+    // A lowercase name may be an English word, so it is replaced only if `Ms` or a value follows it.
     const alone = /[A-Z]/.test(name) ? `${name}(?:Ms)?` : `${name}(?:Ms|(?=: '))`;
     const typed = new RegExp(
-      // A list of wrong options has a line for each: there a name stands alone, and is not plain English.
+      // In a list of invalid options, each line begins with an option name, so that name is always replaced.
       `(?<![\\w.])(?:coordination\\.${name}(?:Ms)?|(?<=^  )${name}(?=[.:])|${alone})\\b(?:\\.\\d+)?(?:: '([^']*)')?`,
       'gm',
     );

@@ -1,11 +1,11 @@
-/** `quorate help NO_QUORUM`: what docs/errors.md says of an error code. */
+/** `quorate help NO_QUORUM`: prints the section of docs/errors.md for an error code. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The package has the document beside its folders for sources and for programs. */
+/** The location of the document relative to the sources, and relative to the built package. */
 const places = ['../../docs/errors.md', '../docs/errors.md'].map((path) => join(import.meta.dirname, path));
 
-/** Returns undefined for what is no error code. */
+/** Returns the help text, or undefined if `code` is not an error code. */
 export function errorHelp(code: string): string | undefined {
   const file = places.find((path) => existsSync(path));
   if (file === undefined || !/^[A-Z]+(_[A-Z]+)*$/.test(code)) return undefined;

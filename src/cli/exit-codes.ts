@@ -3,26 +3,26 @@ import { type ErrorCode, isQuorateError } from '../errors.ts';
 
 export const exitCodes = {
   ok: 0,
-  /** It was tried and failed; the message has the coded reason. */
+  /** The operation failed. The message includes the error code. */
   failure: 1,
-  /** The command line itself is wrong; nothing was tried. */
+  /** The command line is not valid. Nothing was attempted. */
   usage: 2,
-  /** No node runs here, or several do and the choice is not clear. */
+  /** No node is running on this machine, or several are and none was selected. */
   noNode: 3,
   /** Nothing matches: no such agent, member or result. */
   noMatch: 4,
-  /** It was sent, and its outcome is not known. Repeating it may do the work twice. */
+  /** The request was sent, but its outcome is unknown. A retry may do the work twice. */
   unknownOutcome: 5,
   /**
-   * Not in time: the lock was not free, participants were missing at the barrier, the auction was not over. Nothing is held. Or a value was agreed
-   * on, and not every affected agent has acknowledged it.
+   * The operation timed out: the lock was not free, barrier participants were missing, or the auction had not ended.
+   * Nothing is held. Also used when a value was agreed but some affected agents have not acknowledged it.
    */
   notInTime: 6,
-  /** It was decided, and not accepted: the proposal was rejected, or nothing was sold. */
+  /** The proposal was rejected, or the auction sold nothing. */
   notAccepted: 7,
-  /** A lock was lost while its command ran, or a barrier was broken: what was done meanwhile needs a look. */
+  /** A lock was lost while its command ran, or a barrier broke. The work done in the meantime should be checked. */
   lost: 8,
-  /** Ended by Ctrl-C before it was done, as shells have it. */
+  /** Interrupted by Ctrl-C. Shells use the same code. */
   interrupted: 130,
 } as const;
 

@@ -1,14 +1,17 @@
-/** A command that runs while a lock is held. When the lock is lost, the command ends with everything it started. */
+/** A command that runs while a lock is held. If the lock is lost, the command and its children are terminated. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 
 export class HeldCommand {
-  /** Its exit code as in shells: 128 and the number of the signal that ended it, 127 for an unknown command, 126 when it cannot be started. */
+  /**
+   * Resolves with the exit code, following shell conventions: 128 plus the signal number after a signal, 127 if the
+   * command was not found, and 126 if it could not be started.
+   */
   readonly ended: Promise<number>;
-  /** Why it was not started, once `ended` has resolved. */
+  /** Why the command could not be started. Set before `ended` resolves. */
   failure: string | undefined;
   readonly #child: ChildProcess;
-  /** A terminal belongs to one process group: a command that reads from it must stay in ours. */
+  /** Whether the command gets its own process group. It must stay in ours if it may read from the terminal. */
   readonly #ownGroup = process.stdin.isTTY !== true;
   #ending = false;
   #killer: NodeJS.Timeout | undefined;
@@ -19,7 +22,7 @@ export class HeldCommand {
       env: { ...process.env, ...env },
       detached: this.#ownGroup,
     });
-    // Asked to go at once (Ctrl-C twice), this program must not leave it behind.
+    // If this process exits early (a second Ctrl-C), the command must not keep running.
     const onExit = (): void => this.#signal('SIGKILL');
     process.once('exit', onExit);
     this.ended = new Promise<number>((resolve) => {
@@ -31,18 +34,18 @@ export class HeldCommand {
       this.#child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal ?? 'SIGKILL']));
     }).finally(() => {
       process.off('exit', onExit);
-      // What it started and left behind is ended with it, if it had to be ended at all.
+      // If the command was terminated, also kill any processes that it left behind.
       if (this.#ending) this.#signal('SIGKILL');
       clearTimeout(this.#killer);
     });
   }
 
-  /** SIGTERM: it may take its time. */
+  /** Sends SIGTERM, without a deadline. */
   ask(): void {
     this.#signal('SIGTERM');
   }
 
-  /** SIGTERM, and SIGKILL if that does not help within this time. */
+  /** Sends SIGTERM, and then SIGKILL if the command is still running after `killAfterMs`. */
   end(killAfterMs: number): void {
     if (this.#ending) return;
     this.#ending = true;

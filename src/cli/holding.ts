@@ -1,4 +1,4 @@
-/** Runs a command while a node holds something for it: a lock, or a claim. */
+/** Runs a command while a node holds a lock or a claim for it. */
 import type { ControlClient } from '../control/client.ts';
 import { numberFrom, option } from '../control/field.ts';
 import { paint } from '../control/text.ts';
@@ -39,7 +39,9 @@ export async function runHolding(
   }
 }
 
-/** Ctrl-C ends the wait for the lock, or asks the command to end; it never leaves the command running without us. */
+/**
+ * Acquires the lock and runs the command. Ctrl-C cancels the wait, or sends SIGTERM to the command and waits for it.
+ */
 async function hold(
   { terminal, interrupted }: Shell,
   client: ControlClient,
@@ -66,7 +68,7 @@ async function hold(
       throw gone(name, lost);
     }
     const code = await child.ended;
-    // A node that stands still gives it back later, and its lease ends in any case.
+    // Do not wait for a frozen node beyond the lease. The lock is free by then anyway.
     await Promise.race([release(client, name, token), lease.ended(done.signal)]);
     if (child.failure !== undefined) terminal.err(`${paint.red('✗')} ${child.failure}\n`);
     return code;
@@ -78,7 +80,7 @@ async function hold(
 
 const silence = 'the node that holds it has not answered for as long as its lease lasts.';
 
-/** The command is done: the next holder must not have to wait for the lease. */
+/** Releases the lock, so that the next holder does not have to wait for the lease to expire. */
 async function release(client: ControlClient, name: string, token: number): Promise<void> {
   try {
     await client.request('lock release', { name, token });

@@ -1,21 +1,21 @@
-/** The line with which another terminal joins the mesh. It starts the program in the way this one was started. */
+/** Builds the command that joins the mesh from another terminal. It invokes the program as this process was invoked. */
 import { basename } from 'node:path';
 import { directOnes } from '../relayed-address.ts';
 
-/** Returns the words with which a person on this machine starts the command line again. */
+/** Returns the command that starts this program on this machine. */
 export function invocation(script: string | undefined = process.argv[1], env: NodeJS.ProcessEnv = process.env): string {
   if (script !== undefined && basename(script) === 'main.ts') return 'npm run -s quorate --'; // In a clone.
   return env['npm_command'] === 'exec' ? 'npx quorate' : 'quorate';
 }
 
-/** Which mesh a node is in, and as what. */
+/** The mesh, zone and mode of a node. */
 export interface MeshFacts {
   readonly mesh: string;
   readonly zone?: string | undefined;
   readonly hybrid?: boolean | undefined;
 }
 
-/** The words that start a node in that mesh. */
+/** Returns the words of the command that starts a node in that mesh. */
 export function upWords({ mesh, zone, hybrid }: MeshFacts, command = invocation()): string[] {
   const words = [command, 'up'];
   if (mesh !== 'default') words.push('--mesh', quote(mesh));
@@ -25,9 +25,9 @@ export function upWords({ mesh, zone, hybrid }: MeshFacts, command = invocation(
 }
 
 export interface JoinFacts extends MeshFacts {
-  /** Addresses of the node to join by; the best is chosen. */
+  /** The addresses of the node to join through. The best one is chosen. */
   readonly addresses: readonly string[];
-  /** Nodes of this machine find it by themselves. */
+  /** Whether other nodes on this machine discover the node automatically. */
   readonly discoverable: boolean;
   readonly networkKeyFile: string | undefined;
   /** Modules with agents and state machines. */
@@ -35,9 +35,9 @@ export interface JoinFacts extends MeshFacts {
   readonly hasNetworkKey: boolean;
 }
 
-/** Returns undefined when the node has no address. */
+/** Returns the join command, or undefined if the node has no direct address. */
 export function joinLine(facts: JoinFacts, command = invocation()): string | undefined {
-  // An address that other machines reach is of more use than loopback. A relay is found only by members.
+  // Prefer an address that other machines can reach. Relayed addresses work only for existing members.
   const addresses = directOnes(facts.addresses);
   const reached = addresses.find((text) => !isLoopback(text));
   const address = reached ?? addresses[0];
@@ -53,7 +53,7 @@ export function joinLine(facts: JoinFacts, command = invocation()): string | und
 export const isLoopback = (address: string): boolean =>
   /^\/(ip4\/127\.|ip6\/::1\/|dns[46]?\/localhost\/)/.test(address);
 
-/** As a POSIX shell wants it. */
+/** Quotes text for a POSIX shell. */
 export function quote(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

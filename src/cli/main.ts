@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The program `quorate`. An old Node.js can read this much of it, and say that it is too old. */
+/** The entry point of `quorate`. It must stay loadable by old versions of Node.js, to report that they are too old. */
 import { tooOld } from '../version.ts';
 
 const problem = tooOld(process.versions.node);

@@ -1,11 +1,14 @@
 /**
- * Tells when a lock that a node holds for this program may belong to another, by the clocks of this program. A node that stands still neither renews
- * the lock nor says that it was lost.
+ * Tracks the lease of a lock that a node holds for this process, using this process's own clocks. This is needed
+ * because a frozen node neither renews the lock nor reports its loss.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ControlClient } from '../control/client.ts';
 
-/** The steady clock stands still while the machine is suspended, and the wall clock may be set. So the clock that ends the time first counts. */
+/**
+ * A deadline on two clocks, of which the earlier counts. The monotonic clock stops while the machine is suspended, and
+ * the wall clock can be changed.
+ */
 interface Deadline {
   readonly steady: number;
   readonly wall: number;
@@ -13,7 +16,7 @@ interface Deadline {
 
 const leftMs = ({ steady, wall }: Deadline): number => Math.min(steady - performance.now(), wall - Date.now());
 
-/** How often the node is asked within the time that is left. */
+/** The pause between two polls of the node is the remaining time divided by this number. */
 const questions = 4;
 const shortestPauseMs = 20;
 
@@ -28,17 +31,17 @@ export class NodeLease {
     this.#lock = lock;
   }
 
-  /** Resolves once the node has said that it holds the lock. Rejects when it does not. */
+  /** Resolves once the node has reported how long the lease lasts. Rejects if the request fails. */
   static async of(client: ControlClient, lock: { readonly name: string; readonly token: number }): Promise<NodeLease> {
     const lease = new NodeLease(client, lock);
     await lease.#ask();
     return lease;
   }
 
-  /** Resolves when the lock may be another's, and when `signal` aborts. */
+  /** Resolves when the lease may have expired, or when `signal` aborts. */
   async ended(signal: AbortSignal): Promise<void> {
     for (let left = leftMs(this.#until); left > 0 && !signal.aborted; left = leftMs(this.#until)) {
-      // A node that no longer holds the lock ends the request that held it.
+      // Errors can be ignored: if the node has lost the lock, it fails the request that acquired it.
       if (!this.#isAsking) this.#ask().catch(() => undefined);
       const waitMs = Math.min(left, Math.max(shortestPauseMs, left / questions));
       await pause(waitMs, undefined, { signal }).catch(() => undefined);
@@ -50,7 +53,7 @@ export class NodeLease {
     this.#isAsking = true;
     try {
       const ms = Number(await this.#client.request('lock held', this.#lock));
-      // Counted from before the question, so it is never too long.
+      // Measured from before the request, so that the lease is never overestimated.
       if (ms > 0) this.#until = { steady: steady + ms, wall: wall + ms };
     } finally {
       this.#isAsking = false;

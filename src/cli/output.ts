@@ -6,16 +6,19 @@ import { isQuorateError, messageOf } from '../errors.ts';
 import { printableLines } from '../printable.ts';
 import { exitCodeOf } from './exit-codes.ts';
 
-/** Where a command writes, so that a test can read it. */
+/** The output of a command. Tests replace it to capture the text. */
 export interface Terminal {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
-  /** Redrawing and colours make sense. */
+  /** Whether the output supports redrawing and colours. */
   readonly isTty: boolean;
   readonly columns: number;
   /** Default: 24. */
   readonly rows?: number;
-  /** Hears of each key (`q`, `down`, `ctrl-c`) until the returned function is called. Only where there is a keyboard. */
+  /**
+   * Calls `listener` for each key (`q`, `down`, `ctrl-c`) until the returned function is called. Absent if standard
+   * input is not a terminal.
+   */
   readonly onKey?: ((listener: (key: string) => void) => () => void) | undefined;
 }
 
@@ -24,7 +27,7 @@ export function processTerminal(): Terminal {
     out: (text) => void process.stdout.write(text),
     err: (text) => void process.stderr.write(text),
     isTty: process.stdout.isTTY === true && process.env['TERM'] !== 'dumb',
-    // It may change while a command runs.
+    // Getters, because the window can be resized while a command runs.
     get columns() {
       return process.stdout.columns ?? 80;
     },
@@ -44,7 +47,7 @@ function onKey(listener: (key: string) => void): () => void {
   return () => void stdin.off('keypress', onPress).setRawMode(false).pause();
 }
 
-/** Prints the error, as JSON or for people, and returns the exit code. */
+/** Prints the error as JSON or as text, and returns the exit code. */
 export function reportError(terminal: Terminal, json: boolean, error: unknown): number {
   if (json) {
     const { code, message, data } = isQuorateError(error)
@@ -54,7 +57,7 @@ export function reportError(terminal: Terminal, json: boolean, error: unknown): 
   } else {
     const code = isQuorateError(error) ? ` ${paint.dim(`(${error.code})`)}` : '';
     const message = printableLines(messageOf(error));
-    // Another node may have worded it: its later lines must not look like lines of this program.
+    // The message may come from another node. Indent its later lines, so that they cannot pass for our output.
     terminal.err(`${paint.red('✗')} ${message.replace(/\n(?! )/g, '\n  ')}${code}\n`);
   }
   return exitCodeOf(error);

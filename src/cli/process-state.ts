@@ -1,6 +1,6 @@
 /** Other processes of this machine. */
 
-/** Whether the process runs, also one of another user. */
+/** Reports whether the process is running, even if it belongs to another user. */
 export function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);

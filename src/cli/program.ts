@@ -1,4 +1,4 @@
-/** All commands put together, and the exit code they end with. */
+/** Assembles all commands into one program, and runs it. */
 import { Command, CommanderError } from 'commander';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
@@ -20,7 +20,7 @@ import { errorHelp } from './error-help.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
 import type { Terminal } from './output.ts';
 
-/** Operations whose commands do more than to ask and to print. */
+/** Commands that do more than send their operation and print the reply. */
 const special: readonly CliCommand[] = [doctor, lock, claim, top];
 
 function commandsOf(operation: Operation): readonly CliCommand[] {
@@ -81,9 +81,9 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
   const program = new Command('quorate')
     .description('Agents that find each other, share state and agree, with no server.')
     .version(version)
-    .enablePositionalOptions() // What follows a command's name is that command's, also `--json` after `lock inspect`.
+    .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock inspect`.
     .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for what there is)`)
-    .configureHelp({ minWidthToWrap: 20 }) // All of it fits a narrow terminal.
+    .configureHelp({ minWidthToWrap: 20 }) // Wrap the help even in a narrow terminal.
     .addHelpText('after', exitCodesHelp)
     .exitOverride()
     .configureOutput({ writeOut: terminal.out, writeErr: terminal.err });
@@ -100,7 +100,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
       .helpGroup('A node:'),
   );
   finish(program.commands);
-  // `mode` is an option of `createMesh`. By its spelling, commander would suggest `--zone`.
+  // `mode` is an option of `createMesh`, but not a flag. Commander would wrongly suggest `--zone`.
   if (args.some((word) => /^--mode(=|$)/.test(word))) {
     program.commands
       .find((command) => command.name() === up.name)
@@ -114,7 +114,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
     else if (args.length === 0) program.outputHelp();
     else await program.parseAsync(args, { from: 'user' });
   } catch (error) {
-    // Help and version are ended by an exception of code 0; everything else is wrong usage, already told.
+    // Commander throws with code 0 after help or version. Any other code is a usage error that it has printed.
     if (!(error instanceof CommanderError)) throw error;
     return error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
   }

@@ -1,7 +1,7 @@
-/** Makes what other nodes say safe to print: nothing in it steers the terminal of the reader. */
+/** Makes data from other nodes safe to print, by escaping the characters that could control a terminal. */
 import { printable, printableLines } from '../printable.ts';
 
-/** The same value with every text in it, names of fields too, on one printable line. */
+/** Returns a copy of the value in which every string, including field names, is a single printable line. */
 export function readable<T>(value: T): T {
   return cleaned(value) as T;
 }
@@ -14,7 +14,7 @@ function cleaned(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [printable(key), cleaned(item)]));
 }
 
-/** As `readable`; but an agent's reply that is one text may have several lines. */
+/** Works like `readable`, but keeps the line breaks of a reply that is a single string. */
 export function readableReply<T>(answer: T): T {
   return typeof answer === 'string' ? (printableLines(answer) as T & string) : readable(answer);
 }

@@ -5,7 +5,7 @@ import { controlDirectory, prepareControlDirectory } from '../control/directory.
 import { isQuorateError, QuorateError } from '../errors.ts';
 import { exitCodes } from './exit-codes.ts';
 
-/** Compiled code of earlier starts, in a directory that only this user can write to: it will be run. */
+/** Enables the compile cache. Cached code is executed, so only this user may be able to write to the directory. */
 function useCompileCache(): void {
   const directory = controlDirectory();
   try {
@@ -18,7 +18,7 @@ function useCompileCache(): void {
 }
 
 useCompileCache();
-// Only from here on is the cache used.
+// Imported dynamically, because the cache applies only to modules that are loaded after this point.
 const [{ processTerminal }, { runCli }] = await Promise.all([import('./output.ts'), import('./program.ts')]);
 
 const interrupt = new AbortController();
@@ -27,11 +27,11 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   process.on(signal, () => {
     firstAt ??= performance.now();
     interrupt.abort();
-    // Asked twice, it exits at once. Under npm one Ctrl-C arrives twice, from the terminal and from npm.
+    // A second signal exits at once. Under npm, one Ctrl-C arrives twice: from the terminal and from npm.
     if (performance.now() - firstAt > 500) process.exit(130);
   });
 }
-// Ends what still runs. A reader that stops early (`quorate agents | head`) is not a failure; a full disk is.
+// Stop the command if output fails. A closed pipe (`quorate agents | head`) is not a failure, but a full disk is.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') process.exitCode = exitCodes.failure;
   interrupt.abort(
@@ -42,5 +42,5 @@ process.stderr.on('error', () => undefined); // There is no output left to repor
 
 const code = await runCli(process.argv.slice(2), processTerminal(), interrupt.signal);
 process.exitCode ||= code;
-// Once all is written: a node that has stopped leaves a timer of gossipsub, which would hold the process for a second.
+// Exit once the output is flushed. A stopped node leaves a gossipsub timer that would delay the exit by a second.
 process.stdout.write('', () => process.exit());

@@ -1,4 +1,4 @@
-/** Chooses the running node of this machine that a command asks. */
+/** Selects the local node that a command talks to. */
 import { type ControlClient, findNodes } from '../control/client.ts';
 import { controlDirectory } from '../control/directory.ts';
 import { QuorateError } from '../errors.ts';
@@ -6,7 +6,7 @@ import { endOfId } from '../node-id.ts';
 
 export interface NodeChoice {
   readonly client: ControlClient;
-  /** For people, when there were several to choose from. Only `doctor` prints it. */
+  /** A remark about other nodes that are running or not answering. Only `doctor` prints it. */
   readonly note: string | undefined;
 }
 
@@ -21,16 +21,18 @@ function list(nodes: readonly ControlClient[]): string {
 }
 
 /**
- * Returns the node that `wanted` names: by its process id, its name, the beginning or end of its id, or its mesh. Without `wanted` returns the
- * only node, or the first of several in one mesh, which all give the same answers. Throws `CONTROL_UNAVAILABLE` when there is none, and when the
- * choice is not clear. `mustBeNamed`: also when several nodes of one mesh run.
+ * Connects to the node that `wanted` identifies by process id, name, id prefix, id suffix or mesh. Without `wanted`,
+ * picks the only node, or the first of several in the same mesh.
+ *
+ * Throws `CONTROL_UNAVAILABLE` if no node matches or the choice is ambiguous. With `mustBeNamed`, several nodes in the
+ * same mesh are ambiguous too.
  */
 export async function chooseNode(
   wanted: string | undefined,
   { directory = controlDirectory(), mustBeNamed = false } = {},
 ): Promise<NodeChoice> {
   const { answering, silent } = await findNodes(directory);
-  // The same one each time, not the one that answers first.
+  // Sorted, so that the choice does not depend on which node answers first.
   const all = answering.toSorted((a, b) => a.greeting.pid - b.greeting.pid);
   const named = wanted === undefined ? [] : all.filter(({ greeting }) => isMeant(greeting, wanted));
   const matching =

@@ -1,4 +1,4 @@
-/** `quorate backup` and `quorate restore`: a copy of what a node keeps, and a data directory made from it. */
+/** `quorate backup` copies a node's data directory into a file. `quorate restore` creates a data directory from it. */
 import { resolve } from 'node:path';
 import { argument, oneOf, option, requiredOption, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';

@@ -1,4 +1,4 @@
-/** `quorate claim`: holds files and other things of the mesh while a command runs. */
+/** `quorate claim`: holds a claim on files or other resources while a command runs. */
 import { claim as operation } from '../../control/operations/claims.ts';
 import { QuorateError } from '../../errors.ts';
 import { command } from '../command.ts';
@@ -10,7 +10,7 @@ export const claim = command({
   input: { ...operation.input, killAfterMs },
   usage: '[options] <paths...> -- command args…\n       quorate claims [path]',
   help: heldHelp,
-  /** Puts back what parted the paths from the command. */
+  /** Restores the `--` between the paths and the command, which Commander removes. */
   arrange(typed, line) {
     const words = [typed['paths']].flat() as string[];
     const program = line.includes('--') ? line.slice(line.indexOf('--') + 1) : [];

@@ -82,7 +82,7 @@ function tellHowToBegin(terminal: Terminal): void {
 }
 
 function tellHowToJoin(terminal: Terminal, { mesh, addresses }: MeshStatus): void {
-  // The port is enough on this machine, and the line fits into a terminal.
+  // On the same machine the port is enough, and it keeps the line short.
   const port = /\/tcp\/(\d+)/.exec(addresses[0] ?? '')?.[1];
   terminal.out(`${paint.bold('The mesh stays up until Ctrl-C.')} In another terminal:\n\n`);
   for (const line of [

@@ -1,4 +1,4 @@
-/** `quorate doctor`: checks a running node, or without one this machine, and says what to do. */
+/** `quorate doctor`: checks a running node, or this machine if no node runs, and prints advice. */
 import { statSync } from 'node:fs';
 import type { ControlClient } from '../../control/client.ts';
 import { checkDataDir, checkNodeVersion, dial } from '../../control/diagnosis/diagnosis.ts';
@@ -27,7 +27,7 @@ export const doctor = command({
   async run(asked, context) {
     const { terminal, json } = context;
     const found = await collect(asked, context);
-    // What is wrong comes last, since that is what stays on the screen.
+    // Problems are printed last, so that they stay on the screen.
     const checks = levels.flatMap((level) => found.filter((one) => one.level === level));
     for (const check of checks) terminal.out(json ? `${toJson(check)}\n` : describe(readable(check)));
     const failed = checks.filter(({ level }) => level === 'fail').length;
@@ -61,7 +61,10 @@ async function collect(
   }
 }
 
-/** Returns the node to check, or why there is none: that is a finding, and an error only when one was named. */
+/**
+ * Returns the node to check. If no node runs, returns the error so that it can be reported as a finding. Throws if the
+ * requested node is not found, or if the choice is ambiguous.
+ */
 async function findNode(wanted: string | undefined): Promise<NodeChoice | QuorateError> {
   try {
     return await chooseNode(wanted);

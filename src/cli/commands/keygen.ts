@@ -1,4 +1,6 @@
-/** `quorate keygen`: makes the keys of a node and of a mesh. Secrets go to files of mode 0600, or where the user sends them. */
+/**
+ * `quorate keygen`: generates a node key or a network key. Secrets go to files with mode 0600, or to standard output.
+ */
 import { writeFileSync } from 'node:fs';
 import { flag, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
@@ -56,7 +58,7 @@ function makeNetworkKey(out: string | undefined, print: (facts: object, line: st
   }
 }
 
-/** Throws `INVALID_ARGUMENT` when the file is there already: a key that is in use must not be lost. */
+/** Writes a new file. Throws `INVALID_ARGUMENT` if the file exists, because it may contain a key that is in use. */
 function writeSecret(file: string, secret: string): void {
   try {
     writeFileSync(file, secret, { mode: 0o600, flag: 'wx' });

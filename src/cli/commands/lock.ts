@@ -16,7 +16,10 @@ export const lock = command({
   },
   usage: '[options] <name> -- command args…\n       quorate lock inspect <name>',
   help: heldHelp,
-  /** Only what follows `--` is a command: a misspelt `lock inspect` must not run one. Throws `INVALID_ARGUMENT` without a name before it. */
+  /**
+   * Accepts a command only after `--`, so that a misspelt `lock inspect` does not run anything. Throws
+   * `INVALID_ARGUMENT` if the lock name is missing.
+   */
   arrange({ program, ...typed }, line) {
     const command = line.includes('--') ? line.slice(line.indexOf('--') + 1) : [];
     if (isDeepStrictEqual([typed['name'], program].flat(), command)) {

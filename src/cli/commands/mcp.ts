@@ -1,4 +1,4 @@
-/** `quorate mcp`: gives coding agents the tools of the mesh, by the Model Context Protocol. */
+/** `quorate mcp`: serves the mesh's tools to coding agents over the Model Context Protocol. */
 import { once } from 'node:events';
 import { option, text, wholeFrom } from '../../control/field.ts';
 import { QuorateError } from '../../errors.ts';
@@ -23,14 +23,15 @@ export const mcp = command({
     if (http !== undefined && owner !== undefined) {
       throw new QuorateError('INVALID_ARGUMENT', '--owner is for one session: with --http each has its own claims.');
     }
-    // Other commands do not load them.
+    // Imported lazily, so that other commands start faster.
     const [{ serveTools, sessionOf }, { Checkout, realPath }] = await Promise.all([
       import('../mcp/serve.ts'),
       import('../repo/checkout.ts'),
     ]);
     if (http === undefined) {
       const session = sessionOf({ node, queue }, agent, owner);
-      session.checkout = Checkout.around(realPath(process.cwd())); // Hosts start it where they work.
+      // Hosts start this process in their working directory.
+      session.checkout = Checkout.around(realPath(process.cwd()));
       await serveHost(session, interrupted);
     } else {
       const server = await serveTools(http, { node, queue });
@@ -42,7 +43,7 @@ export const mcp = command({
   },
 });
 
-/** Until the host closes the input. */
+/** Serves one session over stdio until the host closes standard input. */
 async function serveHost(session: Session, interrupted: AbortSignal): Promise<void> {
   const [{ serveStdio }, { mcpServer }] = await Promise.all([
     import('@modelcontextprotocol/server/stdio'),

@@ -1,4 +1,4 @@
-/** `quorate repo`: several coding agents in one repository, without overwriting each other's work. */
+/** `quorate repo`: lets several coding agents work in one repository without overwriting each other's changes. */
 import { resolve } from 'node:path';
 import { argument, oneOf, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
@@ -56,7 +56,7 @@ export const repo = command({
     const joining = given({ listen, bootstrap, networkKeyFile: networkKeyFile && resolve(networkKeyFile) });
     const { started, setUp } = await alone(shell, async () => {
       const running = await background.start(interrupted, joining);
-      // They may have to be told another port.
+      // A new process may listen on a different port, so the other checkouts must be updated too.
       const others = running.isNew ? checkouts.roots() : [];
       return { started: running, setUp: checkouts.setUp(here.root, running.door, others) };
     });
@@ -98,7 +98,7 @@ function describeSetUp(checkout: Checkout, { hosts, problems, isChanged }: SetUp
   return first + next.join('') + restart + problems.map((problem) => paint.yellow(`  ${problem}\n`)).join('') + undo;
 }
 
-/** Whose mesh it is in, and how another machine joins. */
+/** Describes which mesh this machine has joined, and how another machine can join. */
 async function describeMesh(
   { client, joining: { bootstrap, networkKeyFile } }: Awaited<ReturnType<Background['start']>>,
   isChanged: boolean,
@@ -127,7 +127,7 @@ async function remove(
   for (const problem of problems ?? []) terminal.out(`${paint.yellow(problem)} Take out what has 'quorate' in it.\n`);
   const [next, ...others] = checkouts.roots();
   if (next !== undefined) {
-    // Worktrees share a file with the one that is gone.
+    // Set up the remaining checkouts again: worktrees share a settings file with the removed one.
     const { client, door } = await background.start(interrupted);
     client.close();
     checkouts.setUp(next, door, others);

@@ -1,4 +1,4 @@
-/** `quorate top`: what the page shows, for those who have a terminal only. */
+/** `quorate top`: shows the contents of the dashboard page in a terminal. */
 import { toJson } from '../../control/json.ts';
 import { top as operation } from '../../control/operations/top.ts';
 import type { Overview } from '../../control/overview/overview.ts';
@@ -9,10 +9,10 @@ import { readable } from '../readable.ts';
 import { chooseNode } from '../running-node.ts';
 import { screenOf } from '../top/screen.ts';
 
-/** The terminal as it was before is kept, and comes back at the end. */
+/** Switches to the alternate screen and hides the cursor. `end` restores the terminal. */
 const begin = '\x1b[?1049h\x1b[?25l';
 const end = '\x1b[?25h\x1b[?1049l';
-/** Ages grow also when nothing happens. */
+/** The screen is redrawn even without changes, to update the ages that it shows. */
 const drawEveryMs = 1_000;
 
 export const top = command({
@@ -50,7 +50,7 @@ class Screen {
   readonly #timer: NodeJS.Timeout;
   readonly #offKeys: (() => void) | undefined;
   #mesh: Overview | undefined;
-  /** The first line that is shown. */
+  /** The index of the first visible line. */
   #from = 0;
 
   constructor(terminal: CommandContext['terminal'], onEnd: () => void) {
@@ -77,7 +77,7 @@ class Screen {
     this.#terminal.out(end);
   }
 
-  /** In one write, and without clearing the screen before, so that nothing flickers. */
+  /** Draws the screen in one write without clearing it first, to avoid flicker. */
   #draw(): void {
     if (this.#mesh === undefined) return;
     const { columns, rows = 24 } = this.#terminal;

@@ -22,7 +22,7 @@ import { readable } from '../readable.ts';
 import type { Measured } from '../web/metrics.ts';
 import { anyPlace, place, type Site, type SiteServer, serveSites } from '../web/sites.ts';
 
-/** Typed as `info`, or `membership=debug,rest=warn`. `createMesh` says what is wrong with them. */
+/** Log levels, written as `info` or `membership=debug,rest=warn`. `createMesh` validates them. */
 const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
   schema: v.any(),
   parse: (typed = '') =>
@@ -80,7 +80,7 @@ const input = {
 };
 type Options = Input<typeof input>;
 
-/** A start that takes longer says what it waits for. Milliseconds. */
+/** If startup takes longer than this, the command prints what it is waiting for. */
 const patienceMs = 1_000;
 
 export const up = command({
@@ -97,7 +97,7 @@ export const up = command({
   run,
 });
 
-/** `describe` gets the facts as people may read them. */
+/** Prints an event, as JSON or as text. `describe` receives the facts with control characters escaped. */
 type Report = <Facts extends object>(event: string, facts: Facts, describe: (facts: Facts) => string) => void;
 
 function reporter(terminal: Terminal, json: boolean): Report {
@@ -108,7 +108,7 @@ function reporter(terminal: Terminal, json: boolean): Report {
   };
 }
 
-/** Does not check the values: `createMesh` names everything that is wrong. */
+/** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
 function meshOptions(options: Options, logger: Logger): MeshOptions {
   const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
   const { validators, f, group, durable, trustChanges } = options;
@@ -173,7 +173,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
       options.control === false ? undefined : await serveControl(mesh, given({ bootstrap: settings.bootstrap }));
     let tools: ToolServer | undefined;
     try {
-      // Who finds these finds the control socket, too.
+      // The tools need the control socket, so they start after it.
       if (options.mcp !== undefined) tools = await serveTools(options.mcp, mesh, control);
       await untilAborted(registerAgents(mesh, options, modules), interrupted);
       isLoaded = true;
@@ -188,23 +188,23 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
   } finally {
     tellMoves(mesh, report);
     await mesh.stop();
-    // Until now it says that the node stops.
+    // The HTTP servers stop last, so that health checks can see that the node is stopping.
     for (const server of web) await server.stop();
   }
   report('stopped', { node: mesh.id }, () => 'stopped, and told the other nodes');
-  // It did not end by Ctrl-C, so the exit code must say that something went wrong.
+  // The node stopped because of an error, not Ctrl-C, so the exit code must report a failure.
   if (isQuorateError(interrupted.reason)) throw interrupted.reason;
   return exitCodes.ok;
 }
 
-/** A rolling update must not stop the next node before this one has its agents. */
+/** Reports the node as not ready, so that a rolling update waits until this node has registered its agents. */
 function whileLoading({ alive, findings }: NodeHealth): NodeHealth {
   const advice = 'Wait. If this lasts, check that the function which the module exports returns.';
   const loading = unready('starting', 'a module of --load is still registering its agents', advice);
   return { alive, ready: false, findings: [loading, ...findings] };
 }
 
-/** What is served over HTTP, and where. */
+/** Returns the sites to serve over HTTP, each with its address. */
 async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefined): Promise<Site[]> {
   const { health, metrics, dashboard, dashboardChanges = false, bootstrap } = options;
   const sites: Site[] = [];
@@ -217,14 +217,14 @@ async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefi
   return sites;
 }
 
-/** A node without coding agents does not load what they need. */
+/** Serves the tools for coding agents. Imports them lazily, because most nodes do not need them. */
 async function serveTools(port: number, mesh: Mesh, control: Own['control']): Promise<ToolServer> {
   const server = await import('../mcp/serve.ts');
   const { dataDir } = mesh.status();
   return server.serveTools(port, { node: mesh.id }, { control, file: dataDir && join(dataDir, 'sessions.json') });
 }
 
-/** Stopping takes some seconds when agents must end here first. */
+/** Reports the agents that must move to other nodes, because that can delay shutdown by several seconds. */
 function tellMoves(mesh: Mesh, report: Report): void {
   if (mesh.status().state !== 'running') return;
   const here = mesh.agents.list().filter(({ node, state }) => node === mesh.id && state === 'running');
@@ -233,7 +233,7 @@ function tellMoves(mesh: Mesh, report: Report): void {
   report('stopping', { agents: here.map(({ id }) => id) }, () => text);
 }
 
-/** Undefined when the node was asked to stop before it had started. */
+/** Starts the node. Returns undefined if it was interrupted during startup. */
 async function started(options: MeshOptions & { readonly signal: AbortSignal }): Promise<Mesh | undefined> {
   const { createMesh } = await import('../../index.ts');
   try {
@@ -259,10 +259,10 @@ async function registerAgents(mesh: Mesh, options: Options, modules: readonly Lo
   for (const { default: register } of modules) await register?.(mesh);
 }
 
-/** A module of `--load`. */
+/** A module given with `--load`. */
 interface Loaded {
   readonly default?: (mesh: Mesh) => unknown;
-  /** Of the application: the validator of this machine may run in this process. */
+  /** The application's state machines. They are needed because this process may run the validator of its host. */
   readonly machines?: NonNullable<MeshOptions['coordination']>['machines'];
 }
 
@@ -332,7 +332,7 @@ function announce(
   terminal.out('\nCtrl-C stops the node.\n\n');
 }
 
-/** Prints members and agents as they come and go; ends with Ctrl-C. */
+/** Prints membership, validator, health and agent events until `signal` aborts. */
 async function followEvents(mesh: Mesh, report: Report, signal: AbortSignal): Promise<void> {
   const nameOf = (node: string): string => mesh.membership.nameOf(node);
   const off = mesh.membership.on('change', ({ member, previous }) => {
@@ -349,7 +349,7 @@ async function followEvents(mesh: Mesh, report: Report, signal: AbortSignal): Pr
     const text = ended ? `well again: ${found}` : `${unready ? 'not ready: ' : ''}${found}. ${advice}`;
     report('health', { finding, ended }, () => text);
   });
-  mesh.health(); // From now on it looks.
+  mesh.health(); // The first call starts the health monitoring.
   try {
     for await (const event of mesh.registry.watch(undefined, { signal })) {
       const { type, ...facts } = event;

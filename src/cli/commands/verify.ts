@@ -1,4 +1,4 @@
-/** `quorate verify`: checks a certificate offline, with the file and the validators that the user trusts. */
+/** `quorate verify`: verifies a certificate file offline, against the validators that the user trusts. */
 
 import type { CertificateTrust } from '../../certificates.ts';
 import { argument, names, option, text, wholeFrom } from '../../control/field.ts';
@@ -78,7 +78,7 @@ async function prove(certificate: Certificate, trust: CertificateTrust, json: bo
   return say({ query, statement }, `asked:  ${toJson(query)}\nstated: ${toJson(statement, 2)}\n`);
 }
 
-/** Returns undefined for a genuine certificate of something else. */
+/** Returns the result of `read`, or undefined if the certificate is valid but of a different kind. */
 function ifSo<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -1,7 +1,7 @@
-/** What the coordinator and the indexers say to each other. Both run this file, so it is the whole contract. */
+/** The messages between the coordinator and the indexers. Both sides import this file. */
 import type { TextFile } from './term-index.ts';
 
-/** The capability by which the coordinator finds the agents for the work. It knows none of them by name. */
+/** The coordinator finds the indexing agents by this capability, not by name. */
 export const capability = 'index-text';
 
 export interface IndexRequest {
@@ -9,7 +9,7 @@ export interface IndexRequest {
   readonly files: readonly TextFile[];
 }
 
-/** Terms and counts as two lists: half the size of a list of pairs. */
+/** Terms and counts are two parallel lists, which takes half the space of a list of pairs. */
 export interface IndexReply {
   readonly batch: number;
   readonly files: number;
@@ -19,23 +19,23 @@ export interface IndexReply {
   readonly counts: readonly number[];
 }
 
-/** Batches are named so that one indexed twice, after a doubtful failure, is searched once. */
+/** Lists the batches to search, so that a batch that was indexed twice after a failure is searched only once. */
 export interface SearchRequest {
   readonly terms: readonly string[];
   readonly batches: readonly number[];
 }
 
 export interface SearchReply {
-  /** Batches asked for and not held here. */
+  /** The requested batches that this agent does not hold. */
   readonly missing: readonly number[];
   readonly documentFrequencies: readonly number[];
   readonly hits: readonly { readonly path: string; readonly words: number; readonly occurrences: readonly number[] }[];
 }
 
-/** The kind of the agents, which each indexer process can host. */
+/** The agent kind that every indexer process can host. */
 export const kind = 'indexer';
 
-/** An agent of the coordinator that gives the files of a batch. An indexer that starts again elsewhere asks it for what it held. */
+/** The coordinator's agent that returns the files of a batch. A restarted indexer calls it to rebuild its index. */
 export const library = 'texts';
 
 /** Given to an indexer process as its one argument, as JSON. */
@@ -44,11 +44,11 @@ export interface IndexerSettings {
   readonly zone: string;
   readonly name: string;
   readonly bootstrap: readonly string[];
-  /** A batch takes at least this long, so that people can follow; 0 for as fast as it goes. Milliseconds. */
+  /** The minimum duration of a batch, so that viewers can follow the demo. 0 means no delay. */
   readonly paceMs: number;
 }
 
-/** An indexer process says this to its parent once it is in the mesh and can host agents. */
+/** An indexer process sends this to its parent once it has joined the mesh and can host agents. */
 export interface IndexerReady {
   readonly ready: true;
   readonly node: string;

@@ -21,7 +21,7 @@ export interface Batch {
 const maxFiles = 20_000;
 const maxFileBytes = 1024 * 1024;
 const maxTotalBytes = 128 * 1024 * 1024;
-/** Not written by people. Names beginning with a dot are left out too. */
+/** Generated files and folders, which are skipped. Names that begin with a dot are skipped too. */
 const generated = new Set(['node_modules', 'dist', 'coverage', 'target', 'package-lock.json']);
 
 /** Throws `INVALID_ARGUMENT` when the folder cannot be read or has no text in it. */
@@ -34,7 +34,7 @@ export function readCorpus(folder: string): Corpus {
     for (const name of readdirSync(directory).sort()) {
       if (name.startsWith('.') || generated.has(name)) continue;
       const path = join(directory, name);
-      const found = lstatSync(path); // A link could lead in a circle, or out of the folder.
+      const found = lstatSync(path); // Symbolic links are not followed: they could form a cycle or leave the folder.
       if (found.isDirectory()) visit(path);
       else if (found.isFile()) {
         const fits = found.size <= maxFileBytes && files.length < maxFiles && bytes + found.size <= maxTotalBytes;
@@ -66,13 +66,13 @@ export function readCorpus(folder: string): Corpus {
   return { folder: root, files, bytes, skipped };
 }
 
-/** Undefined for what is no text: a zero byte near the beginning gives it away, as in git and grep. */
+/** Returns the text, or undefined for a binary file. Like git and grep, it looks for a zero byte near the start. */
 function readText(path: string): string | undefined {
   const content = readFileSync(path);
   return content.subarray(0, 8_000).includes(0) ? undefined : content.toString('utf8');
 }
 
-/** Whole files in order, `wanted` batches or fewer, none of them much larger than the mean or 1 MiB. */
+/** Groups whole files, in order, into about `wanted` batches of similar size and at most 1 MiB each. */
 export function cutIntoBatches(corpus: Corpus, wanted: number): Batch[] {
   const target = Math.min(maxFileBytes, Math.ceil(corpus.bytes / wanted));
   const batches: Batch[] = [];

@@ -1,6 +1,6 @@
 /**
- * The demonstration (`npm start`): a mesh of real processes indexes a folder. Half way through, one process is killed.
- * The mesh starts its agent again in another one, and the answer must still be right: it is compared with that of a single process.
+ * The demo (`npm start`): a mesh of real processes indexes a folder. Halfway through, one process is killed, and the
+ * mesh restarts its agent in another process. The result must equal that of a single process.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ControlServer, serveControl } from '../../admin.ts';
@@ -22,14 +22,14 @@ import { JobView, type WorkerLine } from './view.ts';
 
 export interface DemoOptions {
   readonly folder: string;
-  /** Indexer processes; the coordinator is one more. */
+  /** The number of indexer processes, not counting the coordinator. */
   readonly indexers: number;
-  /** A batch takes at least this long, milliseconds. */
+  /** The minimum duration of a batch. */
   readonly paceMs: number;
   readonly kill: boolean;
-  /** The whole job must end within this time, milliseconds. */
+  /** The time limit for the whole job. */
   readonly deadlineMs: number;
-  /** Called when all is done and verified, before the mesh is stopped. */
+  /** Called after the result has been verified, before the mesh stops. */
   readonly beforeStop: (finished: FinishedDemo) => Promise<void>;
 }
 
@@ -44,7 +44,7 @@ const zones = ['east', 'west'];
 const quietMs = 1_500;
 const stopLimitMs = 20_000;
 
-/** Resolves when all is over, the answer right or wrong. Rejects when it could not be finished in time. */
+/** Runs the demo. Resolves when it has finished, even if the result is wrong. Rejects if the deadline passes. */
 export async function runDemo(options: DemoOptions, terminal: Terminal, interrupted: AbortSignal): Promise<void> {
   const corpus = readCorpus(options.folder);
   const view = new JobView(terminal);
@@ -61,7 +61,7 @@ export async function runDemo(options: DemoOptions, terminal: Terminal, interrup
     await options.beforeStop(finished);
   } catch (error) {
     for (const complaint of processes.complaints) terminal.err(`${complaint}\n`);
-    // The error of an aborted wait does not say why it was aborted.
+    // An aborted wait throws a generic error, so throw the abort reason instead.
     throw deadline.signal.aborted ? deadline.signal.reason : error;
   } finally {
     clearTimeout(timer);
@@ -72,7 +72,7 @@ export async function runDemo(options: DemoOptions, terminal: Terminal, interrup
   }
 }
 
-/** Ends the program when a part of it hangs while it stops. */
+/** Exits the process if shutdown takes longer than `ms`. */
 function giveUpAfter(ms: number, terminal: Terminal): void {
   const giveUp = (): never => {
     terminal.err(`The mesh did not stop within ${ms / 1000} s; its processes are killed.\n`);
@@ -168,12 +168,12 @@ class Demo {
     return mesh;
   }
 
-  /** One after the other, so that each goes to a process that has none. */
+  /** Starts the agents one at a time, so that each is placed in a process that has none yet. */
   async #startAgents(mesh: Mesh, agents: readonly string[]): Promise<void> {
     for (const id of agents) await mesh.agents.start(kind, { id, signal: this.#signal });
   }
 
-  /** The job needs no control socket. Without one, other commands cannot ask this node, and the user is told. */
+  /** Serves the control socket if possible. The job does not need it, so a failure is only reported. */
   async #serveControl(mesh: Mesh): Promise<ControlServer | undefined> {
     try {
       return await serveControl(mesh);
@@ -184,7 +184,10 @@ class Demo {
     }
   }
 
-  /** Members settle which node watches which within half a second of the last join. A kill before that is noticed more slowly. */
+  /**
+   * Waits until membership has stopped changing. Nodes need up to half a second after the last join to decide which
+   * nodes they monitor. A kill before then takes longer to detect.
+   */
   async #untilQuiet(mesh: Mesh): Promise<void> {
     for (;;) {
       const changed = new AbortController();
@@ -200,7 +203,7 @@ class Demo {
     }
   }
 
-  /** Warnings would break the drawing; they are kept, and shown when something went wrong. */
+  /** Returns a logger that buffers warnings, which would corrupt the display. They are printed if the demo fails. */
   #logger(): Logger {
     const silent = (): void => undefined;
     const keep = (message: string): void => void this.#processes.complaints.push(`coordinator: ${message}`);
@@ -220,7 +223,7 @@ class Demo {
         if (line !== undefined) line.held = job.load(agent).held;
         this.#done = done;
         view.progress(done);
-        // With hardly any batches, all of them are given out before the first is done.
+        // With very few batches, all of them are assigned before the first one finishes.
         if (job.waiting === 0 && done >= batches.length / 2) this.#kill(agent, job, batches);
       },
       onDown: ({ id }) => {
@@ -247,7 +250,7 @@ class Demo {
     return job;
   }
 
-  /** Kills the process of `agent`, once: while it holds finished batches and, where there are enough, has just been given another. */
+  /** Kills the process of `agent`, unless a process was already killed or the agent holds no finished batch yet. */
   #kill(agent: string, job: IndexJob, batches: readonly Batch[]): void {
     const host = this.#mesh?.registry.lookup(agent)?.node;
     const victim = this.#indexers.find(({ node }) => node === host);

@@ -1,6 +1,6 @@
 /**
- * A process that can host indexing agents. It knows the coordinator's address to join by and nothing else: the mesh
- * decides which agents run here. It ends when its parent does.
+ * A process that hosts indexing agents. It joins through the coordinator's address, and the mesh decides which agents
+ * run here. It exits when its parent exits.
  */
 import { type AgentContext, createMesh, isQuorateError } from '../../index.ts';
 import { capability, type IndexerReady, type IndexerSettings, kind, library } from './contract.ts';
@@ -8,7 +8,7 @@ import { Shards } from './shards.ts';
 import type { TextFile } from './term-index.ts';
 
 const settings = JSON.parse(process.argv[2] ?? '') as IndexerSettings;
-// Ctrl-C goes to the whole group of processes; the parent ends this one in its turn, or by ending itself.
+// Ctrl-C reaches the whole process group. Ignore it: the parent stops this process by disconnecting.
 process.on('SIGINT', () => undefined);
 let leave = async (): Promise<void> => undefined;
 process.once('disconnect', () => void leave().finally(() => process.exit(0)));
@@ -22,19 +22,19 @@ const mesh = await createMesh({
   bootstrap: settings.bootstrap,
 });
 leave = async () => {
-  // The demonstration is over: its agents end, instead of moving from one process to the next.
+  // The demo is over. Stop the agents, or they would move from one stopping process to the next.
   const here = mesh.agents.list().filter(({ node }) => node === mesh.id);
   await Promise.all(here.map(({ id }) => mesh.agents.stop(id)));
   await mesh.stop();
 };
 
-/** What an agent saves is the numbers of its batches. Where it starts again, it indexes them again. */
+/** Starts an indexing agent. It saves only its batch numbers, and indexes those batches again after a restart. */
 async function startIndexer({ state = [], save }: AgentContext<readonly number[]>) {
   const { add, index, search } = new Shards(settings.paceMs, async (batches) => {
     try {
       await save(batches);
     } catch (error) {
-      // The agent runs elsewhere by now, without this batch. The coordinator finds that out.
+      // The agent has moved to another process without this batch. The coordinator detects that.
       if (!isQuorateError(error, 'NOT_REGISTERED')) throw error;
     }
   });

@@ -1,7 +1,7 @@
 /**
- * The coordinator's side of the job. Batches wait in a queue. Each goes to the agent with the capability that has the
- * least to do at that moment. A batch returns to the queue when its call fails. Indexing a batch twice does no harm, so a
- * call whose outcome is unknown may be repeated too. An agent whose process dies is started again by the mesh, with its batches.
+ * The coordinator's side of the job. Each queued batch goes to the least loaded indexing agent, and returns to the
+ * queue if its call fails. Indexing is idempotent, so calls with an unknown outcome are retried too. If a process dies,
+ * the mesh restarts its agent with the batches that it had saved.
  */
 import { isQuorateError } from '../../errors.ts';
 import type { AgentRecord, Mesh } from '../../index.ts';
@@ -40,7 +40,7 @@ export class IndexJob {
   readonly #done = new Map<number, Done>();
   readonly #finishedOnce = new Set<number>();
   readonly #inFlight = new Map<string, Set<number>>();
-  /** Agents that failed with a batch. It goes to another one, as long as there is another. */
+  /** For each batch, the agents that failed to index it. They are skipped while other agents remain. */
   readonly #inVain = new Map<number, Set<string>>();
   #attempts = 0;
   #wake = (): void => undefined;
@@ -58,24 +58,24 @@ export class IndexJob {
     this.#signal = signal;
   }
 
-  /** Batches that no agent works on yet. */
+  /** The number of batches that are not assigned to an agent. */
   get waiting(): number {
     return this.#waiting.length;
   }
 
-  /** Batches finished and held by `agent`, and those it works on. */
+  /** Returns how many finished batches `agent` holds, and how many it is working on. */
   load(agent: string): { readonly held: number; readonly working: number } {
     let held = 0;
     for (const done of this.#done.values()) if (done.agent === agent) held += 1;
     return { held, working: this.#inFlight.get(agent)?.size ?? 0 };
   }
 
-  /** The agent that holds this batch, once it is indexed. */
+  /** Returns the agent that holds the batch, or undefined if the batch is not indexed yet. */
   holder(batch: number): string | undefined {
     return this.#done.get(batch)?.agent;
   }
 
-  /** Resolves when every batch is indexed, and the agents that hold them have confirmed it. Rejects when `signal` aborts. */
+  /** Resolves when every batch is indexed and its holder has confirmed that. Rejects when `signal` aborts. */
   async run(): Promise<TermCounts> {
     const watching = new AbortController();
     const watch = this.#watchAgents(watching.signal);
@@ -102,8 +102,8 @@ export class IndexJob {
   }
 
   /**
-   * Asks the agents that hold batches whether they still do. When one does not answer, its process has died: gives the
-   * mesh time to notice, and to start it again.
+   * Checks that the agents still hold their batches. If an agent does not reply, its process has died. The method then
+   * waits briefly for the mesh to restart the agent, and returns false.
    */
   async #allHeld(): Promise<boolean> {
     try {
@@ -119,14 +119,14 @@ export class IndexJob {
     }
   }
 
-  /** Resolves when something has happened that may let the job go on. */
+  /** Resolves at the next event that may let the job make progress. */
   #change(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });
   }
 
-  /** Gives the files of a batch to an agent that has started again. */
+  /** Returns the files of a batch, for an agent that has restarted. */
   textsOf(batch: number): readonly TextFile[] {
     this.reindexed += 1;
     return this.#batches[batch]?.files ?? [];
@@ -136,7 +136,7 @@ export class IndexJob {
     return mergeCounts([...this.#done.values()].map(({ counts }) => counts));
   }
 
-  /** Asks every agent that holds batches, ranks what they find together. */
+  /** Queries every agent that holds batches, and ranks the combined hits. */
   async search(terms: readonly string[]): Promise<SearchResult> {
     const started = performance.now();
     const { agents, hits, missing, documentFrequencies } = await this.#ask(terms);
@@ -164,7 +164,7 @@ export class IndexJob {
     };
   }
 
-  /** False when there is nothing to start now: no batch waits, or every agent has enough to do. */
+  /** Assigns the next batch. Returns false if the queue is empty or all agents are busy. */
   #startNext(): boolean {
     const batch = this.#waiting[0];
     if (batch === undefined) return false;
@@ -182,7 +182,7 @@ export class IndexJob {
     return this.#mesh.registry.resolve({ capabilities: capability }, { strategy: 'leastLoaded', exclude });
   }
 
-  /** Never rejects. */
+  /** Sends a batch to an agent and records the outcome. Never rejects. */
   async #index(agent: AgentRecord, batch: Batch): Promise<void> {
     const working = this.#inFlight.get(agent.id) ?? new Set();
     this.#inFlight.set(agent.id, working.add(batch.id));
@@ -198,7 +198,7 @@ export class IndexJob {
           idempotencyKey: `batch-${batch.id}-${this.#attempts}`,
           timeoutMs: 15_000,
           signal: this.#signal,
-          // It was sent again, to where the agent runs since its process was killed.
+          // More than one attempt means that the call was resent to the restarted agent.
           onAnswered: ({ attempts }) => {
             if (attempts > 1) this.rerouted += 1;
           },
@@ -227,7 +227,7 @@ export class IndexJob {
     this.#events.onDone?.(agent, batch, this.#done.size, again);
   }
 
-  /** New agents get work at once. Ends with `signal`. */
+  /** Wakes the job whenever an agent appears or disappears, until `signal` aborts. */
   async #watchAgents(signal: AbortSignal): Promise<void> {
     for await (const event of this.#mesh.registry.watch({ capabilities: capability }, { signal })) {
       if (event.type === 'up') this.#events.onUp?.(event.record);

@@ -1,4 +1,4 @@
-/** The indexer processes: started, killed for the demonstration, and never left behind. */
+/** Starts, kills and cleans up the indexer processes. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { flushCompileCache, getCompileCacheDir } from 'node:module';
@@ -9,21 +9,21 @@ export interface IndexerProcess {
   readonly pid: number;
   /** Its node id. */
   readonly node: string;
-  /** SIGKILL: no goodbye, no closing of sockets by the program. */
+  /** Sends SIGKILL, so the process can neither leave the mesh nor close its sockets. */
   kill(): void;
 }
 
-/** Same suffix as this file: sources in a clone, JavaScript in the package. */
+/** Has the same extension as this file: `.ts` in a clone, `.js` in the package. */
 const program = join(import.meta.dirname, `indexer${extname(import.meta.filename)}`);
 const stopTimeoutMs = 5_000;
 
 export class IndexerProcesses {
   readonly #children = new Set<ChildProcess>();
-  /** What indexers wrote to standard error; shown when something goes wrong. */
+  /** The indexers' standard error output, which is printed if the demo fails. */
   readonly complaints: string[] = [];
 
   constructor() {
-    // However this process ends, unless by SIGKILL, it leaves no indexer behind.
+    // Kill the indexers whenever this process exits. This cannot run if the process itself gets SIGKILL.
     process.once('exit', () => {
       for (const child of this.#children) child.kill('SIGKILL');
     });
@@ -32,7 +32,7 @@ export class IndexerProcesses {
   /** Resolves when the process is in the mesh and can host agents. Rejects when it ends before that. */
   async start(settings: IndexerSettings, signal: AbortSignal): Promise<IndexerProcess> {
     // fork uses process.execPath: the same Node.js as this process, whatever `node` is on the path.
-    // What this process has compiled of the same files, they need not compile again: half their start.
+    // Sharing the compile cache with the children halves their startup time.
     flushCompileCache();
     const cache = getCompileCacheDir();
     const child = fork(program, [JSON.stringify(settings)], {
@@ -59,7 +59,7 @@ export class IndexerProcesses {
     return { pid: child.pid ?? 0, node, kill: () => void child.kill('SIGKILL') };
   }
 
-  /** Lets the others say goodbye to the mesh, then makes sure. Idempotent. */
+  /** Asks the processes to leave the mesh, and kills those that do not exit in time. Idempotent. */
   async stop(): Promise<void> {
     await Promise.all(
       [...this.#children].map(async (child) => {

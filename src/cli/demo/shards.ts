@@ -1,4 +1,4 @@
-/** What one indexer holds and does: batches of text turned into shards of an index. Knows nothing of processes. */
+/** The state of one indexer: one index shard for each batch of text. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CallContext } from '../../index.ts';
 import type { IndexReply, IndexRequest, SearchReply, SearchRequest } from './contract.ts';
@@ -9,7 +9,7 @@ export class Shards {
   readonly #paceMs: number;
   readonly #save: (batches: readonly number[]) => Promise<void>;
 
-  /** A batch takes at least `paceMs`. `save` gets the numbers of all batches after each. */
+  /** A batch takes at least `paceMs`. After each batch, `save` is called with the numbers of all batches. */
   constructor(paceMs: number, save: (batches: readonly number[]) => Promise<void> = async () => undefined) {
     this.#paceMs = paceMs;
     this.#save = save;

@@ -10,24 +10,24 @@ export interface KillSummary {
   readonly agent: string;
   readonly node: string;
   readonly pid: number;
-  /** From the signal to the coordinator's `unreachable` event, milliseconds. */
+  /** The time from the kill to the coordinator's `unreachable` event. */
   readonly noticedMs: number;
-  /** From the signal until the agent could be called again, in another process, milliseconds. */
+  /** The time from the kill until the agent could be called in another process. */
   readonly runsAgainMs: number;
-  /** The members that had accused it when the coordinator reached its verdict, and their evidence. */
+  /** The members that had accused the node when the coordinator declared it unreachable, with their evidence. */
   readonly accusedBy: readonly { readonly agent: string; readonly evidence: string; readonly detail: string }[];
   readonly lostBatches: number;
 }
 
 export interface CheckedSearch extends SearchResult {
-  /** A single process finds the same. */
+  /** Whether a single process finds the same hits. */
   readonly verified: boolean;
-  /** Its terms are only in files whose index died with the killed process. */
+  /** Whether the terms occur only in files whose index was lost with the killed process. */
   readonly wasLost: boolean;
 }
 
 export interface DemoSummary {
-  /** The answer is right, and the kill, where one was wanted, has happened. */
+  /** Whether the result is correct and the kill, if requested, took place. */
   readonly ok: boolean;
   readonly folder: string;
   readonly mesh: string;
@@ -48,7 +48,7 @@ export interface DemoSummary {
   readonly wallMs: number;
 }
 
-/** Comes first, before anything that takes time. */
+/** Prints the plan. Call it before any slow step. */
 export function printPlan(terminal: Terminal, folder: string, processes: number, kill: boolean): void {
   const lines = [
     paint.bold(`A mesh of ${processes} processes does one job together, with no server between them.`),

@@ -1,20 +1,20 @@
-/** The work itself: words of texts counted, and an inverted index in which they can be searched. */
+/** Counts the words of texts, and builds an inverted index for searching them. */
 
 export interface TextFile {
   readonly path: string;
   readonly text: string;
 }
 
-/** What indexing some files found. Adding the results of disjoint sets of files gives that of their union. */
+/** The result of indexing some files. The results of disjoint sets of files add up to the result of their union. */
 export interface TermCounts {
   readonly files: number;
   readonly words: number;
-  /** Pairs of a term and a file it occurs in. */
+  /** The number of distinct (term, file) pairs. */
   readonly postings: number;
   readonly terms: ReadonlyMap<string, number>;
 }
 
-/** One file in which all terms occur, with how often each does. */
+/** A file that contains all search terms, with the number of occurrences of each. */
 export interface Hit {
   readonly path: string;
   readonly words: number;
@@ -60,12 +60,12 @@ export class TermIndex {
     return { files: this.#wordsOfFile.size, words, postings, terms };
   }
 
-  /** In how many files the term occurs. */
+  /** Returns the number of files that contain the term. */
   documentFrequency(term: string): number {
     return this.#postings.get(term)?.size ?? 0;
   }
 
-  /** The files in which every term occurs. */
+  /** Returns the files that contain all the terms. */
   search(terms: readonly string[]): Hit[] {
     const [first, ...rest] = terms.map((term) => this.#postings.get(term));
     if (first === undefined) return [];
@@ -85,8 +85,8 @@ export interface RankedHit {
 }
 
 /**
- * Best first, by BM25 with its usual constants (Robertson & Zaragoza 2009, k1 = 1.2, b = 0.75). Needs the
- * numbers of the whole collection, so the shards return hits, and the caller of all shards ranks them.
+ * Ranks hits, best first, by BM25 with the usual constants (Robertson & Zaragoza 2009, k1 = 1.2, b = 0.75). BM25 needs
+ * statistics of the whole collection, so the coordinator ranks the hits, not the shards.
  */
 export function rank(
   hits: readonly Hit[],
@@ -120,7 +120,7 @@ export function mergeCounts(parts: Iterable<TermCounts>): TermCounts {
   return { files, words, postings, terms };
 }
 
-/** Equal to the last term. */
+/** Reports whether all totals and all term counts are equal. */
 export function sameCounts(a: TermCounts, b: TermCounts): boolean {
   if (a.files !== b.files || a.words !== b.words || a.postings !== b.postings) return false;
   if (a.terms.size !== b.terms.size) return false;
@@ -128,14 +128,14 @@ export function sameCounts(a: TermCounts, b: TermCounts): boolean {
   return true;
 }
 
-/** English words that say nothing of a text. */
+/** Common English words that carry no information about a text. */
 export const stopWords = new Set(
   'first from have into itself last next none only other over same than that their them then there these they this those what when where which while will with'.split(
     ' ',
   ),
 );
 
-/** The most frequent terms that say something: letters only, four or more. */
+/** Returns the most frequent terms of four or more letters, excluding stop words. */
 export function topTerms(counts: TermCounts, limit: number): { readonly term: string; readonly count: number }[] {
   return [...counts.terms]
     .filter(([term]) => /^\p{L}{4,}$/u.test(term) && !stopWords.has(term))

@@ -1,4 +1,4 @@
-/** The same work in one process, without mesh, batches or merging: what the answer has to be. */
+/** Computes the expected result in one process, without the mesh, batches or merging. */
 import type { Corpus } from './corpus.ts';
 import { type RankedHit, rank, stopWords, type TermCounts, TermIndex } from './term-index.ts';
 
@@ -17,7 +17,7 @@ export class SingleProcessIndex {
   }
 }
 
-/** The same files in the same order; scores may differ in the last bits, since sums were added in another order. */
+/** Reports whether both rankings list the same files in the same order. Allows for rounding errors in the scores. */
 export function sameRanking(a: readonly RankedHit[], b: readonly RankedHit[]): boolean {
   return (
     a.length === b.length &&
@@ -25,12 +25,12 @@ export function sameRanking(a: readonly RankedHit[], b: readonly RankedHit[]): b
   );
 }
 
-/** Two words after an article, before the end of what they name: "a rate limit", "the command line of". */
+/** Matches two-word noun phrases after an article, such as "a rate limit" or "the command line of". */
 const namedThings =
   /\b(?:an?|the) (\p{L}{4,} \p{L}{4,})(?=[.,:;)]|$| (?:and|as|at|by|for|has|in|is|of|on|or|to|with)\b)/gmu;
 const anyTwoWords = /(\p{L}{4,} \p{L}{4,})/gu;
 
-/** The most frequent first. */
+/** Returns the phrases that match `pattern`, most frequent first. */
 function phrasesIn({ files }: Corpus, pattern: RegExp): (readonly string[])[] {
   const counts = new Map<string, number>();
   for (const { text } of files) {
@@ -44,8 +44,8 @@ function phrasesIn({ files }: Corpus, pattern: RegExp): (readonly string[])[] {
 }
 
 /**
- * What a person would search for in this folder: two things that its texts often name, and one that is only in `lostPaths`, if there is one: the files
- * whose index died.
+ * Chooses realistic searches for the folder: two frequent phrases and, if possible, one that occurs only in
+ * `lostPaths`. Those are the files whose index was lost in the kill.
  */
 export function chooseSearches(
   corpus: Corpus,

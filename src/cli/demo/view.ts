@@ -1,7 +1,4 @@
-/**
- * Shows the job while it runs. On a terminal a few lines are redrawn below the messages. Elsewhere everything is a
- * plain line.
- */
+/** Displays the running job. On a terminal, it redraws the progress below the messages. Otherwise it prints lines. */
 import { paint } from '../../control/text.ts';
 import type { Terminal } from '../output.ts';
 
@@ -17,7 +14,7 @@ export interface WorkerLine {
 const drawEveryMs = 80;
 const barWidth = 32;
 const mostBlocks = 16;
-/** A wrapped line could not be drawn over, so the terminal cuts off long lines. */
+/** Turns off line wrapping, because a wrapped line could not be erased correctly. */
 const cutLines = '\x1b[?7l';
 const wrapLines = '\x1b[?7h';
 
@@ -35,12 +32,12 @@ export class JobView {
     this.#terminal = terminal;
   }
 
-  /** Tells something that happened, with the time since this program was started. */
+  /** Prints an event, with the time since the program started. */
   event(text: string): void {
     this.#write(`${paint.dim(clock())}  ${text}\n`);
   }
 
-  /** Draws workers and progress from now on, until `endProgress`. `what`: as it follows on "3 of 5". */
+  /** Draws the workers and a progress bar until `endProgress`. `what` is the text that follows "3 of 5". */
   beginProgress(workers: readonly WorkerLine[], total: number, what = 'batches are done'): void {
     for (const worker of workers) this.#workers.set(worker.agent, worker);
     this.#total = total;
@@ -74,7 +71,7 @@ export class JobView {
     this.#workers.clear();
   }
 
-  /** Writes `said` in place of the drawn lines, and draws them again below it. One write, so that nothing flickers. */
+  /** Prints `said` above the progress lines and redraws them. Uses a single write to avoid flicker. */
   #write(said = ''): void {
     const lines = this.#terminal.isTty && this.#workers.size > 0 ? this.#lines() : [];
     const erase = this.#drawnLines > 0 ? `\x1b[${this.#drawnLines}F\x1b[J` : '';
@@ -109,7 +106,7 @@ export class JobView {
 
 const clock = (): string => `${(performance.now() / 1000).toFixed(1).padStart(5)} s`;
 
-/** The end of a path says more than its beginning. */
+/** Shortens a path to `room` characters. Keeps its end, which is the more informative part. */
 export function endOf(path: string, room: number): string {
   const most = Math.max(room, 10);
   return path.length > most ? `…${path.slice(1 - most)}` : path;

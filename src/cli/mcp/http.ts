@@ -1,6 +1,8 @@
 /**
- * One HTTP server for all sessions of this machine. It listens on loopback, which other users of the machine reach, too: so each request must bring the secret. `/mcp/ada` has
- * the tools of the agent `ada`, `/hook/ada` answers its hooks, and `/node` says which node this is.
+ * One HTTP server for all coding agent sessions on this machine. Other local users can reach loopback too, so every
+ * request must carry the secret.
+ *
+ * `/mcp/ada` serves the tools for the agent `ada`, `/hook/ada` answers its hooks, and `/node` identifies the node.
  */
 import { createMcpHandler, type McpServer } from '@modelcontextprotocol/server';
 import * as v from 'valibot';
@@ -17,12 +19,12 @@ import { Sessions, type SessionsOptions } from './sessions.ts';
 const maxBodyBytes = 16 * 1024 * 1024;
 
 export interface HttpOptions extends SessionsOptions {
-  /** 0: a free one. */
+  /** 0 selects a free port. */
   readonly port: number;
   readonly secret: string;
-  /** The control socket, where a node of this process serves one. */
+  /** The control socket, if a node in this process serves one. */
   readonly control?: Pick<ControlServer, 'path'> | undefined;
-  /** Makes the tools of a session. Default: those of `mcpServer`. */
+  /** Creates the MCP server for a session. Default: `mcpServer`. */
   readonly serverFor?: (session: Session) => McpServer;
 }
 
@@ -80,7 +82,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
   };
 }
 
-/** What the address of a request names: `/mcp/ada?in=/work&pid=4711`. */
+/** Extracts the agent, the repository and the process id from a URL such as `/mcp/ada?in=/work&pid=4711`. */
 function doorOf({ url }: Request): {
   readonly agent?: string | undefined;
   readonly root?: string;
@@ -104,8 +106,8 @@ const toolCall = v.object({
 });
 
 /**
- * Returns the session that calls a tool, where hooks have announced the call or the call says it: Codex names the session, and Claude Code the call. Of other programs it is
- * the latest that announced one.
+ * Returns the id of the session that is calling a tool. Codex sends the session id. Claude Code sends a call id that a
+ * hook has announced. For other programs, returns the session that most recently announced a call.
  */
 function callerIn(agent: string, body: unknown, sessions: Sessions): string | undefined {
   const call = v.safeParse(toolCall, body);

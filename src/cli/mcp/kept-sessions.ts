@@ -1,27 +1,27 @@
-/** What the sessions of a server hold, in a file, so that they still have it when the server starts again. */
+/** Persists the claims of all sessions in a file, so that they survive a restart of the server. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import * as v from 'valibot';
 
 const texts = v.array(v.string());
 const session = v.object({
-  /** As `Sessions.of` takes them. */
+  /** `agent` and `id` are the arguments of `Sessions.of`. */
   agent: v.string(),
   id: v.optional(v.string()),
   pid: v.optional(v.number()),
   root: v.optional(v.string()),
-  /** Paths as the mesh has them. `isEdit`: until the agent has done its turn. */
+  /** Paths are claim names (see `Checkout.nameOf`). `isEdit` marks claims that end with the agent's turn. */
   claims: v.array(v.object({ paths: texts, purpose: v.string(), isEdit: v.boolean() })),
-  /** What it does not know yet that it has lost. */
+  /** Lost claims and tasks that have not been reported to the session yet. */
   lost: texts,
 });
 const content = v.object({ bootedAt: v.number(), sessions: v.array(session) });
 
 export type KeptSession = v.InferOutput<typeof session>;
 
-/** The clock may have been set right meanwhile. */
+/** The tolerance when comparing boot times, because the wall clock may have been adjusted. */
 const clockErrorMs = 10_000;
-/** After a restart of the machine, process ids mean others. */
+/** Identifies the current boot. After a reboot, the saved process ids belong to other processes. */
 const bootedAt = (): number => Date.now() - uptime() * 1_000;
 
 export class KeptSessions {
@@ -32,17 +32,17 @@ export class KeptSessions {
     this.#file = file;
   }
 
-  /** Empty where nothing was kept, or the machine was started since. */
+  /** Returns the saved sessions. Returns none if the file is missing or damaged, or if the machine has rebooted. */
   read(): readonly KeptSession[] {
     try {
       const found = v.parse(content, JSON.parse(readFileSync(this.#file, 'utf8')));
       return Math.abs(found.bootedAt - bootedAt()) < clockErrorMs ? found.sessions : [];
     } catch {
-      return []; // A crash may have cut it.
+      return []; // The file is missing, or a crash truncated it.
     }
   }
 
-  /** Does nothing where nothing has changed. */
+  /** Saves the sessions, unless they are unchanged. */
   write(sessions: readonly KeptSession[]): void {
     const text = JSON.stringify(sessions);
     if (text === this.#last) return;
@@ -51,7 +51,7 @@ export class KeptSessions {
       writeFileSync(`${this.#file}.new`, JSON.stringify({ bootedAt: bootedAt(), sessions }), { mode: 0o600 });
       renameSync(`${this.#file}.new`, this.#file);
     } catch {
-      // On a full disk agents go on. They lose their files if the server is started again.
+      // Agents can keep working when the disk is full. They only lose their claims if the server restarts.
     }
   }
 }

@@ -1,6 +1,7 @@
 /**
- * What a tool accepts beside its input as declared. Some clients send lists and numbers as text, and null for what was left out. Their models cannot correct that. Only values
- * that would be refused are read again, so text stays text where it is meant.
+ * Makes a tool's input schema tolerant of client quirks that a model cannot correct. Some clients send lists and
+ * numbers as strings, and null for omitted fields. Only values that fail validation are converted, so valid strings
+ * stay strings.
  */
 import type { StandardSchemaWithJSON } from '@modelcontextprotocol/server';
 import * as z from 'zod';

@@ -1,6 +1,7 @@
 /**
- * Lets clients of the protocol of 2025 take back a call: they say so in another request. Each client gets a name when it connects, since all of them number their calls from 0.
- * The name means nothing else, so a server that starts again goes on with clients that it does not know.
+ * Supports cancellation for clients of the 2025 protocol versions, which cancel a call in a separate request. All
+ * clients number their calls from 0, so each client is given a session id when it connects. The id has no other
+ * meaning, so a restarted server accepts ids that it did not issue.
  */
 import { randomUUID } from 'node:crypto';
 import * as v from 'valibot';
@@ -11,13 +12,13 @@ const id = v.union([v.pipe(v.string(), v.maxLength(256)), v.number()]);
 const begun = v.object({ id, method: v.string() });
 const cancelled = v.object({ method: v.literal('notifications/cancelled'), params: v.object({ requestId: id }) });
 
-/** Calls of all clients. A call takes 50 s at most, and so the oldest of so many has ended. */
+/** The number of calls remembered across all clients. A call lasts at most 50 s, so the oldest has normally ended. */
 const maxCalls = 1_000;
 
 export class OpenCalls {
   readonly #latest = new Map<string, AbortController>();
 
-  /** Returns the signal of a request: it also aborts when the client takes the call back. */
+  /** Returns a signal that aborts when the request aborts, or when the client cancels the call. */
   signalOf({ headers, signal }: Request, body: unknown): AbortSignal {
     const client = headers.get(nameHeader);
     if (client === null) return signal;
@@ -32,7 +33,7 @@ export class OpenCalls {
   }
 }
 
-/** Names the client, where this is the answer to its first request. */
+/** Adds a new session id to the response if the request is `initialize`. */
 export function named(response: Response, body: unknown): Response {
   if (v.is(begun, body) && body.method === 'initialize') response.headers.set(nameHeader, randomUUID());
   return response;

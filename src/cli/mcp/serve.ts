@@ -1,34 +1,34 @@
-/** The server for all coding agents of this machine, as `quorate mcp --http` and `quorate up --mcp` start it. */
+/** Starts the server for all coding agents on this machine, for `quorate mcp --http` and `quorate up --mcp`. */
 import { randomBytes } from 'node:crypto';
 import { chooseNode } from '../running-node.ts';
 import { type HttpOptions, serveHttp } from './http.ts';
 import { Session } from './session.ts';
 
 const secretVariable = 'QUORATE_MCP_SECRET';
-/** Agents may edit for long without asking anything. A guess. */
+/** Agents may edit for a long time without sending a request. The value is an estimate. */
 const idleMs = 30 * 60_000;
 
 export interface ToolServer {
   readonly address: string;
-  /** With the secret, unless the user knows it already. */
+  /** The authorization header. Contains the secret, unless the user supplied it. */
   readonly header: string;
   stop(): Promise<void>;
 }
 
 export interface Asked {
-  /** Which node sessions ask; chosen anew each time that one connects. */
+  /** Selects the node that sessions use. It is resolved again for each connection. */
   readonly node: string | undefined;
-  /** Whose tasks they share. */
+  /** The task queue that the sessions share. */
   readonly queue?: string | undefined;
 }
 
 export const sessionOf = ({ node, queue }: Asked, agent: string, owner: string = crypto.randomUUID()): Session =>
   new Session({ agent, owner, queue }, async () => (await chooseNode(node)).client);
 
-/** What a node has that serves coding agents itself. */
+/** Additional settings for a node that serves coding agents in its own process. */
 export interface Own {
   readonly control: HttpOptions['control'];
-  /** Keeps what the sessions hold, for the next start. */
+  /** The file that persists the sessions' claims across restarts. */
   readonly file: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The tools that a model gets: few, and named for what it wants to do. `tools` has them. */
+/** The MCP server. It offers a few tools, named after what the model wants to do. They are defined in `tools/`. */
 import { McpServer } from '@modelcontextprotocol/server';
 import { version } from '../../version.ts';
 import { readableReply } from '../readable.ts';
@@ -23,7 +23,7 @@ export function mcpServer(session: Session): McpServer {
       { description, inputSchema: lenient(input), ...annotations },
       async (given, { mcpReq }) => {
         const said = await run(session, given, mcpReq.signal).catch(refusal);
-        // No structured content: models would get that in place of the text.
+        // No structured content, because hosts would pass that to the model instead of the text.
         return { content: [{ type: 'text' as const, text: `${lost(session)}${readableReply(said)}` }] };
       },
     );
@@ -41,7 +41,7 @@ export function mcpServer(session: Session): McpServer {
   return server;
 }
 
-/** Every answer begins with what the session has lost, since it may be working there. */
+/** Returns a warning about lost claims and tasks. Every reply starts with it, as the agent may still be using them. */
 function lost(session: Session): string {
   const names = session.takeLost();
   return names.length === 0

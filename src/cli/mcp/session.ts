@@ -1,4 +1,7 @@
-/** One session of a coding agent: what it asks of the running node, and the claims and tasks that the node holds for it. They end with the connection. */
+/**
+ * One session of a coding agent: its requests to the running node, and the claims and tasks that the node holds for it.
+ * These are released when the connection closes.
+ */
 import { basename } from 'node:path';
 import type { ControlClient } from '../../control/client.ts';
 import { isQuorateError, QuorateError } from '../../errors.ts';
@@ -10,11 +13,11 @@ import { mainCheckout } from '../repo/git.ts';
 
 type Input = Readonly<Record<string, Value>>;
 
-/** The node carries 64 requests of a connection: one for each thing that it holds, and one more to release it. */
+/** The node allows 64 open requests per connection. Each held item needs one, and a second one while it is released. */
 const maxHeld = 24;
-/** As `maxHeld`, with the claims of files that it edits without having claimed them. */
+/** Like `maxHeld`, but with room for the automatic claims on edited files. */
 const maxHeldWithEdits = 28;
-/** Nobody waits longer for what could be had at once: validators that answer do so in a moment. */
+/** The timeout for requests that do not wait for other holders. Healthy validators reply much sooner. */
 export const answerWithinMs = 4_000;
 
 interface Granted {
@@ -27,14 +30,14 @@ export interface TakenTask {
   readonly key: string;
   readonly token: number;
   readonly input: Value;
-  /** What the worker before said last. */
+  /** The last note of the previous worker. */
   readonly note: Value;
   readonly failures: number;
 }
 
 export type TaskAction = 'progress' | 'finish' | 'fail' | 'giveBack' | 'askHuman';
 
-/** Its paths are as the mesh has them. */
+/** A claim that the session holds. Its paths are claim names (see `Checkout.nameOf`). */
 export interface HeldClaim {
   readonly paths: readonly string[];
   readonly purpose: string;
@@ -43,11 +46,11 @@ export interface HeldClaim {
 }
 
 export class Session {
-  /** Claims of one owner never exclude each other. */
+  /** Claims with the same owner never conflict. */
   readonly owner: string;
-  /** What others read. */
+  /** The name that other agents see. */
   readonly agent: string;
-  /** Where it works. Without one, its paths mean the same to all sessions. */
+  /** The checkout that the session works in. Without one, its paths are used as claim names unchanged. */
   checkout: Checkout | undefined;
   #queue: string | undefined;
   readonly #connect: () => Promise<ControlClient>;
@@ -55,7 +58,7 @@ export class Session {
   #connecting: Promise<ControlClient> | undefined;
   #held: HeldClaim[] = [];
   readonly #tasks = new Map<string, TakenTask>();
-  /** Tasks whose end it has asked for: that is no loss. */
+  /** Tasks that the session itself is ending. They must not be reported as lost. */
   readonly #ending = new Set<TakenTask>();
   #lost: string[] = [];
   #asking = 0;
@@ -74,12 +77,12 @@ export class Session {
     return this.#client?.isOpen === true;
   }
 
-  /** The node has not answered yet. */
+  /** Whether a request to the node is in flight. */
   get isAsking(): boolean {
     return this.#asking > 0;
   }
 
-  /** Claims and tasks that it holds. */
+  /** The number of claims and tasks that the session holds. */
   get load(): number {
     return this.#held.length + this.#tasks.size;
   }
@@ -88,33 +91,36 @@ export class Session {
     return this.#held.flatMap(({ paths }) => this.shown(paths));
   }
 
-  /** Where its tasks come from: each repository has a queue with the name of its folder. */
+  /** The session's task queue. By default it is named after the repository's folder. */
   get queue(): string {
     this.#queue ??= this.checkout === undefined ? 'todo' : basename(mainCheckout(this.checkout.root));
     return this.#queue;
   }
 
-  /** What it works on. */
+  /** The tasks that the session is working on. */
   get tasks(): readonly TakenTask[] {
     return [...this.#tasks.values()];
   }
 
-  /** Returns paths in claims as this session writes them. */
+  /** Converts claim names to paths relative to the session's checkout. */
   shown(paths: readonly string[]): readonly string[] {
     return paths.map((path) => this.checkout?.pathOf(path) ?? path);
   }
 
-  /** What it holds, and what it has lost and was not told: named as the mesh has it. */
+  /** The held claims, and the losses that have not been reported yet. Both use claim names. */
   get holdings(): { readonly claims: readonly HeldClaim[]; readonly lost: readonly string[] } {
     return { claims: this.#held, lost: this.#lost };
   }
 
-  /** It had them, and others may have changed them since. */
+  /** Records that claims or tasks were lost. Other agents may have changed them since. */
   lose(names: readonly string[]): void {
     this.#lost.push(...names);
   }
 
-  /** Returns the paths and tasks that were lost and not returned yet. `files`: only what has one of these, named as the mesh has them. */
+  /**
+   * Returns the unreported lost paths and tasks, and marks them as reported. If `files` (claim names) is given, returns
+   * only those that overlap it.
+   */
   takeLost(files?: readonly string[]): readonly string[] {
     const wanted = files && (parsePatterns(files) ?? []);
     const isMeant = (name: string): boolean => wanted === undefined || overlap(parsePatterns([name]) ?? [], wanted);
@@ -123,27 +129,30 @@ export class Session {
     return this.shown(told);
   }
 
-  /** Asks the node that runs now. `signal` cancels what was asked. */
+  /** Runs an operation on the node, and reconnects first if needed. `signal` cancels the operation. */
   async ask(operation: string, input: Input = {}, signal?: AbortSignal): Promise<Value> {
     return this.#during(async () => (await this.#connected()).request(operation, input, signal));
   }
 
-  /** Holds the paths until they are released, or the session ends. Rejects with `TIMED_OUT` when others hold them. `signal` ends the wait. */
+  /**
+   * Claims the paths until they are released or the session ends. Rejects with `TIMED_OUT` if another owner holds them.
+   * `signal` cancels the wait.
+   */
   async claim(paths: readonly string[], purpose: string, waitMs: number, signal: AbortSignal): Promise<void> {
     this.#checkRoom(maxHeld);
     await this.#during(() => this.#hold(this.#named(paths), purpose, waitMs, signal));
   }
 
-  /** Holds what is named as the mesh has it, if it is free now. */
+  /** Claims the given claim names without waiting for other holders. */
   async holdNamed(names: readonly string[], purpose: string): Promise<HeldClaim> {
     this.#checkRoom(maxHeldWithEdits);
     return this.#during(() => this.#hold(names, purpose, 0));
   }
 
-  /** Whether a claim has this file, named as the mesh has it. */
+  /** Reports whether one of the session's claims covers the file, which is given as a claim name. */
   holds(file: string): boolean {
     const wanted = parsePatterns([file]) ?? [];
-    // What has a wildcard stands for several files, and they may have one of them only.
+    // A name with a wildcard matches several files, and an overlapping claim may cover only some of them.
     const isOne = !/[*?]/.test(file);
     return this.#held.some(
       ({ paths }) => paths.includes(file) || (isOne && overlap(parsePatterns(paths) ?? [], wanted)),
@@ -178,7 +187,7 @@ export class Session {
     return held;
   }
 
-  /** Takes the next task of its queue. Undefined: there was none in time. `signal` ends the wait. */
+  /** Takes the next task from the session's queue. Returns undefined on timeout. `signal` cancels the wait. */
   take(waitMs: number, signal: AbortSignal): Promise<TakenTask | undefined> {
     return this.#during(async () => {
       this.#checkRoom(maxHeld);
@@ -199,7 +208,10 @@ export class Session {
     });
   }
 
-  /** Says something of a task that it works on, and resolves with the answer to a question. Rejects with `NOT_FOUND` for any other task. */
+  /**
+   * Updates a task that the session holds. For `askHuman`, resolves with the answer. Rejects with `NOT_FOUND` if the
+   * session does not hold the task.
+   */
   async update(key: string, action: TaskAction, said: Value, signal: AbortSignal): Promise<Value> {
     const task = this.#tasks.get(key);
     if (task === undefined) {
@@ -218,7 +230,7 @@ export class Session {
     }
   }
 
-  /** Gives back the claims that have one of these paths, or all. Returns what was given back. */
+  /** Releases the claims that include one of `paths`, or all claims if it is omitted. Returns the released paths. */
   async release(paths?: readonly string[]): Promise<readonly string[]> {
     const names = paths && this.#named(paths);
     const meant = this.#held.filter((held) => names === undefined || held.paths.some((path) => names.includes(path)));
@@ -241,14 +253,14 @@ export class Session {
     return paths.map((path) => this.checkout?.nameOf(path) ?? path);
   }
 
-  /** The refusal of a claim names paths of others. */
+  /** Converts the claim names in a conflict error to paths relative to the session's checkout. */
   #told(error: unknown): unknown {
     if (!isQuorateError(error) || error.data['paths'] === undefined) return error;
     const paths = this.shown([error.data['paths']].flat().map(String));
     return new QuorateError(error.code, error.message, { ...error.data, paths }, { cause: error });
   }
 
-  /** The connection to the node would break. */
+  /** Throws if the session holds too many items. The node would otherwise close the connection. */
   #checkRoom(most: number): void {
     if (this.load < most) return;
     throw new QuorateError('LIMIT_EXCEEDED', `You hold ${this.load} claims and tasks: release what you are done with.`);

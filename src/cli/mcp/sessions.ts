@@ -1,13 +1,16 @@
-/** The sessions of coding agents that one server serves. What a session holds ends with the agent's process, or when it has asked nothing for long. */
+/**
+ * The coding agent sessions of one server. A session's claims and tasks are released when the agent's process exits, or
+ * when the session has been idle for too long.
+ */
 import { isAlive } from '../process-state.ts';
 import { Checkout } from '../repo/checkout.ts';
 import { Edits } from '../repo/edits.ts';
 import { type KeptSession, KeptSessions } from './kept-sessions.ts';
 import type { Session } from './session.ts';
 
-/** Each has a connection to the node, which takes 64. */
+/** Each session has its own connection to the node, which accepts 64. */
 const maxSessions = 48;
-/** Calls of tools that hooks have announced, and that have not come yet. */
+/** The number of tool calls announced by hooks that are remembered. */
 const maxCalls = 1_000;
 const lookEveryMs = 1_000;
 
@@ -18,18 +21,18 @@ export interface Known {
   readonly edits: Edits;
   readonly idle: NodeJS.Timeout;
   pid?: number;
-  /** Subagents work on while their agent waits. */
+  /** Whether subagents keep working after the agent's turn has ended. */
   subagentsGoOn: boolean;
-  /** It has ended one. Subagents of Cursor never do. */
+  /** Whether the session has ever ended a turn. Cursor's subagents never do. */
   hasTurns: boolean;
 }
 
 export interface SessionsOptions {
-  /** A session that has asked nothing for so long gives back what it holds, milliseconds. */
+  /** A session that has been idle for this long releases its claims and tasks. */
   readonly idleMs: number;
-  /** `id`: as the agent's host names the session. */
+  /** Creates a session. `id` is the session id assigned by the agent's host. */
   readonly open: (agent: string, id?: string) => Session;
-  /** Where is kept what they hold, for the next start. */
+  /** The file that persists the sessions' claims across restarts. */
   readonly file?: string | undefined;
 }
 
@@ -39,7 +42,7 @@ export class Sessions {
   readonly #calls = new Map<string, string>();
   readonly #look = setInterval(() => {
     this.#endDead();
-    this.save(); // Some answers are sent piece by piece, and claims can be lost at any time.
+    this.save(); // Some replies are streamed, and claims can be lost at any time.
   }, lookEveryMs).unref();
 
   #kept: KeptSessions | undefined;
@@ -49,13 +52,16 @@ export class Sessions {
     if (options.file !== undefined) this.#kept = new KeptSessions(options.file);
   }
 
-  /** Gives sessions back what they held when the last server ended, but for those that have ended since. What cannot be had is lost, and they are told. */
+  /**
+   * Reacquires the claims that sessions held when the previous server stopped. Skips sessions whose process has exited.
+   * A claim that cannot be reacquired is reported to its session as lost.
+   */
   async resume(): Promise<void> {
     const kept = this.#kept?.read() ?? [];
     await Promise.all(kept.filter(({ pid }) => pid === undefined || isAlive(pid)).map((one) => this.#resume(one)));
   }
 
-  /** To be called before an agent hears that it holds something. */
+  /** Persists the sessions. Call it before confirming a claim to an agent. */
   save(): void {
     this.#kept?.write(
       [...this.#all.values()].map(({ agent, id, pid, session, edits }) => {
@@ -76,7 +82,10 @@ export class Sessions {
     );
   }
 
-  /** Returns the session with this id, or of this agent where none is known. Undefined when there are too many. */
+  /**
+   * Returns the session with this id, or the agent's default session if there is no id. Creates it if needed. Returns
+   * undefined if there are too many sessions.
+   */
   of(agent: string, id?: string): Known | undefined {
     const key = id ?? `agent ${agent}`;
     const known = this.#all.get(key);
@@ -88,7 +97,7 @@ export class Sessions {
       this.#forget(unused);
     }
     const session = this.#options.open(id === undefined ? agent : `${agent}-${id.slice(-4)}`, id);
-    // It is kept, so that it can say what was lost.
+    // An idle session stays in the table, so that it can report its lost claims later.
     const idle = setTimeout(() => {
       if (session.isAsking) idle.refresh();
       else session.close();
@@ -106,7 +115,7 @@ export class Sessions {
     return opened;
   }
 
-  /** The session ends with this process, if it can be seen from here. */
+  /** Ties the session to a process, provided that the process is visible from here. */
   endWith(id: string, pid: number): void {
     const known = this.#all.get(id);
     if (known !== undefined && isAlive(pid)) known.pid = pid;
@@ -118,8 +127,9 @@ export class Sessions {
   }
 
   /**
-   * Gives back what subagents of Cursor have edited. Nothing says which sessions are theirs: they begin after that of their agent, and end no turn. One that still works, or a
-   * new agent in its first turn, gets its files again when it edits them next.
+   * Releases the files that Cursor's subagents have edited. Cursor does not identify subagent sessions, so this picks
+   * the sessions that began after `agent` and never ended a turn. A session that is picked wrongly claims its files
+   * again at its next edit.
    */
   async endSubagentsOf(agent: Known): Promise<void> {
     const all = [...this.#all];
@@ -129,21 +139,21 @@ export class Sessions {
     for (const [id, { session }] of subagents) if (session.load === 0 && !session.isAsking) this.end(id);
   }
 
-  /** Remembers which session is about to call a tool, since the call itself does not say. */
+  /** Records which session is about to call a tool, because the call itself does not identify the session. */
   announce(call: string, id: string): void {
     this.#calls.set(call, id);
     const [oldest] = this.#calls.keys();
     if (this.#calls.size > maxCalls && oldest !== undefined) this.#calls.delete(oldest);
   }
 
-  /** Returns the session that an announced call is of. */
+  /** Returns the id of the session that announced the call. */
   caller(call: string): string | undefined {
     return this.#calls.get(call);
   }
 
   stop(): void {
     clearInterval(this.#look);
-    this.#kept = undefined; // The next server gives them back what they hold now.
+    this.#kept = undefined; // Stop saving, so that the next server restores the current claims.
     for (const id of [...this.#all.keys()]) this.end(id);
   }
 

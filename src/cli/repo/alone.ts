@@ -1,4 +1,6 @@
-/** One process at a time: several coding agents may start at once, and each may start what runs in the background. */
+/**
+ * Serializes `quorate repo` across processes. Several coding agents may try to start the background process at once.
+ */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { controlDirectory, prepareControlDirectory } from '../../control/directory.ts';
@@ -6,10 +8,10 @@ import { lockFile } from '../../file-lock.ts';
 import type { Shell } from '../command.ts';
 
 const lookEveryMs = 50;
-/** Others are done by then, mostly. */
+/** The wait is reported after this time. Other processes have usually finished by then. */
 const silentMs = 2_000;
 
-/** Runs it while no other process of this user is in here. Rejects with the reason of `interrupted` when the user does not wait for that. */
+/** Runs `act` under a per-user file lock. Rejects with the reason of `interrupted` if the wait is interrupted. */
 export async function alone<T>({ terminal, interrupted }: Shell, act: () => Promise<T>): Promise<T> {
   const directory = controlDirectory();
   prepareControlDirectory(directory);

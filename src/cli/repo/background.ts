@@ -1,6 +1,6 @@
 /**
- * The one background process for all repositories of this user: a node that also serves coding agents. It is started when a repository needs it, outlives the terminal, and
- * ends with the last repository.
+ * Manages the background process that all of a user's repositories share: a node that also serves coding agents. It
+ * starts on demand, outlives the terminal, and stops when the last repository is removed.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -25,15 +25,15 @@ import { type Joining, joiningAfter, optionsOf } from './joining.ts';
 
 const lookEveryMs = 50;
 const answerTimeoutMs = 5_000;
-/** It says goodbye to the mesh meanwhile. */
+/** How long the process may take to leave the mesh before it is killed. */
 const endTimeoutMs = 15_000;
 const mesh = 'default';
-/** Its data directory. */
+/** The name of the process's data directory. */
 const nodeFolder = 'node';
 const logName = 'log';
 const hookName = 'hook';
 
-/** What coding agents need to reach it. */
+/** The settings that coding agents need to reach the process. */
 export interface Door {
   readonly port: number;
   readonly secret: string;
@@ -45,14 +45,14 @@ interface Kept {
   readonly port: number;
   readonly secret: string;
   readonly joining: Joining;
-  /** Nothing was there of the mesh before. */
+  /** Whether the background process founded the mesh on this machine. */
   readonly hasFounded: boolean;
 }
 
-/** The process that runs. */
+/** The running background process. */
 interface Running {
   readonly pid: number;
-  /** Absent where its control socket does not answer. The system removes it with the folder that it is in, after a logout say. */
+  /** Absent if the control socket does not answer. The system may have deleted its directory, for example at logout. */
   readonly client?: ControlClient;
 }
 
@@ -68,7 +68,7 @@ export class Background {
   readonly #file: string;
   readonly #state: string;
 
-  /** Throws `DATA_DIR_UNUSABLE` where programs of this user keep nothing. */
+  /** Throws `DATA_DIR_UNUSABLE` if the user has no state directory. */
   constructor(state = stateDirectory(undefined)) {
     if (state === undefined) {
       throw new QuorateError(
@@ -82,8 +82,8 @@ export class Background {
   }
 
   /**
-   * Starts it, unless it runs. It starts again when `told` changes whom it joins, and as it was when it cannot start like that: what cannot start is never kept. `interrupted`
-   * ends the wait.
+   * Starts the process unless it is running. Restarts it if `told` changes its join settings. If it cannot start with
+   * the new settings, they are discarded and it restarts with the old ones. `interrupted` cancels the wait.
    */
   async start(interrupted: AbortSignal, told: Joining = {}): Promise<Started> {
     const before = this.#kept();
@@ -99,10 +99,10 @@ export class Background {
     }
     if (running !== undefined) await endProcess(running.pid);
     const port = await freePort(before?.port);
-    // Whoever has taken the old port may have been told the secret.
+    // A program that has taken over the old port may have received the secret, so a new port gets a new secret.
     const secret = before?.port === port ? before.secret : randomBytes(24).toString('base64url');
     const hasFounded = before?.hasFounded ?? this.#mayFound();
-    // Before the start, so that a process whose starter was killed is found.
+    // Save before starting, so that the process can be found even if this one is killed.
     const kept: Kept = { port, secret, joining: old, hasFounded };
     this.#keep(kept);
     try {
@@ -121,7 +121,10 @@ export class Background {
     }
   }
 
-  /** Ends it, and removes all that it has left. Returns what had to stay, since others have used the mesh that was founded here. */
+  /**
+   * Stops the process and deletes its files. If other nodes have used a mesh that was founded here, keeps the data
+   * directory and returns its path.
+   */
   async end(): Promise<string | undefined> {
     const kept = this.#kept();
     if (kept === undefined) return undefined;
@@ -141,7 +144,7 @@ export class Background {
     return undefined;
   }
 
-  /** Whether the mesh of this machine is, or will be, that of the background process alone. */
+  /** Reports whether this machine's mesh does not exist yet, or is used only by the background process. */
   #mayFound(): boolean {
     const founded = join(this.#state, mesh);
     const seat = join(founded, 'seat');
@@ -178,7 +181,7 @@ export class Background {
     return { pid: found.pid, ...(client && { client }) };
   }
 
-  /** Resolves when it answers. Ends it otherwise. */
+  /** Starts the process and resolves once it answers. Terminates it if the wait fails. */
   async #launch(kept: Kept, joining: Joining, interrupted: AbortSignal): Promise<ControlClient> {
     const child = this.#spawn(kept, joining);
     try {
@@ -195,7 +198,7 @@ export class Background {
     }
   }
 
-  /** Starts it as it was. It may fail as well, and the user has an error to read already. */
+  /** Restarts the process with its previous settings. Ignores failures, because the caller already reports an error. */
   async #goOn(kept: Kept): Promise<void> {
     const client = await this.#launch(kept, kept.joining, new AbortController().signal).catch(() => undefined);
     client?.close();
@@ -211,7 +214,7 @@ export class Background {
     return new QuorateError('CONTROL_UNAVAILABLE', `The node in the background did not start: ${why}${undo}`);
   }
 
-  /** In a session of its own, so that it outlives the terminal. */
+  /** Spawns the process in its own session, so that it outlives the terminal. */
   #spawn({ port, secret }: Kept, joining: Joining): ChildProcess {
     const own = ['up', '--data-dir', join(this.folder, nodeFolder), '--mcp', String(port)];
     const log = openSync(join(this.folder, logName), 'w', 0o600);
@@ -234,9 +237,9 @@ const validators = v.object({
   health: v.array(v.object({ health: v.optional(v.unknown()) })),
 });
 
-/** Whether other machines have gone on with the mesh that was founded here, and none of them can be reached now. */
+/** Reports whether the mesh that was founded here now has only other validators, none of which is reachable. */
 async function isLeftBehind(client: ControlClient): Promise<boolean> {
-  const answer = await client.request('validators list').catch(() => undefined); // A new mesh has none yet.
+  const answer = await client.request('validators list').catch(() => undefined); // A new mesh has no validators yet.
   const found = v.safeParse(validators, answer);
   if (!found.success) return false;
   const { self, set, health } = found.output;
@@ -245,7 +248,10 @@ async function isLeftBehind(client: ControlClient): Promise<boolean> {
 
 const about = v.object({ pid: v.number(), control: v.string() });
 
-/** Asks the port itself, without a proxy. Undefined where nobody listens, or another program. Rejects with `CONTROL_UNAVAILABLE` when there is no answer. */
+/**
+ * Queries the port directly, bypassing any proxy. Returns undefined if nothing listens there, or another program does.
+ * Rejects with `CONTROL_UNAVAILABLE` on timeout.
+ */
 async function nodeBehind({ port, secret }: Kept): Promise<v.InferOutput<typeof about> | undefined> {
   const headers = { authorization: `Bearer ${secret}` };
   const signal = AbortSignal.timeout(answerTimeoutMs);
@@ -261,12 +267,12 @@ async function nodeBehind({ port, secret }: Kept): Promise<v.InferOutput<typeof 
   }
 }
 
-/** Whether other programs have had a node of the mesh on this machine. */
+/** Reports whether other programs have run a node of the mesh on this machine. */
 function hasNodes(founded: string): boolean {
   return existsSync(founded) && readdirSync(founded).some((name) => /^node-\d+$/.test(name));
 }
 
-/** Returns the port that is wanted, or another one where that is taken. */
+/** Returns `wanted` if that port is free, and any free port otherwise. */
 async function freePort(wanted = 0): Promise<number> {
   const server = createServer();
   const isFree = await new Promise<boolean>((resolve) => {

@@ -1,4 +1,4 @@
-/** Who works on what, what waits for whom, and what waits for a human: read from a node, and told to people. */
+/** Reads the board from a node and formats it. It shows held claims, waiting claims and open questions for the user. */
 import { userInfo } from 'node:os';
 import type { ControlClient } from '../../control/client.ts';
 import { parseJson } from '../../control/field.ts';
@@ -10,23 +10,23 @@ import { overlap, parsePatterns } from '../../path-patterns.ts';
 import { readable } from '../readable.ts';
 import type { Checkout } from './checkout.ts';
 
-/** Paths of one claim; more are counted. */
+/** The number of paths listed for a claim. The rest are only counted. */
 const maxPaths = 5;
-/** Claims; more are counted. */
+/** The number of claims listed. The rest are only counted. */
 const maxClaims = 30;
 
 interface Work {
   readonly agent: string;
   readonly paths: readonly string[];
   readonly purpose: string;
-  /** The agents that hold some of it. Absent where nothing is waited for. */
+  /** The agents that hold conflicting claims. Absent if this claim is held. */
   readonly waitsFor?: readonly string[];
 }
 
 export interface Question {
   readonly asker: string;
   readonly text: string;
-  /** What answers it, but for the answer. */
+  /** The operation that answers the question. `input` is its input, without the answer itself. */
   readonly operation: 'tasks answer' | 'workflows approve';
   readonly input: Readonly<Record<string, string>>;
 }
@@ -60,7 +60,7 @@ export async function readBoard(client: ControlClient, checkout: Checkout): Prom
   });
 }
 
-/** Returns a claim of each other owner that has some of the paths. */
+/** Returns one conflicting claim for each other owner that holds some of the paths. */
 function holdersOf({ paths, owner }: ClaimStatus, all: readonly ClaimStatus[]): readonly ClaimStatus[] {
   const wanted = parsePatterns(paths) ?? [];
   const held = all.filter((other) => other.token !== undefined && (owner ?? '') !== other.owner);
@@ -85,7 +85,7 @@ const ofRun = ({ id, waitsFor }: WorkflowStatus): readonly Question[] =>
       input: { id, name },
     }));
 
-/** `numberOf`: what a person types to answer the question. */
+/** Formats the board. `numberOf` returns the number that the user types to answer a question. */
 export function describeBoard({ work, others, questions }: Board, numberOf: (question: Question) => number): string {
   const rows = work.map(({ agent, paths, purpose, waitsFor }) => [
     agent,
@@ -102,10 +102,13 @@ export function describeBoard({ work, others, questions }: Board, numberOf: (que
   return `${working}${more}\n${paint.bold('Waiting for you')}\n${asked.join('')}`;
 }
 
-/** Words that approve, or reject, and what comes between them and the reason. */
+/** Matches a word of approval or rejection, followed by an optional reason. */
 const decision = /^(?:(yes|y|ok|okay|approved?)|no|n|rejected?)(?:$|[\s,.;:!][\s,.;:!–-]*(.*)$)/i;
 
-/** Sends what a person has typed. For a workflow the first word decides, and the others say why. Rejects with `INVALID_ARGUMENT` for one that says neither yes nor no. */
+/**
+ * Sends the user's answer. For a workflow approval, the first word is the decision and the rest is the reason. Rejects
+ * with `INVALID_ARGUMENT` if that word means neither yes nor no.
+ */
 export async function answer(client: ControlClient, { operation, input }: Question, words: string): Promise<void> {
   if (operation === 'tasks answer') {
     await client.request(operation, { ...input, answer: parseJson(words) });

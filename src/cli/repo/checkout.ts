@@ -1,6 +1,6 @@
 /**
- * One checkout of a repository, and what its files are called in the claims of a mesh. Each checkout has names of its own, since files of two checkouts never collide: the
- * name of its folder, and a few digits that tell it from others.
+ * A checkout of a repository, and the mapping between its paths and the names used in claims. Files of different
+ * checkouts never conflict, so each checkout has its own prefix: its folder name and a short hash.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import {
@@ -18,13 +18,13 @@ import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:pat
 import { QuorateError } from '../../errors.ts';
 import { stateDirectory } from '../../state-directory.ts';
 
-/** Of a path in a claim. */
+/** The maximum length of a path in a claim. */
 const maxNameLength = 256;
 const wild = /[*?{}]/g;
-/** Such as `port:3000`. */
+/** Matches names that all checkouts share, such as `port:3000`. */
 const isForAll = /^[\w-]+:/;
 
-/** The folder for all repositories of this user. It is beside those of the meshes, with a name that no mesh can have. */
+/** Returns the folder for the user's repositories. It is next to the mesh folders, and is not a valid mesh name. */
 export const repositoriesIn = (state: string): string => join(state, '@repositories');
 
 export class Checkout {
@@ -49,7 +49,10 @@ export class Checkout {
     return parent === path ? undefined : Checkout.around(parent);
   }
 
-  /** Returns what a path or pattern is called in a claim. Names such as `port:3000` are the same for all. Throws `INVALID_ARGUMENT` for a path elsewhere. */
+  /**
+   * Returns the claim name of a path or pattern. Shared names such as `port:3000` are returned unchanged. Throws
+   * `INVALID_ARGUMENT` for a path outside the checkout.
+   */
   nameOf(path: string): string {
     if (isForAll.test(path)) return path;
     const full = resolve(this.root, path);
@@ -61,27 +64,27 @@ export class Checkout {
     return `${this.name}/${within}${path.endsWith('/') ? '/' : ''}`;
   }
 
-  /** As `nameOf`, for a file as it is on disk. */
+  /** Returns the claim name of a literal file path. */
   nameOfFile(path: string): string {
-    // One that has a wildcard in its name, or too long a name, takes a few others with it.
+    // If the name contains a wildcard or is too long, the claim also covers some other files.
     const name = join(this.name, relative(this.root, path)).replace(wild, '?');
     return name.length <= maxNameLength ? name : `${dirname(name.slice(0, maxNameLength - 2))}/**`;
   }
 
-  /** Whether a name in a claim is of something here. */
+  /** Reports whether a claim name belongs to this checkout, or is shared by all checkouts. */
   has(name: string): boolean {
     return name.startsWith(`${this.name}/`) || isForAll.test(name);
   }
 
-  /** Returns the path that a name in a claim stands for. Those of other checkouts stay as they are. */
+  /** Converts a claim name to a path. Names from other checkouts are returned unchanged. */
   pathOf(name: string): string {
     return name.startsWith(`${this.name}/`) ? name.slice(this.name.length + 1) : name;
   }
 }
 
 /**
- * Tells this machine from others. It is drawn once for each user: the name of a machine may change at any time, with its network say, and then two agents would get the same
- * file. Where nothing is kept, that name has to do.
+ * Returns a random id for this machine, generated once per user. The host name can change at any time, which would let
+ * two agents claim the same file. It is used only if the id cannot be stored.
  */
 function machine(): string {
   const state = stateDirectory(undefined);
@@ -95,7 +98,7 @@ function machine(): string {
   }
 }
 
-/** Several processes may do so at once: the first one wins. */
+/** Creates the id file atomically. If several processes race, the first one wins. */
 function draw(file: string): void {
   const drawn = `${file}.${process.pid}.new`;
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
@@ -109,16 +112,16 @@ function draw(file: string): void {
   }
 }
 
-/** Whether a relative path leads into the folder that it begins at. */
+/** Reports whether a relative path stays inside its base folder. */
 export const isWithin = (path: string): boolean => path !== '..' && !path.startsWith('../') && !isAbsolute(path);
 
-/** Returns the name for claims of a file that is to be written. Undefined for one that is in no checkout. */
+/** Returns the claim name of a file that is about to be written, or undefined if it is not in a checkout. */
 export function claimedFile(file: string): string | undefined {
   const path = realPath(file);
   return Checkout.around(dirname(path))?.nameOfFile(path);
 }
 
-/** Follows links, also to what does not exist yet, and has letters as they are on disk. */
+/** Resolves symbolic links and letter case, even if the path or the target of a link does not exist yet. */
 export function realPath(path: string, links = 40): string {
   try {
     return realpathSync.native(path);
@@ -130,7 +133,7 @@ export function realPath(path: string, links = 40): string {
   }
 }
 
-/** Undefined for what is not a link, or not there. */
+/** Returns the target of a symbolic link, or undefined if the path is not a link. */
 function linkAt(path: string): string | undefined {
   try {
     return readlinkSync(path);

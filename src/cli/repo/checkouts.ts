@@ -1,4 +1,4 @@
-/** The checkouts whose coding agents are set up, and what each of their files was given. */
+/** Records which checkouts are set up for coding agents, and what was added to each settings file. */
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -18,7 +18,7 @@ interface Kept {
 
 interface Plan {
   readonly hosts: readonly Host[];
-  /** Why some were left out. */
+  /** The reasons why some hosts were skipped. */
   readonly problems: readonly string[];
   readonly entries: readonly Entry[];
 }
@@ -28,9 +28,9 @@ export interface SetUp extends Pick<Plan, 'hosts' | 'problems'> {
 }
 
 export interface Removed {
-  /** What was changed back. */
+  /** The files that were restored. */
   readonly files: readonly string[];
-  /** Why some files were not. */
+  /** The reasons why some files could not be restored. */
   readonly problems: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export class Checkouts {
     this.#folder = join(folder, 'checkouts');
   }
 
-  /** Returns the folders of all that are set up. Forgets those that were deleted. */
+  /** Returns the roots of all checkouts that are set up. Removes the records of deleted checkouts. */
   roots(): readonly string[] {
     if (!existsSync(this.#folder)) return [];
     const files = readdirSync(this.#folder).filter((name) => name.endsWith('.json'));
@@ -50,14 +50,14 @@ export class Checkouts {
     return all.filter((root) => existsSync(root));
   }
 
-  /** Tells the coding agents of this user how to ask, in this checkout and in others. Changes nothing where all is as it should be. */
+  /** Installs the hooks and tools in `here` and in `others`. Leaves checkouts that are up to date unchanged. */
   setUp(here: string, door: Door, others: readonly string[] = []): SetUp {
     const roots = [...new Set([here, ...others])];
     const wrong = roots.filter((root) => {
       const { entries } = planFor(root, door);
       return !isDeepStrictEqual(this.#kept(root)?.entries, entries) || !entries.every(has);
     });
-    // All at first: worktrees share a file.
+    // Remove all old entries before writing new ones, because worktrees share a settings file.
     for (const root of wrong)
       if (this.remove(root) === undefined) clean(hosts.flatMap((host) => host.entries(placeOf(root, door))));
     for (const root of wrong) this.#write(root, planFor(root, door).entries);
@@ -65,7 +65,7 @@ export class Checkouts {
     return { hosts: told, problems, isChanged: wrong.includes(here) };
   }
 
-  /** Takes out of all files what they were given. Returns undefined for a checkout that is not set up. */
+  /** Removes the added entries from all files. Returns undefined if the checkout is not set up. */
   remove(root: string): Removed | undefined {
     const kept = this.#kept(root);
     if (kept === undefined) return undefined;
@@ -110,7 +110,7 @@ export class Checkouts {
 const proxyProblem =
   'Coding agents would send requests to quorate, and its secret, to your HTTP proxy. Set NO_PROXY=127.0.0.1 where they are started.';
 
-/** Whether programs send requests for this machine to a proxy. */
+/** Reports whether programs would send loopback requests through a proxy. */
 export function isProxied(env: NodeJS.ProcessEnv): boolean {
   const get = (name: string): string => env[name] || env[name.toUpperCase()] || '';
   const isSet = ['http_proxy', 'https_proxy', 'all_proxy'].some((name) => get(name) !== '');
@@ -119,7 +119,7 @@ export function isProxied(env: NodeJS.ProcessEnv): boolean {
 
 const placeOf = (root: string, door: Door): Place => ({ door, root, main: mainCheckout(root) });
 
-/** What the files of a checkout should say, and those of the user. */
+/** Returns the entries that the checkout's and the user's settings files should contain. */
 function planFor(root: string, door: Door): Plan {
   if (!isInstalled('curl')) {
     return { hosts: [], problems: ['Coding agents ask by curl. Install it, then run this again.'], entries: [] };
@@ -136,7 +136,7 @@ function planFor(root: string, door: Door): Plan {
   return { hosts: told, problems, entries: [...ignoring(root, entries), ...entries] };
 }
 
-/** Files of the repository would have a secret in them, so git must not know them, now and later. */
+/** Returns the entry that makes git ignore the settings files in the checkout, because they contain the secret. */
 function ignoring(root: string, entries: readonly Entry[]): readonly Entry[] {
   const files = new Set(entries.map(({ file }) => relative(root, file)).filter(isWithin));
   if (files.size === 0) return [];

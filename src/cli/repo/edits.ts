@@ -1,17 +1,19 @@
 /**
- * The files that a session edits without having claimed them: each is claimed at its first edit, until the agent has done its turn. Claims keep sessions apart. The subagents
- * of one session have the same owner, so what each of them edits is known here. An agent may edit what its subagents do: it has told them to, and may have stopped them.
+ * Claims files automatically for a session, from the first edit until the end of the agent's turn.
+ *
+ * Claims separate sessions from each other. The subagents of a session share one owner, so this class separates them.
+ * An agent may edit the files of its subagents, because it controls them and may have stopped them.
  */
 import { few } from '../../control/text.ts';
 import { QuorateError } from '../../errors.ts';
 import type { HeldClaim, Session } from '../mcp/session.ts';
 
-/** Paths of one claim. */
+/** The maximum number of paths in one claim. */
 const maxPaths = 64;
-/** From so many claims and tasks of the session on, one claim takes the place of several. */
+/** Once the session holds this many claims and tasks, small claims are merged. */
 const manyHeld = 16;
 
-/** Who edits: a subagent, by its id, or the agent of the session itself. */
+/** The id of a subagent, or undefined for the session's main agent. */
 export type Editor = string | undefined;
 
 export class Edits {
@@ -29,8 +31,8 @@ export class Edits {
   }
 
   /**
-   * Holds the files from now on. Returns those that it held before, and not all the time since. Rejects with `TIMED_OUT` when another session holds one, and with
-   * `ALREADY_EXISTS` when another subagent edits one.
+   * Claims the files. Returns those whose earlier claim was lost in the meantime. Rejects with `TIMED_OUT` if another
+   * session holds a file, and with `ALREADY_EXISTS` if another subagent is editing one.
    */
   add(files: readonly string[], editor?: Editor): Promise<readonly string[]> {
     return this.#next(async () => {
@@ -47,7 +49,7 @@ export class Edits {
     });
   }
 
-  /** Gives back what only those have edited who are done. */
+  /** Releases the claims that only finished editors were using. */
   end(isDone: (editor: Editor) => boolean): Promise<void> {
     return this.#next(async () => {
       for (const editor of [...this.#files.keys()].filter(isDone)) this.#files.delete(editor);
@@ -66,11 +68,11 @@ export class Edits {
     const old = this.#session.load < manyHeld ? [] : this.#smallest(maxPaths - files.length);
     const claim = await this.#session.holdNamed([...old.flatMap(({ paths }) => paths), ...files], 'edits it');
     this.#held = [...this.#held.filter((one) => !old.includes(one)), claim];
-    // The new claim has their files, so nobody needs to wait for this. A node that went away has freed them.
+    // The new claim covers these files, so there is no need to wait. A stopped node has released them anyway.
     for (const one of old) one.release().catch(() => undefined);
   }
 
-  /** Returns claims that have so many paths together at most. */
+  /** Returns the smallest claims that together have at most `most` paths. */
   #smallest(most: number): readonly HeldClaim[] {
     let count = 0;
     return this.#held
@@ -81,7 +83,7 @@ export class Edits {
       });
   }
 
-  /** Runs one after the other what a session does at the same time. */
+  /** Serializes the session's concurrent calls. */
   #next<T>(act: () => Promise<T>): Promise<T> {
     const result = this.#last.then(act);
     this.#last = result.catch(() => undefined);

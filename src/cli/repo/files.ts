@@ -1,4 +1,7 @@
-/** Files of the user and of coding agents: what is added to them, and how it comes out again. Each is replaced as a whole, so a crash leaves none half written. */
+/**
+ * Adds entries to the settings files of coding agents, and removes them again. Files are replaced atomically, so a
+ * crash never leaves one half written.
+ */
 import { isUtf8 } from 'node:buffer';
 import {
   chmodSync,
@@ -18,28 +21,33 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf, QuorateError } from '../../errors.ts';
 import { type Added, withoutAdded, withValue } from './json-text.ts';
 
-/** Something that a file shall have. */
+/** An entry that a file should contain. */
 export interface Entry {
   readonly file: string;
-  /** Its place in a JSON file; one that ends with '' is that of a new item of a list. Without it, `value` is text for the end of the file. */
+  /**
+   * The entry's path in a JSON file. A final '' appends to a list. If absent, `value` is text to append to the file.
+   */
   readonly at?: readonly string[];
   readonly value: unknown;
-  /** Other users may read the file, as before. */
+  /** Keeps the file's permissions. Otherwise the file is made private to the user. */
   readonly isPublic?: true;
 }
 
-/** What one file was given. */
+/** A record of the changes to one file. */
 export interface Edit {
   readonly file: string;
   readonly isNew: boolean;
-  /** Its mode before. */
+  /** The file's original mode. */
   readonly mode: number;
-  /** The first folder that was made for it. */
+  /** The outermost folder that was created for the file. */
   readonly folder?: string;
   readonly added: readonly (Added | string)[];
 }
 
-/** Gives the file the entries that it lacks. `save` gets the edit before the file is changed. Throws `INVALID_ARGUMENT` for a file that is not what its name says. */
+/**
+ * Adds the missing entries to the file. Calls `save` with the edit before changing the file. Throws `INVALID_ARGUMENT`
+ * if the file is not valid UTF-8, or is a JSON file that does not contain an object.
+ */
 export function addTo(file: string, entries: readonly Entry[], save: (edit: Edit) => void): void {
   const missing = entries.filter((entry) => !has(entry));
   if (missing.length === 0) return;
@@ -63,10 +71,10 @@ export function addTo(file: string, entries: readonly Entry[], save: (edit: Edit
   replace(file, text, missing.some(({ isPublic }) => isPublic) ? mode : mode & ~0o077);
 }
 
-/** Whether the file says that. Throws `INVALID_ARGUMENT` like `addTo`. */
+/** Reports whether the file contains the entry. Throws `INVALID_ARGUMENT` like `addTo`. */
 export const has = (entry: Entry): boolean => standing(entry) === 'this';
 
-/** Returns what the file has at the place of an entry. Throws `INVALID_ARGUMENT` like `addTo`. */
+/** Returns what the file contains at the entry's position. Throws `INVALID_ARGUMENT` like `addTo`. */
 export function standing({ file, at, value }: Entry): 'nothing' | 'this' | 'something else' {
   if (!existsSync(file)) return 'nothing';
   const text = read(file);
@@ -84,7 +92,10 @@ export function standing({ file, at, value }: Entry): 'nothing' | 'this' | 'some
   return isDeepStrictEqual(found, value) ? 'this' : 'something else';
 }
 
-/** Takes out what the file was given. Removes the file and its folders if they were made for that, and nobody uses them. Throws `INVALID_ARGUMENT` like `addTo`. */
+/**
+ * Reverts an edit. Also deletes the file and the folders that the edit created, if they are now empty. Throws
+ * `INVALID_ARGUMENT` like `addTo`.
+ */
 export function undo({ file, isNew, mode, folder, added }: Edit): void {
   if (existsSync(file)) {
     const text = read(file);
@@ -103,7 +114,7 @@ export function undo({ file, isNew, mode, folder, added }: Edit): void {
   for (let at = dirname(file); at.startsWith(folder) && isEmpty(at); at = dirname(at)) rmdirSync(at);
 }
 
-/** Takes out what these entries say, where the record of it was lost. It may have the port and the secret of another time. */
+/** Removes entries whose record was lost. They may contain an earlier port and secret. */
 export function clean(entries: readonly Entry[]): void {
   for (const file of new Set(entries.map((entry) => entry.file))) {
     if (!existsSync(file)) continue;
@@ -112,14 +123,14 @@ export function clean(entries: readonly Entry[]): void {
       const left = entries.filter((entry) => entry.file === file).reduce(withoutLike, text);
       if (left !== text) replace(file, left, statSync(file).mode);
     } catch {
-      // Not valid: nothing is added to it either, and the user is told.
+      // The file is not valid. Setup skips it too, and reports that to the user.
     }
   }
 }
 
 function withoutLike(text: string, { file, at, value }: Entry): string {
   const written = at === undefined ? String(value) : JSON.stringify(value);
-  if (!asking.test(written) && at !== undefined) return text; // Others may have said the same.
+  if (!asking.test(written) && at !== undefined) return text; // Another tool may have added the same entry.
   const escaped = written.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
   const like = new RegExp(escaped.replace(/(?<=1:)\d+(?=\/mcp)/, '\\d+').replace(/(?<=Bearer )[\w-]+/, '[\\w-]+'));
   if (at === undefined) return text.replace(like, '');
@@ -137,10 +148,10 @@ function withoutLike(text: string, { file, at, value }: Entry): string {
   );
 }
 
-/** What asks this program: its address, or the script of its hooks. */
+/** Matches a reference to this program: its URL, or the path of its hook script. */
 const asking = /http:\/\/127\.0\.0\.1:\d+\/mcp\/[^"']+|[^"']+@repositories\/hook/;
 
-/** Whether a text still asks, of all that was added to it. */
+/** Reports whether `text` still contains the reference to this program that `added` introduced. */
 function isAsking(text: string, added: string): boolean {
   const [found] = asking.exec(added) ?? [];
   return found !== undefined && text.includes(found);
@@ -177,7 +188,7 @@ function parse(file: string, text: string): Fields {
   throw new QuorateError('INVALID_ARGUMENT', `${file} is not changed: it is not a JSON object.`, { file });
 }
 
-/** Reads what `replace` wrote for this program. Undefined where there is no such file. Throws `DATA_DIR_UNUSABLE`. */
+/** Reads one of this program's own JSON files. Returns undefined if it is missing. Throws `DATA_DIR_UNUSABLE`. */
 export function readOwn<T>(file: string): T | undefined {
   if (!existsSync(file)) return undefined;
   try {
@@ -188,7 +199,10 @@ export function readOwn<T>(file: string): T | undefined {
   }
 }
 
-/** After a crash the file has the old text or the new one. Keeps a link that leads to it. Throws `DATA_DIR_UNUSABLE`, on a full disk say. */
+/**
+ * Replaces a file atomically, and preserves a symbolic link to it. Throws `DATA_DIR_UNUSABLE` if the write fails, for
+ * example on a full disk.
+ */
 export function replace(file: string, text: string, mode: number): void {
   const target = existsSync(file) ? realpathSync(file) : file;
   const next = `${target}.${process.pid}.new`;

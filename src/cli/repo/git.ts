@@ -1,4 +1,4 @@
-/** What git knows of a checkout. */
+/** Queries git about a checkout. */
 import { spawnSync } from 'node:child_process';
 import { basename, dirname } from 'node:path';
 import { QuorateError } from '../../errors.ts';
@@ -13,7 +13,7 @@ function git(root: string, ...args: readonly string[]): { readonly status: numbe
       { cause: error },
     );
   }
-  // 1 means no. Git says more where something is wrong.
+  // Status 1 means "no". Higher values are errors.
   if (status !== 0 && status !== 1)
     throw new QuorateError('INVALID_ARGUMENT', `git failed in ${root}: ${stderr.trim()}`);
   return { status, out: stdout.trimEnd() };
@@ -22,14 +22,14 @@ function git(root: string, ...args: readonly string[]): { readonly status: numbe
 const pathOf = (root: string, ...args: readonly string[]): string =>
   git(root, 'rev-parse', '--path-format=absolute', ...args).out;
 
-/** Returns the file that says what git ignores on this machine only, for all worktrees. */
+/** Returns the path of git's local ignore file, which all worktrees share. */
 export const excludeFile = (root: string): string => pathOf(root, '--git-path', 'info/exclude');
 
-/** Returns the checkout that has the repository itself; of a bare one, or a submodule, `root`. */
+/** Returns the main worktree of the repository. Returns `root` for a bare repository or a submodule. */
 export function mainCheckout(root: string): string {
   const common = pathOf(root, '--git-common-dir');
   return basename(common) === '.git' ? dirname(common) : root;
 }
 
-/** Whether the file is part of commits. */
+/** Reports whether git tracks the file. */
 export const isTracked = (root: string, file: string): boolean => git(root, 'ls-files', '--', file).out !== '';

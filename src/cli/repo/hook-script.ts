@@ -1,16 +1,19 @@
 /**
- * What coding agents run at their hooks: a shell script that asks the process in the background by `curl`. Both start in a few milliseconds. The script knows the port and how to
- * start that process, and so the files of the agents need not change with them.
+ * Generates the shell script that the hooks of coding agents run. It calls the background process with `curl`, which
+ * starts in a few milliseconds. The script contains the port and the start command, so the hook settings stay the same
+ * when those change.
  */
 import { version } from '../../version.ts';
 import { quote } from '../join-line.ts';
 
-/** What it does when nobody answers: `edit` tells the user that the edit was not checked, and `start` starts the process again. */
+/**
+ * What the script does if the process does not answer: `edit` warns that the edit is unchecked, `start` restarts it.
+ */
 export type HookMode = 'edit' | 'start';
 
 const say = (systemMessage: string): string => `echo ${quote(JSON.stringify({ systemMessage }))}`;
 
-/** `header`: a file with the header that has the secret, since other users can read arguments. */
+/** Returns the script. `header` is a file with the authorization header, because other users can read arguments. */
 export function hookScript(port: number, header: string): string {
   const [node, program] = [process.execPath, process.argv[1] as string].map(quote);
   return `# Written by 'quorate repo'. Arguments: who asks and where, its process id, and what to do when nobody answers: 'edit' or 'start', for which repository.

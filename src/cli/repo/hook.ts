@@ -1,6 +1,7 @@
 /**
- * What the hooks of coding agents ask: whether an edit may begin. The hook names the session, so no model can say that it is another one. An edit that cannot be checked is
- * allowed, and the user is told: who has stopped the node wants to go on working.
+ * Answers the hooks of coding agents, which ask whether an edit may begin. The hook supplies the session id, so a model
+ * cannot impersonate another session. An edit that cannot be checked is allowed with a warning, so that a user who has
+ * stopped the node can keep working.
  */
 import { resolve } from 'node:path';
 import * as v from 'valibot';
@@ -14,7 +15,7 @@ import { claimed } from '../mcp/tool.ts';
 import { readable } from '../readable.ts';
 import { Checkout, claimedFile, realPath } from './checkout.ts';
 
-/** Of what was lost; more is counted. */
+/** The number of lost files listed. The rest are only counted. */
 const maxLost = 5;
 
 const text = v.pipe(v.string(), v.maxLength(4_096));
@@ -22,52 +23,52 @@ const id = v.pipe(v.string(), v.regex(/^[\w.:-]{1,128}$/));
 const input = v.pipe(
   v.object({
     session_id: v.nullish(id),
-    /** Cursor calls its sessions that. */
+    /** Cursor's name for the session id. */
     conversation_id: v.nullish(id),
-    /** The subagent that it is about. Claude Code and Codex have them in the session of their agent; those of Cursor have sessions of their own. */
+    /** The id of the subagent. In Claude Code and Codex it shares its agent's session. In Cursor it has its own. */
     agent_id: v.nullish(id),
-    /** What goes on after the turn, where the agent says so. */
+    /** The work that continues after the turn, if the host reports it. */
     background_tasks: v.nullish(v.array(v.object({ type: v.string() }))),
     hook_event_name: text,
     cwd: v.nullish(text),
     tool_name: v.nullish(text, ''),
     tool_use_id: v.nullish(text),
-    /** Tools of other servers may take anything. */
+    /** Tools of other servers may have input of any type. */
     tool_input: v.fallback(v.looseObject({}), {}),
   }),
   v.check(({ session_id, conversation_id }) => Boolean(session_id ?? conversation_id)),
 );
 type HookInput = v.InferOutput<typeof input>;
 
-/** What the agents call what happens. */
+/** Maps the event names of the different hosts to their meaning. */
 const events: Readonly<Record<string, 'edit' | 'done' | 'end'>> = {
   PreToolUse: 'edit',
   BeforeTool: 'edit',
   preToolUse: 'edit',
   Stop: 'done',
-  /** Claude Code waits for its user, who may have interrupted it: then it says nothing else. */
+  /** Claude Code is waiting for its user. After an interrupt, this is the only event that it sends. */
   Notification: 'done',
-  /** Codex says this instead of `Stop`. */
+  /** Codex sends this instead of `Stop` when it is interrupted. */
   Interrupt: 'done',
   SubagentStop: 'done',
   AfterAgent: 'done',
   stop: 'done',
-  /** Of Cursor: its agent leaves its files to the subagent, which has a session of its own, and waits. */
+  /** Cursor's agent hands its files to the subagent, which has its own session, and waits. */
   subagentStart: 'done',
   SessionEnd: 'end',
   sessionEnd: 'end',
 };
 
 export interface HookCall {
-  /** Which program asks, `claude` say. */
+  /** The calling program, such as `claude`. */
   readonly agent: string;
   /** The repository where the hook was set up. */
   readonly root: string;
-  /** Of the agent. */
+  /** The agent's process id. */
   readonly pid?: number;
 }
 
-/** Returns what the agent reads. Undefined for a body that is not that of a hook. */
+/** Returns the reply to a hook, or undefined if the body is not a valid hook request. */
 export async function answerHook(call: HookCall, body: unknown, sessions: Sessions): Promise<object | undefined> {
   const parsed = v.safeParse(input, body);
   if (!parsed.success) return undefined;
@@ -87,7 +88,7 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
   if (event === 'done') {
     const isAll = editor === undefined && !subagentsGoOn(call, parsed.output, known);
     const released = known.edits.end((one) => isAll || one === editor);
-    await soon(released).catch(() => undefined); // A node that went away has freed them.
+    await soon(released).catch(() => undefined); // A stopped node has released the claims anyway.
   }
   if (event === 'done') known.hasTurns = true;
   if (parsed.output.hook_event_name === 'subagentStop')
@@ -122,7 +123,10 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
   }
 }
 
-/** Whether subagents work on after the turn of their agent. Claude Code says so at the end of a turn, but not when it has waited for its user. Codex does not say it. */
+/**
+ * Reports whether subagents keep working after their agent's turn. Claude Code reports this at the end of a turn, but
+ * not in an idle notification. Codex never reports it.
+ */
 function subagentsGoOn(
   { agent }: HookCall,
   { hook_event_name: event, background_tasks: tasks }: HookInput,
@@ -132,7 +136,7 @@ function subagentsGoOn(
   return known.subagentsGoOn || (agent === 'codex' && event === 'Stop');
 }
 
-/** Ends the wait before the agent does, which would go on without a word. */
+/** Times out before the hook does, because the agent would then continue without any warning. */
 async function soon<T>(done: Promise<T>): Promise<T> {
   const late = `no answer came within ${answerWithinMs / 1000} s. Is another machine of the mesh gone?`;
   using deadline = new Deadline(realClock, answerWithinMs, () => new QuorateError('TIMED_OUT', late));

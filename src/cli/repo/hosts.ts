@@ -1,4 +1,7 @@
-/** The coding agents that can be told to ask before they edit: which files they read, and what these must say. They run a script for each hook (`hook-script.ts`). */
+/**
+ * The supported coding agents: their settings files, and the entries that make them check before each edit. Every hook
+ * runs the script from `hook-script.ts`.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -9,27 +12,27 @@ import type { HookMode } from './hook-script.ts';
 
 export interface Host {
   readonly name: string;
-  /** What the user has to do there once. */
+  /** A step that the user must perform once in this agent. */
   readonly next?: string;
-  /** Whether this user has used it. */
+  /** Reports whether the user has installed or used this agent. */
   isHere(): boolean;
-  /** Why it cannot be told, where its files do not show that by themselves. */
+  /** Returns why the agent cannot be set up, for problems that checking its entries does not reveal. */
   problem?(place: Place): string | undefined;
   entries(place: Place): readonly Entry[];
 }
 
 export interface Place {
   readonly door: Door;
-  /** Of the checkout. */
+  /** The root of the checkout. */
   readonly root: string;
-  /** The checkout that has the repository itself. Claude Code keeps the servers of all its worktrees under this name. */
+  /** The main worktree. Claude Code stores the MCP servers of all worktrees under this path. */
   readonly main: string;
 }
 
-/** Each tells where its files are by a variable, or has them at home. */
+/** Returns an agent's settings folder: the value of `variable`, or `folder` in the home directory. */
 const homeOf = (variable: string, folder: string): string => process.env[variable] ?? join(homedir(), folder);
 
-/** Whether a shell of this user finds the program. */
+/** Reports whether the program is on the `PATH`. */
 export function isInstalled(program: string): boolean {
   const folders = (process.env['PATH'] ?? '').split(delimiter);
   return folders.some((folder) => ['', '.exe', '.cmd'].some((end) => existsSync(join(folder, program + end))));
@@ -40,7 +43,10 @@ const address = (agent: string, { door, root }: Place): string =>
   `http://127.0.0.1:${door.port}/mcp/${caller(agent, root)}`;
 const headers = ({ door }: Place): object => ({ Authorization: `Bearer ${door.secret}` });
 
-/** It has neither port nor secret, so it stays the same: the user of Codex must trust each one. The shell that runs it is a child of the agent. */
+/**
+ * Returns the hook command. It contains neither the port nor the secret, because Codex asks the user to trust every
+ * changed command. `$PPID` is the agent's process id.
+ */
 function command(agent: string, { door, root }: Place, mode?: HookMode): string {
   const words = ['sh', door.hook, caller(agent, root)].map(quote).join(' ');
   return `${words} $PPID${mode === undefined ? '' : ` ${mode} ${quote(root)}`}`;
@@ -72,7 +78,7 @@ const claudeCode: Host = {
   },
 };
 
-/** A server of that name which is not the one below. */
+/** Matches a server named `quorate` that this program did not add. */
 const foreignTable =
   /^\s*\[\s*mcp_servers\s*\.\s*["']?quorate["']?\s*\]\s*\n(?!url = "http:\/\/127\.0\.0\.1:\d+\/mcp\/codex\?in=)/m;
 
@@ -80,7 +86,7 @@ const codex: Host = {
   name: 'Codex',
   next: 'type /hooks there once, and trust those of quorate',
   isHere: () => isInstalled('codex') || existsSync(homeOf('CODEX_HOME', '.codex')),
-  /** It refuses a table that is there twice, and mixes those of the user and of the project. */
+  /** Codex rejects duplicate tables, and merges the user's settings with the project's. */
   problem({ root }) {
     const folders = [homeOf('CODEX_HOME', '.codex'), join(root, '.codex')];
     const files = folders.map((folder) => join(folder, 'config.toml')).filter((file) => existsSync(file));

@@ -1,4 +1,4 @@
-/** How the background process meets other machines. */
+/** The settings with which the background process connects to other machines. */
 import { given } from '../../control/operation.ts';
 import { QuorateError } from '../../errors.ts';
 import { resolveOptions } from '../../options.ts';
@@ -13,8 +13,9 @@ export interface Joining {
 }
 
 /**
- * Returns what holds after a user has said `told`: new addresses take the place of all those before, and the key stays until another one is named. Throws for what no node could
- * start with, and `INVALID_ARGUMENT` for a mesh that strangers could join.
+ * Merges the new settings `told` into `before`. New addresses replace all previous ones, and the key stays until
+ * another is given. Throws if a node could not start with the result. Throws `INVALID_ARGUMENT` if the mesh would be
+ * reachable from other machines without a key.
  */
 export function joiningAfter(before: Joining, told: Joining): Joining {
   const { networkKeyFile = before.networkKeyFile } = told;
@@ -31,7 +32,7 @@ export function joiningAfter(before: Joining, told: Joining): Joining {
   return given({ ...addresses, networkKeyFile });
 }
 
-/** As `quorate up` takes it. */
+/** Converts the settings to flags for `quorate up`. */
 export function optionsOf({ listen, bootstrap, networkKeyFile }: Joining): readonly string[] {
   return [
     ...(listen === undefined ? [] : ['--listen', ...listen]),

@@ -1,16 +1,16 @@
-/** Adds to JSON texts of the user, and takes out again what was added. All else in them stays as it is, byte by byte. */
+/** Adds values to a user's JSON text and removes them again, preserving every other byte. */
 import { isDeepStrictEqual } from 'node:util';
 
-/** Something that was added, as it is in the text. */
+/** An added item, as it appears in the text. */
 export interface Added {
-  /** The object or list that has it. */
+  /** The path of the object or list that contains the item. */
   readonly path: readonly string[];
   readonly text: string;
-  /** What stood in the brackets, where nothing but blanks did. */
+  /** The original whitespace between the brackets, if the container was empty. */
   readonly gap?: string;
 }
 
-/** Words, brackets, colons and commas. */
+/** Matches a JSON token: a string, a literal, a bracket, a colon or a comma. */
 const token = /"(?:[^"\\]|\\.)*"|[{}[\]:,]|[^\s"{}[\]:,]+/g;
 
 interface Item {
@@ -22,11 +22,11 @@ interface Place {
   readonly start: number;
   readonly end: number;
   readonly isList: boolean;
-  /** Without the blanks around them. */
+  /** The ranges of the items, without surrounding whitespace. */
   readonly items: readonly Item[];
 }
 
-/** Returns where the object or list at this path is, between its brackets. */
+/** Returns the range between the brackets of the object or list at `path`. */
 function placeIn(text: string, path: readonly string[]): Place | undefined {
   const trail: string[] = [];
   const open: { start: number; from: number; to: number; items: Item[] }[] = [];
@@ -62,7 +62,7 @@ function placeIn(text: string, path: readonly string[]): Place | undefined {
   return undefined;
 }
 
-/** Adds a value at the end of the list, or as a member of the object, at a path. Creates the objects, and the list, on the way there. */
+/** Appends a value to a list, or adds it as an object member, at `path`. Creates any missing containers. */
 export function withValue(
   text: string,
   path: readonly string[],
@@ -92,7 +92,7 @@ export function withValue(
   return { text: rest.text, added: [added, ...rest.added] };
 }
 
-/** Takes out what was added, the last first, also where a program has written the file in another way since. What somebody has changed stays. */
+/** Removes the added items in reverse order, even if the file was reformatted. Keeps items that were modified. */
 export function withoutAdded(text: string, added: readonly Added[]): string {
   return added.reduceRight((left, { path, text: item, gap = '' }) => {
     const place = placeIn(left, path);

@@ -1,4 +1,4 @@
-/** Shows the board until the user leaves: drawn again when it changes, above the line where answers are typed. */
+/** Shows the board above an input line for answers, and redraws it on every change until the user exits. */
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
@@ -13,7 +13,7 @@ import type { Checkout } from './checkout.ts';
 const lookEveryMs = 500;
 const howToAnswer = 'Answer with the number and your words: 1 yes';
 
-/** Gives each question a number that it keeps, since a person may be typing the answer while others come and go. */
+/** Gives each question a stable number, because the list may change while the user is typing an answer. */
 export class Numbers {
   readonly #all: string[] = [];
   #open: readonly Question[] = [];
@@ -28,7 +28,10 @@ export class Numbers {
     this.#open = questions;
   }
 
-  /** Returns the question that is meant by `2 yes`, and the answer. Without a number, a question that came while somebody typed would get the answer to another. */
+  /**
+   * Parses a line such as `2 yes` into a question and its answer. The number is required, so that a newly arrived
+   * question cannot receive an answer meant for another.
+   */
   meant(line: string): { readonly question: Question; readonly words: string } | undefined {
     const [, number, words = ''] = /^\s*(\d+)[\s.:)]+(.*\S)/.exec(line) ?? [];
     const question = this.#open.find((one) => this.of(one) === Number(number));
@@ -36,7 +39,7 @@ export class Numbers {
   }
 }
 
-/** Returns what reads the board each time. While the validators do not answer, it returns the last one, and why it is old. */
+/** Returns a function that reads the board. If a read fails, the function returns the previous board and the reason. */
 export function boardReader(
   client: ControlClient,
   checkout: Checkout,
@@ -53,7 +56,7 @@ export function boardReader(
   };
 }
 
-/** Returns how many lines of the screen a text takes: a terminal wraps long ones. */
+/** Returns the number of screen rows that the text occupies after line wrapping. */
 export function heightOf(text: string, columns: number): number {
   const lines = stripVTControlCharacters(text).split('\n').slice(0, -1);
   return lines.reduce((rows, line) => rows + Math.max(1, Math.ceil(line.length / columns)), 0);
@@ -69,12 +72,12 @@ export async function showLive(
   const end = (): void => over.abort();
   interrupted.addEventListener('abort', end, { once: true });
   const typed = createInterface({ input: process.stdin, output: process.stdout });
-  typed.once('close', end); // Also by Ctrl-C and Ctrl-D.
+  typed.once('close', end); // Ctrl-C and Ctrl-D close it too.
   const numbers = new Numbers();
   const read = boardReader(client, checkout);
   let said = '';
   let drawn = '';
-  /** Lines from the top of the board to the one where the user types. */
+  /** The number of rows from the top of the board to the input line. */
   let height = 0;
   typed.on('line', async (line) => {
     height += 1;
@@ -102,7 +105,7 @@ export async function showLive(
   }
 }
 
-/** Returns what the user reads. */
+/** Sends the answer in `line`, and returns the message to show. */
 async function reply(client: ControlClient, numbers: Numbers, line: string): Promise<string> {
   if (line.trim() === '') return '';
   const meant = numbers.meant(line);

@@ -1,4 +1,4 @@
-/** Lines for a terminal that has only so many columns. */
+/** Lays out text for a terminal of limited width. */
 import { stripVTControlCharacters } from 'node:util';
 import { paint } from '../../control/text.ts';
 
@@ -15,12 +15,12 @@ export const signOf = (mood: Mood): string => signs[mood];
 
 const widthOf = (text: string): number => stripVTControlCharacters(text).length;
 
-/** Cuts plain text. */
+/** Truncates text that has no colour codes. */
 function cut(text: string, width: number): string {
   return text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`;
 }
 
-/** Breaks plain text between words. */
+/** Wraps text that has no colour codes, at word boundaries. */
 export function wrap(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = '';
@@ -38,11 +38,11 @@ export interface Row {
   readonly mood?: Mood;
   readonly name: string;
   readonly about?: string;
-  /** At the right. */
+  /** Aligned to the right. */
   readonly end?: string;
 }
 
-/** `name` comes whole as long as there is room; `about` gets what is left. */
+/** Formats a row. `name` has priority, and `about` gets the remaining width. */
 export function row({ mood, name, about = '', end = '' }: Row, width: number): string {
   const sign = mood === undefined ? '' : `${signOf(mood)} `;
   const room = width - (mood === undefined ? 0 : 2) - (end === '' ? 0 : end.length + 2);

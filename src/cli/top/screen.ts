@@ -1,13 +1,13 @@
-/** What `quorate top` shows: the same as the page, in lines. Pure. */
+/** Renders the screen of `quorate top`, which has the same content as the dashboard page. Pure. */
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import { ago, figure, milliseconds, paint, plural } from '../../control/text.ts';
 import { beside, type Mood, row, signOf, wrap } from './lines.ts';
 
-/** From so many columns on, what has happened is beside the rest. */
+/** From this width on, the validators and recent events get a column of their own. */
 const wideColumns = 120;
 const asideColumns = 46;
-/** Of each list. */
+/** The maximum number of rows in each list. */
 const maxRows = 8;
 
 const moods: Readonly<Record<string, Mood>> = {
@@ -51,7 +51,7 @@ function describe(
     ...(why === undefined ? [] : wrap(why, width - 2)),
     ...(advice === undefined ? [] : wrap(`→ ${advice}`, width - 2)),
   ];
-  // A command that is cut off cannot be copied.
+  // Commands are never truncated, so that they can be copied.
   return [
     '',
     ...lines,

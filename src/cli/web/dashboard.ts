@@ -1,6 +1,6 @@
 /**
- * The page of a node. It is a few files that anybody may load, and one door to the table of operations, for those who have the token. Answers come as a stream of events, one for each.
- * Only what reads is answered, unless the page may change things.
+ * Serves the dashboard page. Its static files are public. The `/ask` endpoint requires the token, runs an operation,
+ * and streams each reply as a server-sent event. Only read operations are allowed, unless `mayChange` is set.
  */
 import { randomBytes } from 'node:crypto';
 import * as v from 'valibot';
@@ -13,9 +13,9 @@ import { pageFiles } from './page-files.ts';
 import type { Place, Site } from './sites.ts';
 
 export interface DashboardOptions {
-  /** How the node was started. */
+  /** The options that the node was started with. */
   readonly started: Parameters<typeof gatherFacts>[1];
-  /** Whether the page may also change things. */
+  /** Whether the page may run operations that change state. */
   readonly mayChange: boolean;
 }
 
@@ -26,7 +26,7 @@ const types: Readonly<Record<string, string>> = {
   svg: 'image/svg+xml',
   txt: 'text/plain',
 };
-/** Nothing comes from elsewhere, and nothing that others write can become a part of the page. */
+/** Blocks resources from other origins, and prevents data from other nodes from being interpreted as markup. */
 const policy = [
   "default-src 'none'",
   ...[
@@ -38,7 +38,7 @@ const policy = [
   ],
   ...["base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"],
 ].join('; ');
-/** People who have the page open, each in some windows. */
+/** Enough for a few users with several windows each. */
 const maxStreams = 32;
 
 const request = v.strictObject({
@@ -46,7 +46,7 @@ const request = v.strictObject({
   input: v.optional(v.record(v.string(), v.unknown()), {}),
 });
 
-/** The page at that place, for those who have its address: a token is in it. */
+/** Returns the dashboard site for the address `at`. The page URL contains a new access token. */
 export async function dashboard(at: Place, mesh: Mesh, options: DashboardOptions): Promise<Site> {
   const token = randomBytes(18).toString('base64url');
   return { at, token, page: `/#token=${token}`, routes: await routesOf(mesh, options) };

@@ -1,9 +1,9 @@
-/** What Kubernetes, a load balancer and people with `curl` ask a node: whether it lives, and whether it is ready for work. */
+/** Liveness and readiness endpoints, for Kubernetes, load balancers and `curl`. */
 import type { Finding } from '../../finding.ts';
 import type { Mesh } from '../../index.ts';
 import type { WebOptions } from './server.ts';
 
-/** `?verbose` also says what is not well, and what to do. */
+/** Returns the health routes. With `?verbose`, a response also lists the findings and their advice. */
 export function healthRoutes(mesh: Pick<Mesh, 'health'>): WebOptions['routes'] {
   const answer = (isWell: boolean, word: string, request: Request): Response => {
     const isVerbose = new URL(request.url).searchParams.has('verbose');

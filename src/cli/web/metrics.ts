@@ -1,4 +1,4 @@
-/** `/metrics`: what this node measures and what libp2p counts below it, as text for Prometheus. */
+/** `/metrics`: the metrics of this node and of libp2p, in the Prometheus text format. */
 import * as api from '@opentelemetry/api';
 import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import {
@@ -11,10 +11,10 @@ import {
 import type { OpenTelemetryApi } from '../../index.ts';
 import type { WebOptions } from './server.ts';
 
-/** Collects when it is asked. */
+/** A reader that collects metrics on demand. */
 class Asked extends MetricReader {
   constructor() {
-    // Else gauges that are not told any more would stay.
+    // With cumulative temporality, gauges that are no longer observed would be exported forever.
     const { DELTA, CUMULATIVE } = AggregationTemporality;
     super({
       aggregationTemporalitySelector: (type) => (type === InstrumentType.OBSERVABLE_GAUGE ? DELTA : CUMULATIVE),
@@ -25,11 +25,11 @@ class Asked extends MetricReader {
   protected override async onShutdown(): Promise<void> {}
 }
 
-/** Anybody may ask as often as they like: for so long all get the same bytes. */
+/** The response is cached for this long, because the endpoint is public and has no rate limit. */
 const freshMs = 1_000;
 
 export interface Measured {
-  /** What the mesh gets, so that it measures. */
+  /** The value for the mesh's `telemetry` option. */
   readonly telemetry: OpenTelemetryApi;
   readonly routes: WebOptions['routes'];
 }
@@ -51,7 +51,7 @@ export function measured(): Measured {
   const answer = async (): Promise<Response> => {
     const now = performance.now();
     if (last === undefined || now - last.at >= freshMs) last = { at: now, bytes: read() };
-    // A stream, since a response copies bytes.
+    // A stream, because `Response` would copy a byte array.
     const body = ReadableStream.from([await last.bytes]);
     return new Response(body, { headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } });
   };
@@ -60,16 +60,16 @@ export function measured(): Measured {
 
 const unitNames: Readonly<Record<string, string>> = { s: '_seconds', By: '_bytes' };
 
-/** These come last: fewer people look for them. */
+/** The libp2p metrics are listed last, because fewer users need them. */
 const isOfLibp2p = ({ descriptor }: MetricData): boolean => descriptor.name.startsWith('libp2p');
 
-/** Prometheus has the unit in the name. */
+/** Appends the unit to the metric name, as is the convention in Prometheus. */
 function named(metric: MetricData): MetricData {
   const { name, unit } = metric.descriptor;
   return { ...metric, descriptor: { ...metric.descriptor, name: `${name}${unitNames[unit] ?? ''}`, unit: '' } };
 }
 
-/** Named so that dashboards for any process that Prometheus reads work. */
+/** Adds process metrics under the standard Prometheus names, so that generic dashboards work. */
 function observeProcess(meter: api.Meter): void {
   const startedAt = Date.now() / 1_000 - process.uptime();
   const cpu = meter.createObservableCounter('process.cpu', { unit: 's', description: 'Processor time used' });

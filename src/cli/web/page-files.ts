@@ -1,4 +1,4 @@
-/** The files of the page, by name. They are built with the package; from sources they are built when somebody wants them. */
+/** Loads the files of the dashboard page. The package includes them prebuilt. In a clone they are built on demand. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 
@@ -7,7 +7,7 @@ type Files = Readonly<Record<string, string>>;
 export async function pageFiles(): Promise<Files> {
   const { dirname, filename } = import.meta;
   if (extname(filename) === '.ts') {
-    // Named by a variable: what builds the package is no part of it.
+    // The path is a variable, so that the bundler does not include the build script in the package.
     const builder = join(dirname, '../../../scripts/build.ts');
     const { buildPage } = (await import(builder)) as { buildPage(): Promise<Files> };
     return buildPage();

@@ -1,8 +1,8 @@
 /**
- * The HTTP server of a node, for people and programs of its own machine: it listens on loopback unless told otherwise.
+ * The HTTP server of a node. It listens on loopback by default.
  *
- * A web page that the user has open can send requests here as well, also under a name that its owner lets point here (DNS rebinding).
- * So a request must name this server as it can be named only by its users, and one that a page sends must come from a page of this server.
+ * Any web page that the user has open can send requests here, even under its own domain name (DNS rebinding). So the
+ * `Host` header must be a name that an attacker cannot control, and `Origin`, if present, must be this server.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -18,34 +18,34 @@ export type Answer = (request: Request) => Response | Promise<Response>;
 
 export interface Route {
   readonly answer: Answer;
-  /** Answers also who does not bring the token. */
+  /** Whether the route can be used without the token. */
   readonly isOpen?: boolean;
 }
 
 export interface WebOptions {
-  /** 0: a free one. */
+  /** 0 selects a free port. */
   readonly port: number;
   /** Where to listen. Default: `127.0.0.1`, which only programs of this machine reach. */
   readonly host?: string | undefined;
-  /** By path: `/livez`, or `/mcp/` for all paths below it. The longest that fits answers. */
+  /** The routes by path: `/livez`, or `/mcp/` for all paths below it. The longest match wins. */
   readonly routes: Readonly<Record<string, Route>>;
-  /** Requests must bring it: `Authorization: Bearer …`. Default: none is needed. */
+  /** The token that requests must send as `Authorization: Bearer …`. Default: no token is required. */
   readonly token?: string | undefined;
   /** Default: 64 KiB. */
   readonly maxBodyBytes?: number;
-  /** How long a client may take to send a request, and to read what it was sent. Default: 30 s. */
+  /** How long a client may take to send a request, or to read a response. Default: 30 s. */
   readonly patienceMs?: number;
 }
 
 export interface WebServer {
   readonly port: number;
-  /** `http://127.0.0.1:9464`: what a browser on this machine opens. */
+  /** The URL for a browser on this machine, such as `http://127.0.0.1:9464`. */
   readonly address: string;
   /** Ends all connections. */
   stop(): Promise<void>;
 }
 
-/** Throws `PORT_IN_USE`, and `INVALID_ARGUMENT` for a host that is not of this machine. */
+/** Starts the server. Throws `PORT_IN_USE`, or `INVALID_ARGUMENT` if it cannot listen for another reason. */
 export async function serveWeb(options: WebOptions): Promise<WebServer> {
   // Loaded when used: importing node:http would slow down the start of every command.
   const { limitedServer } = await import('./connections.ts');
@@ -53,7 +53,7 @@ export async function serveWeb(options: WebOptions): Promise<WebServer> {
   const server = limitedServer(patienceMs);
   server.on('request', (incoming, outgoing) => {
     if (incoming.socket.destroyed) return;
-    // A client may go away at any time, or send what is not a request that can be answered.
+    // A client may disconnect at any time, or send a request that is not valid.
     serve(options, incoming, outgoing).catch((error) => {
       if (outgoing.headersSent) outgoing.destroy();
       else outgoing.writeHead(500).end(`This could not be answered: ${messageOf(error)}\n`);
@@ -83,7 +83,7 @@ function cannotListen(cause: NodeJS.ErrnoException, host: string, port: number):
   return new QuorateError('INVALID_ARGUMENT', message, { host, port }, { cause });
 }
 
-/** Who listens on all addresses is found on loopback. */
+/** Returns the host to use in a URL. A wildcard address is reachable on loopback. */
 function reachableAs(host: string): string {
   if (host === '0.0.0.0' || host === '::') return '127.0.0.1';
   return isIP(host) === 6 ? `[${host}]` : host;
@@ -102,7 +102,7 @@ async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: 
   const { origin, authorization = '' } = incoming.headers;
   const isFromBrowser = browserHeaders.some((name) => incoming.headers[name] !== undefined);
   const asked = incoming.headers.host;
-  // Only programs that speak HTTP/1.0, such as some health checks, name none.
+  // Only HTTP/1.0 clients, such as some health checks, omit the `Host` header.
   if (asked !== undefined && !isOwnName(asked, host, isFromBrowser))
     return refusal(403, `This is not ${printableHost(asked)}: ask by an IP address.`);
   if (origin !== undefined && originHost(origin) !== asked)
@@ -120,17 +120,18 @@ async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: 
 
 const refusal = (status: number, text: string): Response => new Response(`${text}\n`, { status });
 
-/** Text of the client that goes back to it. */
+/** Sanitizes the client's `Host` header for use in a response. */
 const printableHost = (asked: string): string =>
   asked.replace(/[^\w.:[\]-]/g, '').slice(0, 100) || 'the one that you mean';
 
-/** Browsers send one of them with each request: without TLS often only the last, which a page cannot leave out. */
+/** Browsers send at least one of these. Without TLS it is often only the last one, which a page cannot remove. */
 const browserHeaders = ['origin', 'sec-fetch-site', 'accept-language'];
 
 /**
- * True for IP addresses, `localhost`, and the name that the server was told to listen on. For programs also for names that nobody can register in the
- * public DNS: those of one word, of this machine, and under domains that are kept for private networks. Any machine of such a network may answer for
- * them, so a browser may have got its page from there.
+ * Reports whether a `Host` header is acceptable. IP addresses, `localhost` and the listen host always are.
+ *
+ * Other clients than browsers may also use names outside the public DNS: single labels, this machine's name, and
+ * private domains. Browsers may not, because any machine on the private network could serve a page under such a name.
  */
 function isOwnName(asked: string, host: string, isFromBrowser: boolean): boolean {
   const name = asked.replace(/:\d+$/, '').toLowerCase();
@@ -154,13 +155,16 @@ function routeTo(path: string, routes: WebOptions['routes']): Route | undefined 
   return longest === undefined ? undefined : routes[longest];
 }
 
-/** Takes as long for every wrong one. */
+/** Compares two strings in constant time. */
 function isSame(given: string, expected: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
   return timingSafeEqual(digest(given), digest(expected));
 }
 
-/** Returns undefined for a body that is too long. Reads on, since the client reads no answer before it has sent all; but a body without an end ends the connection. */
+/**
+ * Reads the body, and returns undefined if it is too long. Keeps reading past the limit, because clients read the
+ * response only after they have sent everything. Closes the connection at eight times the limit.
+ */
 async function bodyOf(incoming: IncomingMessage, maxBytes: number): Promise<Buffer | undefined> {
   const chunks: Buffer[] = [];
   let size = 0;

@@ -1,4 +1,7 @@
-/** What a node serves over HTTP. Each part is served where its flag says; parts with the same port share a server. Each server also says how the node is. */
+/**
+ * Serves the HTTP sites of a node, each at the address given by its flag. Sites with the same address share a server.
+ * Every server also has the health routes.
+ */
 import * as v from 'valibot';
 import type { Kind } from '../../control/field.ts';
 import type { Mesh } from '../../index.ts';
@@ -9,7 +12,7 @@ import { serveWeb, type WebOptions, type WebServer } from './server.ts';
 export type Place = Pick<WebOptions, 'host' | 'port'>;
 
 const problem = 'must be a port, or an address of this machine with one: 8080, 0.0.0.0:8080';
-/** Typed as `8080`, `0.0.0.0:8080`, `[::]:8080` or `node-1:8080`. */
+/** An address, written as `8080`, `0.0.0.0:8080`, `[::]:8080` or `node-1:8080`. */
 export const place: Kind<Place> = {
   schema: v.object(
     {
@@ -24,7 +27,7 @@ export const place: Kind<Place> = {
   },
 };
 
-/** The same; without a value a free port on loopback. */
+/** Like `place`, but a flag without a value selects a free port on loopback. */
 export const anyPlace: Kind<Place> = {
   schema: v.union([
     v.pipe(
@@ -36,21 +39,21 @@ export const anyPlace: Kind<Place> = {
   parse: place.parse,
 };
 
-/** What one flag serves. Without a token all of it is open. */
+/** The routes that one flag enables. Without a token, they are all public. */
 export interface Site extends Pick<WebOptions, 'routes' | 'token'> {
   readonly at: Place;
-  /** What people open in a browser, behind the address of the server. */
+  /** The path of the page to open in a browser. */
   readonly page?: string;
 }
 
 export interface SiteServer extends WebServer {
   /** The address of the page that it serves, if it serves one. */
   readonly page: string | undefined;
-  /** What programs read there. */
+  /** The path to show the user for monitoring tools. */
   readonly path: '/metrics' | '/readyz';
 }
 
-/** Resolves with the servers, one for each place. */
+/** Starts one server for each distinct address. */
 export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Site[]): Promise<readonly SiteServer[]> {
   const places = Map.groupBy(sites, ({ at: { host, port } }) => `${host} ${port === 0 ? crypto.randomUUID() : port}`);
   const servers: SiteServer[] = [];
@@ -71,7 +74,7 @@ export async function serveSites(mesh: Pick<Mesh, 'health'>, sites: readonly Sit
   }
 }
 
-/** On a port that it shares with others, too. */
+/** Returns the routes of a site. Routes without a token stay public even if another site on the port has one. */
 function routesOf({ routes, token }: Site): WebOptions['routes'] {
   if (token !== undefined) return routes;
   return Object.fromEntries(Object.entries(routes).map(([path, route]) => [path, { ...route, isOpen: true }]));

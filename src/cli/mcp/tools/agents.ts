@@ -6,11 +6,11 @@ import { few } from '../../../control/text.ts';
 import type { AgentRecord, Value } from '../../../index.ts';
 import { longestWaitSeconds, tool } from '../tool.ts';
 
-/** Some models refuse tools with a value that may be anything. */
+/** Some models reject tools that have a parameter of unrestricted type. */
 const message = z.union([z.string(), z.number(), z.looseObject({}).meta({ additionalProperties: true })]);
 
 const maxFound = 20;
-/** Of what is said of one agent, characters. */
+/** The maximum length of an agent's description, in characters. */
 const maxAbout = 500;
 const longestWaitMs = longestWaitSeconds * 1_000;
 
@@ -51,7 +51,7 @@ export const agents = {
   }),
 };
 
-/** What it is for, and what it takes: `Reviews a change. review { diff: string }`. */
+/** Describes an agent's purpose and inputs, such as `Reviews a change; review { diff: string }`. */
 function aboutOf({ description, capabilities, inputSchema, methods }: AgentRecord): string {
   const takes = (schema: unknown): string => (schema === undefined ? '' : ` ${typeOf(schema)}`);
   const own = inputSchema === undefined ? [] : [`Takes${takes(inputSchema)}`];

@@ -6,7 +6,7 @@ import { isQuorateError } from '../../../errors.ts';
 import type { Session, TaskAction } from '../session.ts';
 import { longestWaitSeconds, tool, waitSeconds } from '../tool.ts';
 
-/** A note has 4 KiB. What is longer belongs into a file. */
+/** A note is limited to 4 KiB. Longer text belongs in a file. */
 const maxText = 4_000;
 
 const actions = {
@@ -49,7 +49,7 @@ export const tasks = {
   }),
 };
 
-/** The model may have forgotten them; or its host has given up the call that took them, and dropped the answer. */
+/** Reminds the model of its other tasks. It may have forgotten them, or its host may have dropped the reply. */
 function others({ tasks: all }: Session, key?: string): string {
   const rest = all.filter((task) => task.key !== key);
   const named = rest.map((task) => `${task.key} (${plainValue(task.input).slice(0, 80)})`);
@@ -63,7 +63,8 @@ async function ask(
   seconds: number,
   signal: AbortSignal,
 ): Promise<string> {
-  const late = AbortSignal.timeout(Math.max(1, seconds) * 1_000); // Less may not be enough to ask at all.
+  // A shorter timeout could expire before the question is even recorded.
+  const late = AbortSignal.timeout(Math.max(1, seconds) * 1_000);
   try {
     const answer = await session.update(task, 'askHuman', question, AbortSignal.any([signal, late]));
     return `The answer: ${plainValue(answer)}`;
