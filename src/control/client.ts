@@ -1,4 +1,4 @@
-/** The client of the control socket: finds the nodes of this machine and asks one of them. */
+/** The control socket client. It finds the nodes on this machine and sends requests to them. */
 import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../errors.ts';
@@ -23,34 +23,37 @@ const greetingSteps = 12;
 
 type Fields = { readonly [key: string]: Value };
 
-/** The caller of one request. */
+/** The callbacks of one pending request. */
 interface Waiting {
   onItem(value: Value): void;
-  /** With the reason, when the request failed. */
+  /** Called when the request ends, with the error if it failed. */
   onEnd(error?: Error): void;
 }
 
 export interface ControlClient {
   readonly path: string;
   readonly greeting: Greeting;
-  /** False once the node has gone away, or `close` was called. */
+  /** False once the connection has closed, or `close` was called. */
   readonly isOpen: boolean;
-  /** Returns the name of a node whose id was in an earlier answer. */
+  /** Returns the name of a node whose id appeared in an earlier reply. */
   readonly nameOf: (node: string) => string;
-  /** Resolves with the one answer of an operation. Rejects with the node's coded error, or `CONTROL_UNAVAILABLE` when it went away. `signal` cancels the operation at the node. */
+  /**
+   * Runs an operation and resolves with its reply. Rejects with the node's error, or with `CONTROL_UNAVAILABLE` if the
+   * connection closes. `signal` cancels the operation on the node.
+   */
   request(operation: string, input?: Fields, signal?: AbortSignal): Promise<Value>;
-  /** Gives all answers, as they come. Leaving the loop or aborting cancels the operation at the node. */
+  /** Runs an operation and yields its replies. Leaving the loop or aborting `signal` cancels it on the node. */
   stream(operation: string, input?: Fields, signal?: AbortSignal): AsyncIterable<Value>;
   close(): void;
 }
 
 export interface FoundNodes {
   readonly answering: readonly ControlClient[];
-  /** Sockets of nodes that run and do not answer: stopped, or too busy. */
+  /** The sockets of nodes that are running but do not answer, because they are suspended or too busy. */
   readonly silent: readonly string[];
 }
 
-/** Finds the nodes of this user on this machine. Throws `CONTROL_UNAVAILABLE` when their directory is not this user's. */
+/** Finds the user's nodes on this machine. Throws `CONTROL_UNAVAILABLE` if another user owns the socket directory. */
 export async function findNodes(directory = controlDirectory()): Promise<FoundNodes> {
   const answering: ControlClient[] = [];
   const silent: string[] = [];
@@ -58,7 +61,7 @@ export async function findNodes(directory = controlDirectory()): Promise<FoundNo
     try {
       answering.push(await connectControl(path));
     } catch (error) {
-      // Any other has just stopped, or is not a node.
+      // Any other error means that the node has just stopped, or that the socket does not belong to a node.
       if (isQuorateError(error) && error.data['silent'] === true) silent.push(path);
     }
   };
@@ -73,7 +76,7 @@ export async function connectControl(path: string): Promise<ControlClient> {
     new QuorateError('CONTROL_UNAVAILABLE', `No running node answers at ${path}: ${why}.`, { path, silent }, { cause });
   const socket = connect(path);
   return new Promise((resolve, reject) => {
-    // In small steps: time in which this process itself stood still counts as one of them.
+    // The timeout is counted in steps, so that a pause of this process itself costs only one step.
     let stepsLeft = greetingSteps;
     const timer = setInterval(() => {
       stepsLeft -= 1;
@@ -84,7 +87,7 @@ export async function connectControl(path: string): Promise<ControlClient> {
     const reader = new FrameReader(maxReplyBytes);
     const fail = (error?: NodeJS.ErrnoException): void => {
       clearInterval(timer);
-      // A killed node left it behind: a socket has this name only while its node listens.
+      // A killed node left the socket behind. A live node renames its socket to this path only once it listens.
       if (error?.code === 'ECONNREFUSED') rmSync(path, { force: true });
       reject(unavailable(error?.message ?? 'it closed the connection', error));
     };
@@ -153,7 +156,7 @@ class SocketClient implements ControlClient {
     const id = this.#start(operation, input, {
       onItem: (value) => {
         items.push(value);
-        if (items.length > 256) this.#socket.pause(); // Felt by the node as backpressure.
+        if (items.length > 256) this.#socket.pause(); // Applies backpressure to the node.
         wake();
       },
       onEnd,
@@ -209,7 +212,7 @@ class SocketClient implements ControlClient {
       return;
     }
     const waiting = this.#waiting.get(frame.id);
-    if (waiting === undefined) return; // An answer that crossed our cancellation.
+    if (waiting === undefined) return; // The reply was already in flight when the request was cancelled.
     if (frame.type === 'item') {
       waiting.onItem(frame.value);
       return;
@@ -223,7 +226,7 @@ class SocketClient implements ControlClient {
   }
 }
 
-/** A node of the same version sends no codes but `ErrorCode` and INTERNAL. */
+/** Converts an error frame to an error. A node of the same version sends only an `ErrorCode` or `INTERNAL`. */
 function asError({ code, message, data }: WireError): Error {
   if (code === 'INTERNAL') return new Error(message);
   return new QuorateError(code as ErrorCode, message, (data ?? {}) as ErrorData);

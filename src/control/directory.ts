@@ -1,18 +1,22 @@
 /**
- * Where control sockets are: one directory per user, 0700, with one socket per running node in it. A program finds the nodes of this machine by looking there.
- * The default place is shared with other users, so both ends check that the directory is their own. Otherwise another user could create it first, and answer in place of the node.
+ * Locates the control sockets. Each user has one directory with mode 0700, which holds one socket per running node.
+ *
+ * The default parent directory is shared, so both client and server verify the directory's owner. Otherwise another
+ * user could create it first and impersonate a node.
  */
 import { chmodSync, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { messageOf, QuorateError } from '../errors.ts';
 
-/** A user id need not have a name. Undefined on Windows, where the temporary directory is the user's own. */
+/** Returns the user id, as a user may have no name. Undefined on Windows, where the temporary directory is private. */
 const userId = (): number | undefined => process.getuid?.();
 
 /**
- * `QUORATE_RUNTIME_DIR`, or `$XDG_RUNTIME_DIR/quorate`, or a directory of this user below the temporary one. Coding agents do not pass `XDG_RUNTIME_DIR` on to what they start, so
- * the place that systemd gives it is tried as well. `users`: where that has one for each user who is logged in.
+ * Returns `QUORATE_RUNTIME_DIR`, `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in the temporary directory.
+ *
+ * Coding agents do not pass `XDG_RUNTIME_DIR` to their child processes, so systemd's default for it is tried too.
+ * `users` is the folder in which systemd creates the runtime directory of each logged-in user.
  */
 export function controlDirectory(env: NodeJS.ProcessEnv = process.env, users = '/run/user'): string {
   const own = env['QUORATE_RUNTIME_DIR'];
@@ -22,7 +26,7 @@ export function controlDirectory(env: NodeJS.ProcessEnv = process.env, users = '
   return runtime ? join(runtime, 'quorate') : join(tmpdir(), `quorate-${userId() ?? 'user'}`);
 }
 
-/** Creates the directory where it is missing. Throws `CONTROL_UNAVAILABLE` when it cannot be used or belongs to another user. */
+/** Creates the directory if needed. Throws `CONTROL_UNAVAILABLE` if it is unusable or belongs to another user. */
 export function prepareControlDirectory(directory: string): void {
   explained(directory, () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -30,7 +34,10 @@ export function prepareControlDirectory(directory: string): void {
   });
 }
 
-/** The sockets there, of nodes that run and of killed ones. Throws `CONTROL_UNAVAILABLE` when the directory cannot be read or belongs to another user. */
+/**
+ * Returns the sockets in the directory, including those of killed nodes. Throws `CONTROL_UNAVAILABLE` if the directory
+ * cannot be read or belongs to another user.
+ */
 export function controlSockets(directory: string): string[] {
   return explained(directory, () => {
     try {
@@ -42,12 +49,12 @@ export function controlSockets(directory: string): string[] {
     const paths = readdirSync(directory)
       .sort()
       .map((name) => join(directory, name));
-    // One that another user laid there while the directory was open to all is not a node's.
+    // Skip sockets that another user created while the directory was world-writable.
     return paths.filter((path) => path.endsWith('.sock') && isOwn(lstatSync(path, { throwIfNoEntry: false })));
   });
 }
 
-/** Short, because the path of a socket may have only about 100 characters. */
+/** Returns the path of a node's socket. The name is short, because socket paths are limited to about 100 characters. */
 export function socketPath(directory: string, pid: number, node: string): string {
   return join(directory, `${pid}-${node.slice(-8)}.sock`);
 }
@@ -57,7 +64,7 @@ function isOwn(found: { readonly uid: number } | undefined): boolean {
   return found !== undefined && (user === undefined || found.uid === user);
 }
 
-/** The mode of the directory. */
+/** Returns the mode of the directory. Throws unless it is a directory that this user owns. */
 function requireOwn(directory: string): number {
   const found = lstatSync(directory);
   if (found.isDirectory() && isOwn(found)) return found.mode;

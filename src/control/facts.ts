@@ -1,4 +1,4 @@
-/** What operations need to know beside the mesh: how the node was started, and what has happened since. */
+/** The context that operations need besides the mesh: the node's startup options and its recent events. */
 import type { Mesh } from '../mesh.ts';
 import type { DiagnosisFacts } from './diagnosis/diagnosis.ts';
 import { EventLog } from './overview/event-log.ts';
@@ -7,7 +7,7 @@ export interface Facts extends DiagnosisFacts {
   readonly events: EventLog;
 }
 
-/** Gathers them until it is disposed of. */
+/** Starts recording events, until the result is disposed. */
 export function gatherFacts(mesh: Mesh, options: DiagnosisFacts['options']): Facts & Disposable {
   const events = new EventLog(mesh);
   return { options, events, [Symbol.dispose]: () => events[Symbol.dispose]() };

@@ -1,4 +1,4 @@
-/** Fields of an input: the values that a field takes, how they are typed on a command line, and the help on it. */
+/** Input fields of operations: their types, their command-line syntax and their help texts. */
 import * as v from 'valibot';
 import { QuorateError } from '../errors.ts';
 import type { Mesh } from '../mesh.ts';
@@ -11,12 +11,12 @@ type Schema<T> = v.GenericSchema<unknown, T>;
 /** The kind of value that a field takes. */
 export interface Kind<T> {
   readonly schema: Schema<T>;
-  /** Returns the value that typed words mean. The schema refuses one that is not valid. */
+  /** Converts command-line words to a value. The schema validates the result. */
   parse(...words: string[]): unknown;
 }
 
 export interface Field<T = unknown> extends Kind<T> {
-  /** As the command line has it: `<id>`, `[terms...]`, `--limit <n>`. */
+  /** The command-line syntax: `<id>`, `[terms...]` or `--limit <n>`. */
   readonly usage: string;
   readonly help: string;
   readonly isRequired: boolean;
@@ -29,7 +29,7 @@ export function argument<T>(usage: string, help: string, kind: Kind<T>): Field<T
 }
 
 export function option<T>(usage: `--${string}`, help: string, kind: Kind<T>): Field<T | undefined>;
-/** `fallback` makes the value where none is given. */
+/** Declares an option with a default value, which `fallback` returns. */
 export function option<T>(usage: `--${string}`, help: string, kind: Kind<T>, fallback: () => T): Field<T>;
 export function option<T>(usage: string, help: string, kind: Kind<T>, fallback?: () => T): Field<T | undefined> {
   return optional(usage, help, kind, fallback);
@@ -48,14 +48,14 @@ function optional<T>(
   return { usage, help, isRequired: false, schema: v.optional(schema, fallback), parse };
 }
 
-/** How long to wait, for operations that need an agreement. `fallback` is what the node takes when nothing is said. */
+/** Declares `--timeout` for operations that need agreement. `fallback` is the default shown in the help. */
 export function timeout(fallback = '10000'): Field<number | undefined> {
   return option('--timeout <ms>', `wait so long at most (default ${fallback})`, milliseconds);
 }
 
 const word = (typed: string): unknown => typed;
 const number = (typed: string): unknown => (typed.trim() === '' ? typed : Number(typed));
-/** Blanks around items do not count. */
+/** Splits at commas, and trims each item. */
 const commas = (typed: string): string[] => typed.split(',').map((item) => item.trim());
 
 export const text: Kind<string> = {
@@ -65,7 +65,7 @@ export const text: Kind<string> = {
 
 export const flag: Kind<boolean> = { schema: v.boolean('must be true or false'), parse: () => true };
 
-/** Typed without a value, or with one: `--echo [id]`. */
+/** A flag with an optional value, such as `--echo [id]`. */
 export const flagOrText: Kind<boolean | string> = { schema: v.union([v.boolean(), text.schema]), parse: word };
 
 export function numberFrom(least: number): Kind<number> {
@@ -73,7 +73,7 @@ export function numberFrom(least: number): Kind<number> {
   return { schema: v.pipe(v.number(problem), v.minValue(least, problem)), parse: number };
 }
 
-/** Without `least`, the number may be negative. */
+/** Accepts whole numbers of at least `least`. Without `least`, negative numbers are allowed. */
 export function wholeFrom(least = Number.MIN_SAFE_INTEGER): Kind<number> {
   const problem =
     least === Number.MIN_SAFE_INTEGER ? 'must be a whole number' : `must be a whole number of at least ${least}`;
@@ -91,7 +91,7 @@ export function oneOf<const Choice extends string>(...choices: Choice[]): Kind<C
   return { schema: v.picklist(choices, `must be one of ${choices.join(', ')}`), parse: word };
 }
 
-/** Typed as `a,b,c`. */
+/** A list of names, written as `a,b,c`. */
 export const names: Kind<readonly string[]> = {
   schema: v.array(v.pipe(v.string(), v.minLength(1, 'must be a name')), 'must be names'),
   parse: commas,
@@ -102,10 +102,10 @@ type Counts = readonly (readonly [name: string, count: number])[];
 const isCount = ([name, count]: Counts[number]): boolean =>
   typeof name === 'string' && name !== '' && Number.isSafeInteger(count) && count > 0;
 
-/** Typed as words with blanks between. */
+/** A list of words, separated by spaces. */
 export const words: Kind<readonly string[]> = { schema: v.array(text.schema), parse: (...typed) => typed };
 
-/** Names with a number each. Typed as `a=5,b=3`; a name alone has `fallback`, where there is one. */
+/** Accepts names with a number each, written as `a=5,b=3`. A name without a number gets `fallback`. */
 export function counts(fallback?: number): Kind<Counts> {
   return {
     schema: v.custom<Counts>(
@@ -120,10 +120,10 @@ export function counts(fallback?: number): Kind<Counts> {
   };
 }
 
-/** Any value. Typed as JSON, or as plain text. */
+/** Any value, written as JSON or as plain text. */
 export const json: Kind<Exclude<Value, undefined>> = { schema: v.any(), parse: parseJson };
 
-/** Throws `INVALID_ARGUMENT` for what begins like JSON and isn't: a forgotten quote. */
+/** Parses JSON or plain text. Throws `INVALID_ARGUMENT` for text that starts like JSON but is not valid. */
 export function parseJson(typed: string): Value {
   const parsed = parseMessage(typed);
   if (parsed !== undefined) return parsed.value;
@@ -134,13 +134,13 @@ export function parseJson(typed: string): Value {
 }
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
-/** Any object: the registry itself says what is wrong with criteria. */
+/** Accepts any object, because the registry validates criteria itself. */
 export const criteria: Kind<Criteria> = {
   schema: v.custom<Criteria>((input) => typeof input === 'object' && input !== null, 'must be criteria'),
   parse: (...terms) => parseTerms(terms),
 };
 
-/** True to get a certificate with the answer. The command line writes it to the file that is typed. */
+/** Declares `--certificate`. The node receives true, and the command line writes the certificate to the file. */
 export function certificate(help: string): Field<boolean | undefined> {
   return option('--certificate <file>', help, flag);
 }

@@ -4,12 +4,13 @@ import type { Mesh } from '../mesh.ts';
 import { endOfId, type NodeId } from '../node-id.ts';
 import { few } from './text.ts';
 
-/** Members named in an error; more are counted. */
+/** The number of members listed in an error. The rest are only counted. */
 const maxNamed = 20;
 
 /**
- * Finds the member, or other node of `others`, that is called `wanted`: by its name, its id, the beginning or end of that, or as `nameOf` has it.
- * Only a whole id names a node for certain, since nodes choose their names. Throws `NO_MATCH`, and `INVALID_ARGUMENT` when several match.
+ * Finds `wanted` among the members and `others`, by name, display name (`nameOf`), id, id prefix or id suffix. A full
+ * id takes precedence, because nodes choose their own names. Throws `NO_MATCH` if no node matches, and
+ * `INVALID_ARGUMENT` if several do.
  */
 export function findNode({ membership }: Mesh, wanted: string, others: readonly NodeId[] = []): NodeId {
   const ids = [...new Set([...membership.members().map(({ id }) => id), ...others])];

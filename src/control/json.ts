@@ -1,16 +1,16 @@
 /**
- * Structured values as JSON for `--json` and for people. Types that JSON lacks take the nearest form that loses nothing:
- * bytes as base64, big integers as text, dates in ISO form, maps as lists of pairs.
+ * Formats values as JSON, for `--json` and for display. Types that JSON lacks are converted without loss: bytes to
+ * base64, big integers to strings, dates to ISO strings, and maps to lists of pairs.
  */
 import type { Value } from '../value.ts';
 
 export function toJson(value: unknown, indent?: number): string {
   const text = JSON.stringify(plain(value), undefined, indent) ?? 'null';
-  // JSON escapes only some of the characters that steer a terminal. Escaped, the others mean the same.
+  // JSON escapes only some terminal control characters. Escaping the others does not change the value.
   return text.replace(/[\u007f-\u009f\u2028\u2029\p{Cf}]/gu, escaped);
 }
 
-/** Characters above U+FFFF are two units. */
+/** Escapes each UTF-16 code unit of a character. Characters above U+FFFF have two. */
 function escaped(character: string): string {
   const units = Array.from({ length: character.length }, (_, at) => character.charCodeAt(at));
   return units.map((unit) => `\\u${unit.toString(16).padStart(4, '0')}`).join('');
@@ -20,15 +20,15 @@ function plain(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) };
   if (value instanceof Uint8Array) return { $bytes: Buffer.from(value).toString('base64') };
   if (value instanceof Map) return { $map: [...value].map(([key, item]) => [plain(key), plain(item)]) };
-  if (value instanceof Date) return value; // JSON has null for one that is not a valid date.
+  if (value instanceof Date) return value; // `JSON.stringify` writes null for an invalid date.
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item)]));
 }
 
 /**
- * Returns the value of a typed message: parsed where it is JSON, else the text itself. Returns undefined for text that begins like JSON
- * and is not valid: a forgotten quote should be reported, not sent.
+ * Parses a message as JSON, or else returns it as plain text. Returns undefined for text that starts like JSON but is
+ * not valid, so that a missing quote is reported instead of sent.
  */
 export function parseMessage(typed: string): { readonly value: Value } | undefined {
   try {
@@ -38,7 +38,7 @@ export function parseMessage(typed: string): { readonly value: Value } | undefin
   }
 }
 
-/** The value alone, for scripts: a text is itself. */
+/** Formats a value for scripts: strings are returned unchanged, and other values as JSON. */
 export function plainValue(value: unknown): string {
   return typeof value === 'string' ? value : toJson(value ?? null);
 }

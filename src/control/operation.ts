@@ -1,6 +1,6 @@
 /**
- * What an operation of a running node is: its name, its input, what it does, and how a person reads the answer. `quorate <name>` and the
- * requests of the control socket both come from this one declaration. `operations.ts` lists them all.
+ * Defines an operation of a running node: its name, input, behaviour and output format. One declaration provides both
+ * the command `quorate <name>` and the control socket request. `operations.ts` lists all operations.
  */
 import * as v from 'valibot';
 import { QuorateError } from '../errors.ts';
@@ -13,7 +13,7 @@ type ValueOf<F> = F extends Field<infer Value> ? Value : never;
 type Optional<Of extends Fields> = {
   [Name in keyof Of]: undefined extends ValueOf<Of[Name]> ? Name : never;
 }[keyof Of];
-/** What the fields take. One that was not given is absent, never undefined. */
+/** The input type for a set of fields. An omitted field is absent, never undefined. */
 export type Input<Of extends Fields> = {
   readonly [Name in Exclude<keyof Of, Optional<Of>>]: ValueOf<Of[Name]>;
 } & {
@@ -26,60 +26,63 @@ export interface OperationContext {
   readonly facts: Facts;
 }
 
-/** What the text of an answer depends on, besides the answer: the node that was asked, and the names of nodes. */
+/** The context for formatting a reply: the id of the queried node, and the names of nodes. */
 export interface Reader {
   readonly self: string;
-  /** Returns the name of a node, as people read it. */
+  /** Returns the display name of a node. */
   nameOf(node: string): string;
 }
 
-/** The kinds of answers that are not a success. The command line has an exit code for each. */
+/** The kinds of unsuccessful replies. Each has its own exit code. */
 export type Outcome = 'failure' | 'noMatch' | 'notInTime' | 'notAccepted';
 
-/** What was typed for each field. */
+/** The raw command-line value of each field. */
 export type Typed = Readonly<Record<string, string | readonly string[] | boolean | undefined>>;
 
-/** The name of something that people can run, and what it takes. */
+/** The name and input of a command. */
 export interface Signature<Of extends Fields = Fields> {
-  /** As it is typed after `quorate`. Of two words the first names a group of commands. */
+  /** The words after `quorate`. If there are two, the first names a command group. */
   readonly name: string;
   readonly summary: string;
-  /** What to type instead of words that people often try. Printed after wrong usage. */
+  /** A hint for a common mistake, printed after a usage error. */
   readonly hint?: string;
   readonly input: Of;
-  /** Runs when the first word of `name` is typed alone. */
+  /** Whether this command runs when only the group name is given. */
   readonly isDefault?: boolean;
-  /** Puts what was typed in its place, where that depends on the other words. `line`: all words, also `--`. */
+  /** Reassigns raw values to fields where that depends on other arguments. `line` has all words, including `--`. */
   arrange?(typed: Typed, line: readonly string[]): Typed;
-  /** Throws `INVALID_ARGUMENT` for fields that do not go together. */
+  /** Throws `INVALID_ARGUMENT` for an invalid combination of fields. */
   check?(input: Input<Of>): void;
 }
 
 export interface Operation<Of extends Fields = Fields, Answer = unknown> extends Signature<Of> {
-  /** Changes the node that it asks: where several run, one must be named. */
+  /** Whether the operation changes the queried node itself. If several nodes are running, `--node` is required. */
   readonly isAboutNode?: boolean;
-  /** Changes nothing, on no node. */
+  /** Whether the operation is read-only. */
   readonly isReading?: boolean;
-  /** Answers until the caller leaves. */
+  /** Whether the operation streams replies until the caller cancels it. */
   readonly isEndless?: boolean;
-  /** A generator gives many answers. */
+  /** Runs the operation. Returns a generator if there are several replies. */
   run(mesh: Mesh, input: Input<Of>, context: OperationContext): Promise<Answer> | AsyncGenerator<Answer, void>;
-  /** What a person needs to know while the answer is awaited. */
+  /** Returns a message to print while the reply is pending. */
   notice?(input: Input<Of>): string;
-  /** The answer for people. An operation without it is for programs, or has a command of its own in `src/cli/commands`. */
+  /**
+   * Formats a reply as text. An operation without this method is only for programs, or has its own command in
+   * `src/cli/commands`.
+   */
   text?(answer: Answer, reader: Reader, input: Input<Of>): string;
-  /** The values that `--json` prints, one a line. Default: the answer, or each item of a list. */
+  /** Returns the values that `--json` prints, one per line. Default: the reply, or each item if it is a list. */
   json?(answer: Answer): readonly unknown[];
-  /** Undefined for success. Of many answers, the first that is none tells how the command ends. */
+  /** Classifies a reply, and returns undefined for success. The first unsuccessful reply sets the exit code. */
   outcome?(answer: Answer, input: Input<Of>): Outcome | undefined;
 }
 
-/** Declares an operation, so that `run` and `text` know the types of its input and answer. */
+/** Declares an operation, and infers the input and reply types of its methods. */
 export function operation<Of extends Fields, Answer>(declared: Operation<Of, Answer>): Operation<Of, Answer> {
   return declared;
 }
 
-/** Returns the input as it is declared. Throws `INVALID_ARGUMENT`, which names each wrong field. */
+/** Validates the input against the declared fields. Throws `INVALID_ARGUMENT` with a list of the invalid ones. */
 export function checkInput({ name, input: fields, check }: Signature, received: unknown): Input<Fields> {
   const schemas = Object.entries(fields).map(([field, { schema }]) => [field, schema] as const);
   const parsed = v.safeParse(v.strictObject(Object.fromEntries(schemas)), received);
@@ -95,7 +98,7 @@ export function checkInput({ name, input: fields, check }: Signature, received: 
   return input;
 }
 
-/** Members of the object that are undefined, left out: optional properties are absent or have a value. */
+/** Returns a copy of the object without its undefined properties. */
 export function given<T extends object>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never;
 }

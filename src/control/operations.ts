@@ -1,6 +1,6 @@
 /**
- * The table of operations: everything that can be asked of a running node. The command line and the requests of the control socket both
- * come from it. A new operation is one entry in the folder `operations`. An entry in a new file is also named here.
+ * The table of all operations of a running node, used by both the command line and the control socket. To add an
+ * operation, declare it in the `operations` folder. If it is in a new file, also list it here.
  */
 import { QuorateError } from '../errors.ts';
 import type { Mesh } from '../mesh.ts';
@@ -27,7 +27,7 @@ import { variables } from './operations/variables.ts';
 import { watch } from './operations/watch.ts';
 import { workflows } from './operations/workflows.ts';
 
-/** Under the headings of `quorate --help`, in its order. */
+/** The operations, grouped and ordered as in `quorate --help`. */
 export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
   'A node:': [status, doctor, drain, outbox],
   'Its mesh:': [top, members, endMember, agents, ...supervision, query, call, watch],
@@ -42,7 +42,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
   'Tuning and protection:': [...variables, ...infrastructure],
 };
 
-/** What the first words of longer names stand for. */
+/** The descriptions of the command groups. */
 export const groups: Readonly<Record<string, string>> = {
   tasks: 'queues of tasks that outlive their workers',
   validators: 'show and change the validators',
@@ -60,12 +60,12 @@ const operations: ReadonlyMap<string, Operation> = new Map(
     .map((operation) => [operation.name, operation]),
 );
 
-/** True for an operation that changes nothing; false for a name that is not in the table. */
+/** Reports whether an operation is read-only. Returns false for an unknown name. */
 export const isReading = (name: string): boolean => operations.get(name)?.isReading === true;
 
 /**
- * Runs an operation for a caller outside the process, and gives its answers. Throws `INVALID_ARGUMENT` for a name that is not in the table,
- * and for an input that is not valid.
+ * Runs an operation for an external caller, and yields its replies. Throws `INVALID_ARGUMENT` for an unknown name or
+ * invalid input.
  */
 export async function* ask(
   mesh: Mesh,

@@ -1,4 +1,6 @@
-/** JSON Schema as people read it: `{ question: string, limit?: integer }`. Anybody may have written it, so nothing in it is taken for granted. */
+/**
+ * Formats a JSON Schema as text: `{ question: string, limit?: integer }`. Schemas are untrusted and may be malformed.
+ */
 import { toJson } from './json.ts';
 
 type Schema = Readonly<Record<string, unknown>>;
@@ -7,7 +9,7 @@ const isObject = (value: unknown): value is Schema => typeof value === 'object' 
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 const textsOf = (values: readonly unknown[]): string[] => values.filter((value) => typeof value === 'string');
 
-/** Returns the fields of an object, each with its name, its type, and what is said of it. */
+/** Returns the name, type and description of each field of an object schema. */
 export function fieldsOf({ properties, required }: Schema): (readonly [name: string, type: string, about: string])[] {
   if (!isObject(properties)) return [];
   return Object.entries(properties).map(([name, field]) => {

@@ -1,7 +1,9 @@
 /**
- * Attaches a control socket to a mesh, so that the command line, or any program of the same user, can run operations through it.
- * The socket is 0600 in a 0700 directory, so only the user of the node can open it. Still nothing that a client sends is trusted: frames,
- * requests in flight, connections and unread answers are bounded. A client that breaks the protocol loses its connection, and nothing more.
+ * Serves a control socket for a mesh, through which the command line and other programs can run operations.
+ *
+ * The socket has mode 0600 in a 0700 directory, so only the node's user can open it. Clients are still not trusted:
+ * frames, requests in flight, connections and unread replies are all limited. A client that violates the protocol is
+ * disconnected.
  */
 
 import { once } from 'node:events';
@@ -31,9 +33,15 @@ import {
 } from './wire.ts';
 
 export interface ControlOptions {
-  /** The bootstrap addresses that you gave to `createMesh`, so that `doctor` can check them. Default: those that have failed. */
+  /**
+   * The bootstrap addresses that you passed to `createMesh`, so that `quorate doctor` can check them. Default: only the
+   * addresses that have failed are checked.
+   */
   readonly bootstrap?: readonly string[];
-  /** Directory of the socket. Default: `QUORATE_RUNTIME_DIR`, `$XDG_RUNTIME_DIR/quorate` or one in the temporary directory. It is made again when it was deleted. */
+  /**
+   * The directory for the socket. It is recreated if it is deleted. Default: `QUORATE_RUNTIME_DIR`,
+   * `$XDG_RUNTIME_DIR/quorate`, or a per-user directory in the temporary directory.
+   */
   readonly directory?: string;
 }
 
@@ -42,23 +50,23 @@ const controlNames: OptionNames<ControlOptions> = { bootstrap: true, directory: 
 export interface ControlServer {
   /** The path of the socket. It may change if its directory is deleted, for example at logout. */
   readonly path: string;
-  /** How many connections were refused or cut off since the start. */
+  /** The number of connections that were rejected, or closed for violating the protocol. */
   readonly refused: number;
-  /** Ends the connections and removes the socket; idempotent. */
+  /** Closes all connections and removes the socket. Idempotent. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 const maxConnections = 64;
 const maxInFlight = 64;
-/** A frame that has begun must be whole within this time. */
+/** A partly received frame must be complete within this time. */
 const frameTimeoutMs = 10_000;
-/** The system deletes the directory when the user logs out, and makes it again at the next login. So the node looks whether its socket is still where others look for it. */
+/** How often to check that the socket still exists. The system deletes its directory when the user logs out. */
 const lookEveryMs = 2_000;
 
 /**
- * Serves the control socket of a mesh until you stop either of them. Throws
- * `CONTROL_UNAVAILABLE` when no socket can be made.
+ * Opens a control socket, so that `quorate` commands can reach this node. The socket closes when you stop the returned
+ * server or the mesh. Throws `CONTROL_UNAVAILABLE` if the socket cannot be created.
  *
  * @example
  * const mesh = await createMesh({ mode: 'cluster' });
@@ -68,10 +76,11 @@ export async function serveControl<Custom>(
   controlled: Mesh<Custom>,
   options: ControlOptions = {},
 ): Promise<ControlServer> {
-  const mesh = controlled as unknown as Mesh; // What the application's own fields are does not matter here.
+  const mesh = controlled as unknown as Mesh; // The type of the application's custom fields is irrelevant here.
   refuseUnknown('serveControl', options, controlNames);
   const pathNow = (): string => socketPath(options.directory ?? controlDirectory(), process.pid, mesh.id);
-  const { ask } = await import('./operations.ts'); // An application without a control socket does not load them.
+  // Imported lazily, as applications without a control socket do not need the operations.
+  const { ask } = await import('./operations.ts');
 
   const facts = gatherFacts(mesh, options);
   const sockets = new Set<Socket>();
@@ -100,7 +109,7 @@ export async function serveControl<Custom>(
     opened.maxConnections = maxConnections;
     prepareControlDirectory(dirname(at));
     await listen(opened, at);
-    // Errors are connections that could not be accepted, for instance without file descriptors. Without a listener they would end the process.
+    // An error means a failed accept, for example without file descriptors. Unhandled, it would end the process.
     return opened.on('drop', onRefused).on('error', onRefused);
   };
   let path = pathNow();
@@ -119,7 +128,7 @@ export async function serveControl<Custom>(
     if (gone.path !== path) rmSync(gone.path, { force: true });
   };
   const look = setInterval(() => {
-    reopening = reopening.then(reopen).catch(() => undefined); // The next look tries again.
+    reopening = reopening.then(reopen).catch(() => undefined); // The next check retries.
   }, lookEveryMs).unref();
 
   const close = async (): Promise<void> => {
@@ -152,7 +161,7 @@ export async function serveControl<Custom>(
   };
 }
 
-/** The socket gets its name once it listens, so that one that refuses a connection is always that of a dead node. */
+/** Listens under a temporary name and then renames the socket. A refused connection thus always means a dead node. */
 async function listen(server: Server, path: string): Promise<void> {
   const unnamed = `${path}~`;
   try {
@@ -180,7 +189,7 @@ interface Served {
   readonly ask: typeof ask;
 }
 
-/** One client: its unfinished frame, and its requests in flight. */
+/** One client connection, with its partly received frame and its requests in flight. */
 class ControlConnection {
   readonly #served: Served;
   readonly #socket: Socket;
@@ -194,7 +203,7 @@ class ControlConnection {
     this.#socket = socket;
     this.#onRefused = onRefused;
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
-    // A client may go away while it is written to. `close` follows and cleans up.
+    // A client may disconnect during a write. `close` follows and cleans up.
     socket.on('error', () => socket.destroy());
     socket.once('close', () => {
       clearTimeout(this.#frameTimer);
@@ -210,7 +219,7 @@ class ControlConnection {
       return;
     }
     for (const frame of frames) if (frame !== undefined) this.#onFrame(frame);
-    // A piece of the same frame gives no more time for the rest of it.
+    // More bytes of the same frame do not extend its deadline.
     if (values.length > 0 || !this.#reader.unfinished) {
       clearTimeout(this.#frameTimer);
       this.#frameTimer = undefined;
@@ -237,7 +246,7 @@ class ControlConnection {
     void this.#run(frame.id, frame.op, frame.args, abort).finally(() => this.#inFlight.delete(frame.id));
   }
 
-  /** Never rejects: what goes wrong becomes the reply, and a reply that cannot be sent ends the connection. */
+  /** Runs a request. Never rejects: errors are sent as replies, and if that fails, the connection is closed. */
   async #run(id: number, op: string, input: Value, abort: AbortController): Promise<void> {
     try {
       await this.#answer(id, op, input, abort.signal);
@@ -246,10 +255,10 @@ class ControlConnection {
       try {
         await this.#send({ type: 'error', id, error: asWireError(error) });
       } catch {
-        this.#socket.destroy(); // What a handler threw may hold values that cannot be sent.
+        this.#socket.destroy(); // The error may contain values that cannot be encoded.
       }
     } finally {
-      abort.abort(); // What the operation still holds (watches, a call's handler) ends with it.
+      abort.abort(); // Ends anything that the operation still holds, such as watches or a call in flight.
     }
   }
 
@@ -264,12 +273,12 @@ class ControlConnection {
         await this.#send({ type: 'item', id, value: value as Value });
       }
     } finally {
-      // Releases what the operation holds. The request is over, so a failure has no caller to reach.
+      // Releases what the operation holds. The request has ended, so there is no caller to report a failure to.
       answers.return().catch(() => undefined);
     }
   }
 
-  /** Resolves when the client has room for more, so that a slow reader slows its own request and nothing else. */
+  /** Sends a frame, and resolves when the socket can take more. A slow client thus slows only its own requests. */
   async #send(frame: ServerFrame): Promise<void> {
     const bytes = encodeFrame(frame, maxReplyBytes);
     if (frame.type === 'item') {
@@ -300,7 +309,7 @@ function namesIn(value: unknown, membership: Mesh['membership'], names: Record<s
 
 function asWireError(error: unknown): WireError {
   if (error instanceof QuorateError) {
-    // Data is for people here; what CBOR cannot carry (an agent record's undefined is fine) travels as JSON.
+    // The data is only informational. A round trip through JSON removes values that CBOR cannot encode.
     return {
       code: error.code,
       message: error.message,

@@ -1,6 +1,6 @@
 /**
- * Criteria as people type them: `capabilities=index-text zone=eu-1,eu-2 'capacity.cpu>=0.5'`. An agent must match every
- * term; a list of values means any of them. One JSON argument can say what terms cannot.
+ * Parses criteria from the command line: `capabilities=index-text zone=eu-1,eu-2 'capacity.cpu>=0.5'`. An agent must
+ * match every term, and a list matches any of its values. A single JSON argument can express other criteria.
  */
 import { QuorateError } from '../errors.ts';
 import type { Mesh } from '../mesh.ts';
@@ -18,7 +18,7 @@ const operatorNames = {
   '~': 'contains',
 } as const;
 const term = /^([\w.$-]+?)(!=|>=|<=|=|>|<|~)(.*)$/s;
-/** Other names that people type for a field. */
+/** Alternative names for fields. */
 const aliases: Readonly<Record<string, string>> = { capability: 'capabilities' };
 
 /** Returns undefined for no terms at all. Throws `INVALID_CRITERIA` for a term that is not valid. */
@@ -49,7 +49,7 @@ function addTerm(criteria: Record<string, unknown>, path: readonly string[], ope
   }
   const key = path[path.length - 1] as string;
   const values = operator === 'eq' ? typed.split(',').map(parseValue) : [parseValue(typed)];
-  // A bare value means `eq`, for a list field `contains`; a bare list means any of them.
+  // A bare value means `eq`, or `contains` for a list field. A bare list matches any of its values.
   const bare = operator === 'eq';
   if (bare && at[key] === undefined) at[key] = values.length === 1 ? values[0] : values;
   else if (bare)

@@ -1,4 +1,4 @@
-/** Text for people: tables, numbers, times, and colours where the output is a terminal that has them. */
+/** Formats tables, numbers and times, with colours if the output is a terminal that supports them. */
 import { stripVTControlCharacters, styleText } from 'node:util';
 import { duration } from '../duration.ts';
 import type { Mesh } from '../mesh.ts';
@@ -28,7 +28,7 @@ export function paintState(state: string): string {
   return state === 'left' ? paint.dim(state) : paint.red(state);
 }
 
-/** Returns columns as wide as their widest cell. Cells may have colours. */
+/** Formats a table whose columns are as wide as their widest cell. Cells may contain colour codes. */
 export function table(headings: readonly string[], rows: readonly (readonly string[])[]): string {
   const widthOf = (cell = ''): number => stripVTControlCharacters(cell).length;
   const widths = headings.map((heading, column) =>
@@ -42,16 +42,16 @@ export function table(headings: readonly string[], rows: readonly (readonly stri
   return `${[paint.dim(line(headings)), ...rows.map(line)].join('\n')}\n`;
 }
 
-/** Returns the name of a node, as people read it. */
+/** Returns the display name of a node. */
 export type NameOf = (node: string) => string;
 
-/** "1 batch", "1,200 batches". */
+/** Formats a count with its noun: "1 batch", "1,200 batches". */
 export function plural(count: number, noun: string): string {
   const many = noun.endsWith('ch') ? `${noun}es` : `${noun}s`;
   return `${count.toLocaleString('en-US')} ${count === 1 ? noun : many}`;
 }
 
-/** The first few, and how many more there are. */
+/** Lists the first `most` items, followed by the number of remaining ones. */
 export function few(items: readonly string[], most: number): string {
   const more = items.length > most ? [`${items.length - most} more`] : [];
   return [...items.slice(0, most), ...more].join(', ');
@@ -71,22 +71,22 @@ export function milliseconds(value: number | undefined): string {
 
 type Limits = ReturnType<Mesh['infrastructure']['status']>['limiters'];
 
-/** How much of the total of a limit is spent or reserved, by all nodes together. */
+/** Formats how much of a limit's total all nodes together have spent or reserved. */
 export function usedOf(total: Limits[number]['total']): string {
   return total === undefined
     ? ''
     : `${figure(total.spent + total.reserved)} of ${figure(total.tokens)} this ${total.per}`;
 }
 
-/** Of a wait that is still to come. */
+/** Formats a remaining wait in seconds, rounded up. */
 export function seconds(ms: number): string {
   return ms < 10_000 ? `${(Math.ceil(ms / 100) / 10).toFixed(1)} s` : `${Math.ceil(ms / 1000)} s`;
 }
 
-/** How long it is until `at`, by the clock of this machine. */
+/** Formats the time until `at`, by this machine's clock. */
 export const until = (at: number): string => duration(Math.max(0, at - Date.now()));
 
-/** Rounds to four digits, which are enough to compare. */
+/** Formats a number with four significant digits. */
 export function figure(value: number): string {
   return Number(value.toPrecision(4)).toLocaleString('en-US', { maximumFractionDigits: 6 });
 }

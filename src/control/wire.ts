@@ -1,7 +1,8 @@
 /**
- * How a local program and a running node talk over the control socket: frames of a 4-byte big-endian length and that many bytes of CBOR.
- * The client sends requests and cancellations. The server sends a greeting, then for each request its answers as items, and one end or error.
- * Everything is checked before it is used. A frame that is not a valid message ends the connection, never the node.
+ * The control socket protocol. A frame is a 4-byte big-endian length, followed by that many bytes of CBOR.
+ *
+ * The client sends requests and cancellations. The server sends a greeting. For each request it then sends the replies
+ * as items, followed by one end or error frame. An invalid frame closes the connection, and never stops the node.
  */
 import * as v from 'valibot';
 import { decodeValue } from '../codec.ts';
@@ -27,7 +28,7 @@ const isFields = (value: unknown): value is Fields =>
 const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const value = v.optional(v.any() as v.GenericSchema<Value>);
 
-/** The first frame on each connection, from the server: the node that answers here. */
+/** The server's first frame on each connection. It identifies the node. */
 const greeting = v.object({
   quorate: v.number(),
   node: v.string(),
@@ -58,7 +59,7 @@ const serverFrame = v.variant('type', [
 export type ServerFrame = Readonly<v.InferOutput<typeof serverFrame>>;
 export type WireError = Extract<ServerFrame, { readonly type: 'error' }>['error'];
 
-/** Returns a function that gives the frame, or undefined for a value that is not one. */
+/** Returns a function that validates a value as a frame, and returns undefined if it is not valid. */
 const reader =
   <Frame>(schema: v.GenericSchema<unknown, Frame>) =>
   (received: Value): Frame | undefined => {
@@ -70,9 +71,9 @@ export const asGreeting = reader(greeting);
 export const asClientFrame = reader(clientFrame);
 export const asServerFrame = reader(serverFrame);
 
-/** Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`, before anything is sent. */
+/** Encodes a frame. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`. */
 export function encodeFrame(frame: Greeting | ClientFrame | ServerFrame, maxBytes: number): Buffer {
-  // Fields stay in their order, in which people read them.
+  // This encoding preserves the order of fields, which matters for display.
   const body = encodePayload(frame, Number.POSITIVE_INFINITY);
   if (body.length > maxBytes) {
     throw new QuorateError(
@@ -87,7 +88,7 @@ export function encodeFrame(frame: Greeting | ClientFrame | ServerFrame, maxByte
   return bytes;
 }
 
-/** Puts frames together from what a socket delivers, in one buffer that grows to the largest frame allowed. */
+/** Reassembles frames from socket data, in a single buffer that grows as needed. */
 export class FrameReader {
   readonly #maxBytes: number;
   #buffer = Buffer.alloc(4096);
@@ -98,12 +99,15 @@ export class FrameReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** True while a frame has begun and not ended. */
+  /** Whether a frame has been partly received. */
   get unfinished(): boolean {
     return this.#end > this.#start;
   }
 
-  /** Returns the values of the frames that are whole now. `refused` says why the bytes are not valid; the reader is of no use after that. */
+  /**
+   * Adds data, and returns the values of all complete frames. `refused` is set if the data is not valid, and the reader
+   * must not be used after that.
+   */
   push(chunk: Uint8Array): { readonly values: readonly Value[]; readonly refused?: string } {
     this.#append(chunk);
     const values: Value[] = [];
@@ -116,7 +120,7 @@ export class FrameReader {
       }
       if (held < headerBytes + length) return { values };
       const from = this.#start + headerBytes;
-      // A copy: decoded byte strings may be views, and this buffer is written again.
+      // Copy the bytes, because decoded byte strings may be views and this buffer is reused.
       const decoded = decodeValue(Uint8Array.prototype.slice.call(this.#buffer, from, from + length));
       if (!decoded.ok) return { values, refused: `not valid CBOR: ${decoded.reason}` };
       values.push(decoded.value);

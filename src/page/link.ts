@@ -1,4 +1,4 @@
-/** The link to the node: one stream of what changes, and single questions. The token comes with the address, and stays in this tab. */
+/** The connection to the node: one stream of changes, and single requests. The token is stored only for this tab. */
 import type { Overview } from '../control/overview/overview.ts';
 import { printable } from '../printable.ts';
 
@@ -6,10 +6,10 @@ export type LinkState = 'opening' | 'open' | 'lost' | 'refused';
 
 const tokenKey = 'quorate-token';
 const longestPauseMs = 8_000;
-/** Nobody looks at a hidden page, so after a while the node need not look either. */
+/** The stream is closed after the page has been hidden for this long, so that the node can stop polling. */
 const hiddenMs = 20_000;
 
-/** Takes the token out of the address, so that it is in no history and no picture of the screen. */
+/** Moves the token from the URL to session storage, to keep it out of the browser history and of screenshots. */
 function takeToken(): string {
   const given = new URLSearchParams(location.hash.slice(1)).get('token');
   if (given !== null) {
@@ -20,7 +20,7 @@ function takeToken(): string {
 }
 
 let token = takeToken();
-// Another address of the same page loads nothing anew.
+// Opening a URL with a new token only changes the fragment, and does not reload the page.
 addEventListener('hashchange', () => {
   token = takeToken();
 });
@@ -34,7 +34,7 @@ export class AskError extends Error {
   }
 }
 
-/** Runs an operation of the node, and gives its answers. Throws `AskError`. */
+/** Runs an operation on the node, and yields its replies. Throws `AskError`. */
 async function* ask<Answer>(operation: string, input: object = {}, signal?: AbortSignal): AsyncGenerator<Answer, void> {
   const response = await fetch('/ask', {
     method: 'POST',
@@ -59,13 +59,13 @@ async function* ask<Answer>(operation: string, input: object = {}, signal?: Abor
   if (signal?.aborted !== true) throw new AskError('LOST', 'The node has gone away.');
 }
 
-/** The one answer of an operation. */
+/** Runs an operation, and returns its first reply. */
 export async function askOnce<Answer>(operation: string, input: object = {}, signal?: AbortSignal): Promise<Answer> {
   for await (const answer of ask<Answer>(operation, input, signal)) return answer;
   return undefined as Answer;
 }
 
-/** Not all browsers can loop over a stream. */
+/** Yields the body as text. Some browsers do not support `for await` on a stream. */
 async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<string, void> {
   const reader = body.pipeThrough(new TextDecoderStream() as TransformStream<Uint8Array, string>).getReader();
   try {
@@ -79,7 +79,9 @@ async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
   }
 }
 
-/** What others write can turn the direction of a text, or hide a part of it. What goes back to the node stays as it is. */
+/**
+ * Escapes characters that could reverse or hide text. Leaves `input` unchanged, because it is sent back to the node.
+ */
 function readable(value: unknown, key?: string): unknown {
   if (typeof value === 'string') return printable(value);
   if (typeof value !== 'object' || value === null || key === 'input') return value;
@@ -87,7 +89,7 @@ function readable(value: unknown, key?: string): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, readable(item, name)]));
 }
 
-/** Keeps the stream open while somebody looks. */
+/** Keeps the overview stream open while the page is visible, and reconnects after a failure. */
 export function follow(onParts: (parts: Partial<Overview>) => void, onState: (state: LinkState) => void): void {
   let looking: AbortController | undefined;
   let timer: number | undefined;

@@ -1,4 +1,4 @@
-/** The page that a node serves: what is going on in its mesh. */
+/** The dashboard page, which shows the state of a node's mesh. */
 import { render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LinkState } from './link.ts';
@@ -15,7 +15,7 @@ function App() {
   const [sought, setSought] = useState('');
   const [thing, setThing] = useState(thingIn(location.hash));
   const field = useRef<HTMLInputElement>(null);
-  /** What had the focus before the search. */
+  /** The element that had the focus before the search field. */
   const before = useRef<HTMLElement>(null);
   useEffect(() => {
     const onHash = (): void => setThing(thingIn(location.hash));

@@ -2,7 +2,7 @@
 import type { MemberRow } from '../control/overview/overview.ts';
 import { Dot, isThere, linkTo, moodOf, ms, plural, Section, useMesh } from './pieces.tsx';
 
-/** With more nodes, each is a dot. */
+/** Above this number of nodes, each is shown as a dot without a name. */
 const maxNamed = 60;
 
 export function Nodes() {

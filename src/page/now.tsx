@@ -1,4 +1,4 @@
-/** The first that people see: how it is, in one sentence, and what to do about it. */
+/** The top of the page: a one-sentence summary, followed by the concerns and their advice. */
 import { headlineOf } from '../control/overview/headline.ts';
 import type { Concern } from '../control/overview/overview.ts';
 import { Acts, Ago, count, Dot, isThere, type Mood, plural, useMesh } from './pieces.tsx';
@@ -10,7 +10,7 @@ const moodOf: Readonly<Record<Concern['sort'], Mood>> = {
   stuck: 'doubtful',
 };
 
-/** `isLost`: the node that was asked does not answer, so nobody knows how it is now. */
+/** Shows the summary. `isLost` means that the queried node does not answer, so the current state is unknown. */
 export function Now({ isLost }: { readonly isLost: boolean }) {
   const { mesh } = useMesh();
   const { concerns, members, agents } = mesh;
@@ -40,7 +40,7 @@ export function Now({ isLost }: { readonly isLost: boolean }) {
   );
 }
 
-/** The headline may have said it already. */
+/** Shows a concern. `isSaid` omits its title, because the headline already shows it. */
 function Item({ sort, what, why, advice, since, acts, isSaid }: Concern & { readonly isSaid: boolean }) {
   return (
     <li class={moodOf[sort]}>

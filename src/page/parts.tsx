@@ -1,4 +1,4 @@
-/** What the mesh holds, does and protects: a section for each that this mesh uses. */
+/** The sections of the page. A section is shown only if the mesh uses its feature. */
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
 import {
   Acts,
@@ -19,7 +19,7 @@ import {
 } from './pieces.tsx';
 import { historyOf } from './state.ts';
 
-/** What several want comes first. */
+/** Lists the holders and waiters, with contended resources first. */
 export function Held() {
   const { mesh } = useMesh();
   const { holds } = mesh;
@@ -114,7 +114,7 @@ export function Agents() {
   );
 }
 
-/** How often they are called, and how long that takes. */
+/** Formats the total call rate and the mean latency. */
 function rateOf(calls: Overview['calls']['agents']): string {
   const perSecond = calls.reduce((sum, call) => sum + call.perSecond, 0);
   if (perSecond === 0) return '';
@@ -122,7 +122,7 @@ function rateOf(calls: Overview['calls']['agents']): string {
   return ` · ${figure(Number(perSecond.toPrecision(2)))} calls/s · ${ms(mean)}`;
 }
 
-/** How many are in which mood, as parts of a bar. */
+/** Shows the proportion of each mood as a segmented bar. */
 function Share({ states }: { readonly states: readonly string[] }) {
   const moods = Map.groupBy(states, moodOf);
   const parts = (['good', 'doubtful', 'bad', 'quiet'] as const).flatMap((mood) => {
@@ -336,7 +336,7 @@ function limitText({ share, demand, refused, waiting, used, perSecond }: Overvie
   ].join(', ');
 }
 
-/** Many nodes may go at once, with their machine say: that is one thing. */
+/** Merges consecutive events with the same text, as when all nodes of one machine fail together. */
 function together(events: Overview['events']): Overview['events'] {
   const found: Overview['events'][number][] = [];
   for (const event of events) {
@@ -379,7 +379,7 @@ export function Lately() {
   );
 }
 
-/** What this mesh could do as well, for those who do not know it. */
+/** Lists the features that the mesh does not use yet, with an example of each. */
 export function Unused() {
   const { mesh } = useMesh();
   const unused = [

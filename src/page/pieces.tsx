@@ -1,4 +1,4 @@
-/** The pieces that all parts of the page are made of. */
+/** Components and formatting helpers that all sections of the page share. */
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useState } from 'preact/hooks';
 import type { Act, Overview } from '../control/overview/overview.ts';
@@ -13,7 +13,7 @@ export interface Shown {
 export const Mesh = createContext({} as Shown);
 export const useMesh = (): Shown => useContext(Mesh);
 
-/** The address of a thing, within the page. */
+/** Returns the URL fragment that opens the details of an item. */
 export const linkTo = (sort: string, id: string): string => `#${new URLSearchParams({ [sort]: id })}`;
 
 export type Mood = 'good' | 'doubtful' | 'bad' | 'quiet';
@@ -29,10 +29,10 @@ const moods: Readonly<Record<string, Mood>> = {
 };
 export const moodOf = (state: string): Mood => moods[state] ?? 'doubtful';
 
-/** A node that only one neighbour doubts is there, as a rule. */
+/** Reports whether a member counts as present. A suspect node is usually still alive. */
 export const isThere = (state: string): boolean => state === 'alive' || state === 'suspect';
 
-/** Its form tells as much as its colour. */
+/** Shows a status dot. Each mood has its own shape as well as its own colour. */
 export function Dot({ mood }: { readonly mood: Mood }) {
   return <i class={`dot ${mood}`} aria-hidden="true" />;
 }
@@ -71,7 +71,7 @@ export function Section(props: {
   );
 }
 
-/** The first few, and the others when they are asked for. */
+/** Shows the first few items, with a button that reveals more. */
 export function Few<Item>(props: {
   readonly of: readonly Item[];
   readonly most: number;
@@ -125,7 +125,7 @@ export const figure = (value: number): string =>
 
 const [width, height] = [120, 28];
 
-/** A line of the last minutes; `label` says the same to those who do not see it. */
+/** Draws a sparkline. `label` describes it for screen readers. */
 export function Line({ points, label }: { readonly points: readonly Point[]; readonly label: string }) {
   const [first] = points;
   if (first === undefined || points.length < 2) return <span class="line" />;
@@ -142,7 +142,7 @@ export function Line({ points, label }: { readonly points: readonly Point[]; rea
   );
 }
 
-/** Set when the node has refused to change anything: then the command is shown, which a person can type. */
+/** Shows a button for each action. If an action fails or is not allowed, also shows the equivalent command. */
 export function Acts({ acts }: { readonly acts: readonly Act[] }) {
   const [said, setSaid] = useState<string>();
   const [shown, setShown] = useState<Act>();

@@ -1,4 +1,4 @@
-/** Finds everything that has a name. */
+/** Searches all named items of the overview. */
 import type { Overview } from '../control/overview/overview.ts';
 import { Dot, Few, linkTo, type Mood, moodOf, useMesh } from './pieces.tsx';
 
@@ -10,7 +10,7 @@ interface Found {
   readonly href?: string;
 }
 
-/** The arrow keys go from one to the next, and `onLeave` goes back to the field. */
+/** Shows the search results. The arrow keys move between them, and `onLeave` returns the focus to the search field. */
 export function Results({ of, onLeave }: { readonly of: string; readonly onLeave: () => void }) {
   const { mesh } = useMesh();
   const words = of.toLowerCase().split(/\s+/).filter(Boolean);

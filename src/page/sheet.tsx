@@ -1,4 +1,4 @@
-/** One thing, and why it is so. What the stream lacks is asked for while the sheet is open. */
+/** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { askOnce } from './link.ts';
 import { Ago, Command, count, Dot, figure, Line, moodOf, ms, NodeName, plural, State, useMesh } from './pieces.tsx';
@@ -6,7 +6,7 @@ import { historyOf } from './state.ts';
 
 const againMs = 2_000;
 
-/** Asks again and again. Undefined until there is an answer. */
+/** Polls an operation. `answer` is undefined until the first reply arrives. */
 function useAnswer<Answer>(operation: string, input: object): { readonly answer?: Answer; readonly problem?: string } {
   const [state, setState] = useState<{ readonly answer?: Answer; readonly problem?: string }>({});
   const text = JSON.stringify(input);

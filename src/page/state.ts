@@ -1,4 +1,4 @@
-/** What the page knows: the newest of each part, and a short history of numbers. */
+/** The state of the page: the latest overview, and a short history of numeric variables. */
 import type { Overview } from '../control/overview/overview.ts';
 import { follow, type LinkState } from './link.ts';
 
@@ -6,13 +6,13 @@ export interface State {
   readonly link: LinkState;
   /** Undefined until the node has answered. */
   readonly mesh: Overview | undefined;
-  /** By the clock of this machine. */
+  /** The current time, by the browser's clock. */
   readonly now: number;
 }
 
 export type Point = readonly [at: number, value: number];
 
-/** Ten minutes at one a second. */
+/** Ten minutes at one point per second. */
 const maxPoints = 600;
 const maxSeries = 300;
 const historyKey = 'quorate-history';
@@ -24,7 +24,7 @@ let isDrawn = true;
 
 export const current = (): State => state;
 
-/** The numbers of the last minutes under this name. */
+/** Returns the recent points of a series. */
 export const historyOf = (name: string): readonly Point[] => series.get(name) ?? [];
 
 export function start(draw: () => void): void {
@@ -37,7 +37,7 @@ export function start(draw: () => void): void {
       if (link !== state.link) change({ link });
     },
   );
-  // Ages grow also when nothing happens.
+  // Redraw even without changes, to update the ages.
   setInterval(() => {
     record();
     change({});
@@ -46,12 +46,12 @@ export function start(draw: () => void): void {
     try {
       sessionStorage.setItem(historyKey, JSON.stringify([...series]));
     } catch {
-      // There is no room for it.
+      // The storage is full. The history is not essential.
     }
   });
 }
 
-/** Draws at most once for each picture on the screen. */
+/** Updates the state, and redraws at most once per animation frame. */
 function change(changes: Partial<State>): void {
   state = { ...state, ...changes, now: Date.now() };
   if (!isDrawn) return;

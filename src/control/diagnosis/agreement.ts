@@ -1,4 +1,4 @@
-/** The checks of `quorate doctor` on the validators: whether enough of them answer, and how they are. */
+/** The validator checks of `quorate doctor`: whether a quorum answers, and whether any validator lags. */
 import { isQuorateError } from '../../errors.ts';
 import { type Finding, fail, ok, warn } from '../../finding.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -9,11 +9,11 @@ type Health = Awaited<ReturnType<Validators['health']>>;
 type Status = ReturnType<Mesh['status']>['coordination'];
 
 const answerWithinMs = 3_000;
-/** Two validators that are both well may be so many batches apart. */
+/** The number of batches by which two healthy validators may differ. */
 export const inFlight = 16;
 const check = 'agreement';
 
-/** How a mesh gets validators, where a node knows none. */
+/** Advice for a node that has no validators. */
 export const founding =
   'The first node that runs without --hybrid and --bootstrap decides for the mesh: start it, in the office for example, and give the others its address.';
 
@@ -28,7 +28,7 @@ export async function diagnoseAgreement(
       ? withoutValidators(pending)
       : checkHealth(set, await validators.health({ timeoutMs: answerWithinMs, signal }), (id) => membership.nameOf(id));
   if (zone === undefined) return [ofMesh];
-  // Who also works alone is well without the others.
+  // A hybrid node keeps working without the rest of the mesh, so this is only a warning.
   const isWell = ofMesh.level !== 'fail' && set !== undefined;
   const found = `what belongs to the zone works, and the rest waits: ${ofMesh.found.replace(decidesNothing, '')}`;
   return [
@@ -37,7 +37,7 @@ export async function diagnoseAgreement(
   ];
 }
 
-/** `mesh.health()` says when too few of them are there. */
+/** Checks the validators of the zone. A lost quorum is reported by `mesh.health()`, not here. */
 function checkZone(
   { group, validators, present, quorum }: NonNullable<Status['zone']>,
   nameOf: (id: string) => string,
@@ -65,7 +65,7 @@ function known(validators: Validators): ValidatorSet | undefined {
   }
 }
 
-/** Such a mesh is well until a command waits for an agreement. */
+/** Reports a mesh without validators. That is a failure only if commands are waiting for agreement. */
 function withoutValidators(pending: number): Finding {
   const found = 'this node knows no validators, so locks, votes and shared data do not work here';
   const advice = `Look at the check 'bootstrap': a node learns the validators from other members. ${founding}`;
@@ -78,7 +78,7 @@ function checkHealth({ validators, quorum }: ValidatorSet, all: Health, nameOf: 
   const found = `${answering} of ${validators.length} validators answer, ${quorum} are needed`;
   if (answering < quorum) {
     const advice = `Start ${quorum - answering} of these again, or repair the network to them: ${silent.join(', ')}.`;
-    // Of a validator that this node has never met, it knows only the id.
+    // This node has only the id of a validator that it has never connected to.
     const nameless = silent.find((name) => name.startsWith('…'));
     const whose = ` To find out which node is ${nameless}, type 'quorate keygen --data-dir DIR' with the directories of your nodes: it prints the id.`;
     return fail(check, `${decidesNothing}${found}`, nameless === undefined ? advice : advice + whose);

@@ -1,6 +1,6 @@
 /**
- * The checks of `quorate doctor` that the node makes itself: its Node.js, data directory, clock and event loop, its connections, and
- * what it refused. Each check says what it found and, where that is not well, what to do.
+ * The checks of `quorate doctor` that run inside the node: Node.js version, data directory, clock, event loop,
+ * connections and rejected input. Each check returns a finding, with advice if something is wrong.
  */
 import { type Stats, statSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -18,7 +18,7 @@ import { diagnoseTuning } from './tuning.ts';
 type Status = ReturnType<Mesh['status']>;
 type Checkups = Awaited<ReturnType<Mesh['membership']['checkups']>>;
 
-/** What `mesh.status()` lacks: how the node was started. */
+/** The options that the node was started with, which `mesh.status()` does not include. */
 export interface DiagnosisFacts {
   readonly options: Pick<MeshOptions, 'bootstrap'>;
 }
@@ -27,7 +27,7 @@ const dialTimeoutMs = 3_000;
 
 export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortSignal): Promise<Finding[]> {
   const status = mesh.status();
-  // A program need not give `bootstrap` to `serveControl`. Then only the addresses that have failed are known.
+  // If the application did not pass `bootstrap` to `serveControl`, only the failed addresses can be checked.
   const { bootstrap = status.joinFailures.map(({ address }) => address) } = facts.options;
   const { dataDir, mode } = status;
   const identity = mode === 'local' ? 'one process: no identity to keep' : 'a new identity at each start';
@@ -49,7 +49,7 @@ export async function diagnose(mesh: Mesh, facts: DiagnosisFacts, signal: AbortS
     ...(await diagnoseAgreement(mesh, status.coordination, signal)),
     ...diagnoseTuning(status, mesh.variables.announced(), (node) => mesh.membership.nameOf(node)),
   ];
-  // What the node watches all the time it knows better than one look can tell.
+  // Findings from continuous health monitoring take precedence over these one-off checks.
   return [...findings, ...checks.filter(({ check }) => !findings.some((known) => known.check === check))];
 }
 
@@ -59,7 +59,7 @@ export function checkNodeVersion(version: string): Finding {
   return advice === undefined ? ok('node', found) : fail('node', found, advice);
 }
 
-/** Members with an older quorate than others. */
+/** Warns about members that run an older version of quorate than others. */
 function checkVersions({ membership }: Mesh): Finding {
   const check = 'versions';
   const live = membership.members().filter(({ state }) => state === 'alive' || state === 'suspect');
@@ -77,10 +77,10 @@ function checkVersions({ membership }: Mesh): Finding {
   );
 }
 
-/** 0.10.0 comes after 0.9.0. */
+/** Compares versions numerically, so that 0.10.0 sorts after 0.9.0. */
 const inOrder = new Intl.Collator('en', { numeric: true });
 
-/** The directory and every key in it must belong to this user alone. */
+/** Checks that other users can neither write to the directory nor read the node key. */
 export function checkDataDir(directory: string): Finding[] {
   const found = tryStat(directory);
   if (found === undefined || !found.isDirectory()) {
@@ -109,10 +109,10 @@ function tryStat(path: string): Stats | undefined {
   return statSync(path, { throwIfNoEntry: false });
 }
 
-/** Clocks that are farther apart than this are wrong: those of machines with a time service differ by milliseconds. */
+/** The largest acceptable clock difference. Clocks that use a time service differ by milliseconds. */
 const wrongMs = 2_000;
 
-/** Compares the wall clock with the monotonic one since the start, and with those of neighbours. */
+/** Compares the wall clock with the neighbours' clocks, and with the monotonic clock since startup. */
 function checkClock({ membership }: Mesh, checkups: Checkups): Finding {
   const wrong = checkups.filter(({ clockAheadMs }) => Math.abs(clockAheadMs) > wrongMs);
   const [first] = wrong;
@@ -170,10 +170,10 @@ async function checkBootstrap({ peers, joinFailures }: Status, address: string, 
   if (peers.some((peer) => peer.id === id)) return ok(check, `${address} is connected`);
   const port = await dial(address, signal);
   const last = joinFailures.find((failure) => failure.address === address);
-  // What was out of reach before answers now.
+  // The address was unreachable earlier but accepts connections now, so that failure is out of date.
   const failure = port.open && last?.code === 'PEER_UNREACHABLE' ? undefined : last;
   const reason = failure === undefined ? undefined : `${failure.code}: ${failure.message}`;
-  // A node is connected to about ten others, and this one need not be among them.
+  // A node connects to about ten peers, and the bootstrap node need not be one of them.
   if (port.open && reason === undefined) return ok(check, `${address} answers`);
   if (port.open) return fail(check, `${address} answers, but ${reason}`, 'See the reason.');
   return warn(
@@ -183,7 +183,7 @@ async function checkBootstrap({ peers, joinFailures }: Status, address: string, 
   );
 }
 
-/** Finds out whether any program listens there. */
+/** Checks whether the address accepts TCP connections. */
 export function dial(address: string, signal: AbortSignal): Promise<{ readonly open: boolean; readonly why: string }> {
   const [, host, port] = /^\/(?:ip4|ip6|dns4|dns6|dns)\/([^/]+)\/tcp\/(\d+)/.exec(address) ?? [];
   if (host === undefined || port === undefined) return Promise.resolve({ open: false, why: 'no TCP address' });
@@ -216,7 +216,7 @@ function checkMembers({ members, peers, mode }: Status): Finding {
   return warn('members', `${found}, ${doubted} suspect or unreachable`, advice);
 }
 
-/** What other members say of themselves. */
+/** Reports other members that declare themselves not ready. */
 function checkReadiness({ id: self, membership }: Mesh): Finding[] {
   const all = membership
     .members()
@@ -229,7 +229,7 @@ function checkReadiness({ id: self, membership }: Mesh): Finding[] {
 
 const secondLookMs = 1_000;
 
-/** While several nodes write, their feeds are seldom the same. So a difference counts only when no changes arrive. */
+/** Checks replication. Feeds rarely match while nodes write, so a difference counts only if no changes arrive. */
 async function checkFeeds(mesh: Mesh, signal: AbortSignal): Promise<Finding> {
   const before = mesh.status();
   if (before.lag.feedsBehind > 0) await pause(secondLookMs, undefined, { signal });
@@ -242,7 +242,7 @@ async function checkFeeds(mesh: Mesh, signal: AbortSignal): Promise<Finding> {
   return warn('feeds', found, advice);
 }
 
-/** What to do for a node that was refused, by the code of the reason. */
+/** The advice for a rejected node, by error code. */
 const adviceOnJoining: Readonly<Record<string, string>> = {
   WRONG_NETWORK_KEY: 'If it belongs here, start it with the key of this node (--network-key-file, or networkKey).',
   WRONG_MESH: 'If it belongs here, start it with the mesh name of this node (--mesh).',
@@ -250,10 +250,10 @@ const adviceOnJoining: Readonly<Record<string, string>> = {
   NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes.',
   IDENTITY_IN_USE: 'Two processes have one key. Stop one of them, or give it a data directory of its own.',
 };
-/** Who is refused tries again every few seconds, or every minute. Milliseconds. */
+/** How long a rejection counts as recent. A rejected node retries every few seconds, or every minute. */
 const latelyMs = 300_000;
 
-/** Those who want to join and may not, then what else was refused. */
+/** Reports the nodes that were not allowed to join, followed by other rejected input. */
 function checkRefusals({ refused: counts, lastRefused }: Status): Finding[] {
   const codeOf = (reason: string): string => reason.split(':', 1)[0] as string;
   const isRecent = (at: number): boolean => Date.now() - at < latelyMs;
@@ -265,7 +265,7 @@ function checkRefusals({ refused: counts, lastRefused }: Status): Finding[] {
       adviceOnJoining[codeOf(reason)] as string,
     ),
   );
-  // The latest comes last. What the feeds and validators count has no time.
+  // The latest entry comes last. The counters of feeds and validators have no timestamp.
   const times = new Map(lastRefused.map(({ reason, at }) => [reason, at]));
   const others = Object.entries(counts).flatMap(([reason, count]) => {
     const at = times.get(reason);
@@ -288,7 +288,7 @@ function adviceOnRefusals(reasons: readonly string[]): string {
   return 'A peer sends data that is not valid; SECURITY.md says what such a peer can do.';
 }
 
-/** So many messages that wait for one agent are reported. A guess: an agent whose handlers hang has more and more. */
+/** The queue length at which an agent is reported. It is an estimate: the queue of a hung agent keeps growing. */
 const manyWaiting = 100;
 
 function checkMailboxes({ calls: { mailboxes } }: Status): Finding {

@@ -1,4 +1,7 @@
-/** The checks of `quorate doctor` on variables, breakers, limits and monitors. Pure: works on the status of the node and the variables that others announce. */
+/**
+ * The checks of `quorate doctor` for variables, breakers, limits and monitors. Pure: the inputs are the node's status
+ * and the announced variables.
+ */
 
 import { duration } from '../../duration.ts';
 import { type Finding, fail, ok, warn } from '../../finding.ts';
@@ -10,12 +13,12 @@ type Announced = ReturnType<Mesh['variables']['announced']>;
 type NameOf = Mesh['membership']['nameOf'];
 type Infrastructure = Status['infrastructure'];
 
-/** A server seldom says so much. */
+/** A pause of this length is suspicious, because servers rarely ask clients to wait so long. */
 const longPauseMs = 600_000;
-/** Findings of one check that are listed; the others are only counted. */
+/** The number of findings listed for each check. The rest are only counted. */
 const maxFindings = 10;
 
-/** Returns a finding for each thing that is wrong, or one that all is well. Says nothing of what this node does not have. */
+/** Returns a finding for each problem, or one `ok` finding per check. Omits features that the node does not use. */
 export function diagnoseTuning({ variables, infrastructure }: Status, announced: Announced, nameOf: NameOf): Finding[] {
   const { breakers, limiters, monitors } = infrastructure;
   const wrong = conflicts(variables, announced, nameOf);

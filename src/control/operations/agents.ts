@@ -1,4 +1,4 @@
-/** `agents` lists the agents of the mesh, or shows one of them. `query` finds those that match, and fails when there is none. */
+/** `agents` lists the agents of the mesh, or shows one. `query` lists matching agents, and fails if there are none. */
 import { QuorateError } from '../../errors.ts';
 import { didYouMean } from '../../known-names.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -62,7 +62,7 @@ export const agents = operation({
   outcome: (found, asked) => (idIn(asked.criteria) !== undefined && found.some(isAbsent) ? 'noMatch' : undefined),
 });
 
-/** Whether the mesh is to keep the agent running, and it does not run now. Nothing is registered of it then. */
+/** Reports whether this is a supervised agent that is not running, and therefore has no registry record. */
 const isAbsent = (agent: AgentRecord | AgentStatus): agent is AgentStatus => 'state' in agent;
 
 const isAll = ({ criteria: wanted, limit, scope }: Asked): boolean => (wanted ?? limit ?? scope) === undefined;

@@ -1,4 +1,4 @@
-/** Shared counters and maps for people and scripts. */
+/** Operations on shared counters and maps. */
 import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';

@@ -26,7 +26,7 @@ type State = Awaited<ReturnType<Coordination['inspectAuction']>>;
 type Summary = Awaited<ReturnType<Coordination['openAuctions']>>[number];
 type Result = Awaited<ReturnType<Auction['result']>>;
 
-/** As they are typed. */
+/** Maps the command-line names of the mechanisms to their API names. */
 const mechanisms = {
   'second-price': 'sealedBidSecondPrice',
   'first-price': 'sealedBidFirstPrice',
@@ -78,7 +78,7 @@ export const auctions: readonly Operation[] = [
     },
     async run(mesh, terms, { signal }) {
       const defaults = terms.mechanism === 'dutch' ? {} : { bidMs: defaultBidMs };
-      // The mesh refuses a term that the mechanism does not have, and names it.
+      // The mesh rejects any term that does not apply to the mechanism.
       const auction = await mesh.coordination.auction({ ...defaults, ...terms, signal } as Options);
       return { id: auction.id, terms: auction.terms };
     },
@@ -137,7 +137,7 @@ export const auctions: readonly Operation[] = [
   }),
 ];
 
-/** The winner and the bids, for people. */
+/** Formats the winner and the bids. */
 export function describeResult(result: Result, { nameOf }: Pick<Reader, 'nameOf'>): string {
   const { winner, price, bids, unrevealed, token } = result;
   const verdict =

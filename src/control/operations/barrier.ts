@@ -1,4 +1,4 @@
-/** Comes to a barrier and waits for the others. */
+/** Arrives at a barrier and waits for the other participants. */
 import * as v from 'valibot';
 import { QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -55,13 +55,13 @@ export const barrier = operation({
       ...(perZone && { perZone: Object.fromEntries(perZone) }),
     };
     const met = await mesh.coordination.barrier(options, { signal });
-    // With a deadline for all, the caller waits until it has passed, and hears how the barrier ended.
+    // If the barrier has a deadline, wait beyond it, so that the caller learns how the barrier ended.
     const waitMs = timeoutMs ?? (terms.deadlineMs && !status ? terms.deadlineMs + 10_000 : undefined);
     const patience = { ...(waitMs && { timeoutMs: waitMs }), signal };
     if (status) return met.status(patience);
-    // Among named participants, the node finds the one that lives on it.
+    // With named participants, the node arrives as the participant that it hosts.
     if (as === undefined && Array.isArray(terms.participants)) return met.arrive(patience);
-    // Two callers of one node are two participants.
+    // A unique name makes two callers on the same node count as two participants.
     const anyone = `cli-${crypto.randomUUID().slice(0, 8)}@${mesh.status().name}`;
     return met.arrive({ as: as ?? anyone, ...patience });
   },
@@ -69,7 +69,7 @@ export const barrier = operation({
     'arrivedCount' in answer ? describeStatus(answer, reader) : describePassage(id, answer),
 });
 
-/** A participant that came without a name came as its node. */
+/** Formats participants. One that arrived without a name is identified by its node id. */
 const namesOf = (participants: readonly string[], { nameOf }: Reader): string =>
   participants.map((one) => (isNodeId(one) ? nameOf(one) : one)).join(', ');
 

@@ -1,4 +1,4 @@
-/** Sends a message to an agent, by its id or by what it can do, or to all that match, and gives what they reply. */
+/** Calls one agent, chosen by id or by criteria, or all matching agents, and returns the replies. */
 import { QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
 import type { Value } from '../../value.ts';
@@ -11,7 +11,7 @@ type CallOptions = NonNullable<Parameters<Mesh['call']>[2]>;
 type CallAllOptions = NonNullable<Parameters<Mesh['callAll']>[2]>;
 type Criteria = Parameters<Mesh['callAll']>[0];
 
-/** What one of all agents said, as it travels. */
+/** One agent's reply to `--all`, as sent over the control socket. */
 type OneOfAll =
   | { readonly agent: string; readonly ok: true; readonly value: Value }
   | { readonly agent: string; readonly ok: false; readonly error: { readonly code: string; readonly message: string } };

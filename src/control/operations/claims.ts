@@ -1,4 +1,4 @@
-/** Claims on files and other things, for people, scripts and hooks of coding agents. */
+/** Operations on claims of files and other resources, for users, scripts and the hooks of coding agents. */
 import { argument, flag, milliseconds, option, requiredOption, text, timeout, words } from '../field.ts';
 import { type Operation, operation } from '../operation.ts';
 import { paint, table, until } from '../text.ts';

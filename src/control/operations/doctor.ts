@@ -1,4 +1,4 @@
-/** Checks of a running node; `quorate doctor` adds those that the node cannot make. */
+/** The checks that run inside a node. `quorate doctor` adds those that must run outside it. */
 import { type Finding, warn } from '../../finding.ts';
 import type { Mesh } from '../../mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
@@ -13,12 +13,12 @@ export const doctor = operation({
   summary: 'check a running node, or this machine',
   input: {},
   async run(mesh, _, { facts, signal }) {
-    await mesh.infrastructure.limits(); // So the totals are those of now.
+    await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
     return [...(await diagnose(mesh, facts, signal)), ...(await checkWork(mesh, signal))];
   },
 });
 
-/** The failed and stuck work that the page shows. These are warnings, because the node itself is well. */
+/** Reports failed and stuck work, like the dashboard. These are warnings, because the node itself is healthy. */
 async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
   const { present, quorum } = mesh.coordination.status();
   // The check of the agreement reports validators that do not answer.

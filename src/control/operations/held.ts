@@ -1,6 +1,6 @@
 /**
- * What clients of the control socket hold through a node: locks, claims and tasks. Each belongs to the request that asked for it: when its client cancels, or is killed, the
- * socket closes and the node gives it back.
+ * Tracks the locks, claims and tasks that a node holds for control socket clients. Each is tied to the request that
+ * acquired it. The node releases it when the client cancels that request or disconnects.
  */
 import { once } from 'node:events';
 import { QuorateError } from '../../errors.ts';
@@ -8,7 +8,7 @@ import type { Mesh } from '../../mesh.ts';
 
 interface Held {
   readonly token: number;
-  /** Aborts when it is lost. */
+  /** Aborts when the resource is lost. */
   readonly signal: AbortSignal;
 }
 
@@ -22,12 +22,12 @@ export class HeldByClients<Thing extends Held> {
   readonly #held = new Map<string, Entry<Thing>>();
   readonly #giveBack: (thing: Thing) => Promise<void>;
 
-  /** `giveBack` is also called for what is over. */
+  /** `giveBack` must be idempotent: it is also called for resources that were already released or lost. */
   constructor(giveBack: (thing: Thing) => Promise<void>) {
     this.#giveBack = giveBack;
   }
 
-  /** Answers once, as it is held, and ends when it was taken out. Fails when it is lost. */
+  /** Yields `said` once, and ends when `takeOut` is called or `over` aborts. Throws if the resource is lost. */
   async *hold<Said>(mesh: Mesh, name: string, thing: Thing, said: Said, over: AbortSignal): AsyncGenerator<Said, void> {
     const key = keyOf(mesh, name, thing.token);
     const end = new AbortController();
@@ -47,14 +47,14 @@ export class HeldByClients<Thing extends Held> {
     return this.#held.get(keyOf(mesh, name, token))?.thing;
   }
 
-  /** Throws `NOT_FOUND` for what no client holds. */
+  /** Returns a held resource. Throws `NOT_FOUND` if no client holds it. */
   get(mesh: Mesh, name: string, token: number): Thing {
     const found = this.find(mesh, name, token);
     if (found !== undefined) return found;
     throw new QuorateError('NOT_FOUND', `No client of this node holds '${name}' with token ${token}.`);
   }
 
-  /** As `get`; it is the caller's now, to end it at once. */
+  /** Works like `get`, but also ends the holding request. The caller must release the resource immediately. */
   takeOut(mesh: Mesh, name: string, token: number): Thing {
     const thing = this.get(mesh, name, token);
     const key = keyOf(mesh, name, token);

@@ -1,4 +1,4 @@
-/** Breakers, limits and monitors of the node that is asked, and what an operator may do about a breaker. */
+/** Operations that show and control the breakers, limits and monitors of the queried node. */
 import { duration } from '../../duration.ts';
 import { QuorateError } from '../../errors.ts';
 import { didYouMean } from '../../known-names.ts';
@@ -144,7 +144,7 @@ function describeLimits(limits: readonly Limit[], reader: Reader): string {
   return table(headings, rows) + notes.join('');
 }
 
-/** What has no room in a column. */
+/** Returns the details that do not fit in a column. */
 function notesOn(limit: Limit, { self, nameOf }: Reader): readonly string[] {
   const notes = limit.total === undefined ? [] : [`${usedOf(limit.total)} are used`];
   if (!('share' in limit)) return [...notes, `made by ${few(limit.nodes.map(nameOf), maxNamed)}, not by this node`];

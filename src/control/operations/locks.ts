@@ -31,7 +31,7 @@ export const lock = scoped(
   }),
 );
 
-/** Answers once, as it is held, and ends when it was released. Fails when it is lost. */
+/** Yields the lock's name and token once, and ends when the lock is released. Throws if the lock is lost. */
 export function hold(
   mesh: Mesh,
   granted: Lock,

@@ -1,4 +1,4 @@
-/** What a node keeps until it can send it, for people and scripts. */
+/** Lists the entries that a node has stored until it can send them. */
 import { flag, option } from '../field.ts';
 import { operation } from '../operation.ts';
 import { ago, paint, table, until } from '../text.ts';

@@ -1,4 +1,4 @@
-/** Decisions of agents by vote. */
+/** Operations for proposals that agents vote on. */
 import * as v from 'valibot';
 import { QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -25,7 +25,7 @@ type ProposeOptions = Parameters<Coordination['propose']>[0];
 type Rule = NonNullable<ProposeOptions['rule']>;
 type Decision = Awaited<ReturnType<Coordination['propose']>>;
 type Proposal = Awaited<ReturnType<Coordination['openProposals']>>[number];
-/** A decision as it travels, with its certificate where that is wanted. */
+/** A decision as sent over the control socket, with its certificate if requested. */
 type Decided = Omit<Decision, 'certificate'> & { readonly certificate?: unknown };
 
 const rules = 'majority, unanimous, quorum=2, weighted=5 or byzantine=1';
@@ -126,7 +126,7 @@ export const proposals: readonly Operation[] = [
   }),
 ];
 
-/** Describes a decision for people. */
+/** Formats a decision. */
 export function describeDecision(decided: Decided): string {
   const { accepted, outcome: ended, value, votes, missing, tally } = decided;
   const verdict = accepted ? `${paint.green('accepted')}: ${toJson(value)}` : paint.red(ended);

@@ -1,4 +1,4 @@
-/** What is agreed in the zone of the node that is asked, for people and scripts: `--scope zone`. */
+/** `--scope zone`: runs a coordination operation within the zone of the queried node. */
 import type { Mesh } from '../../mesh.ts';
 import { oneOf, option } from '../field.ts';
 import type { Fields, Input, Operation } from '../operation.ts';
@@ -9,7 +9,7 @@ const scope = option(
   oneOf('cluster', 'zone'),
 );
 
-/** The operation, which can be told to stay in the zone. */
+/** Adds the `--scope` option to an operation. */
 export function scoped<Of extends Fields, Answer>(declared: Operation<Of, Answer>): Operation<Of, Answer> {
   return {
     ...declared,
@@ -25,16 +25,16 @@ interface Scoped extends Readonly<Record<string, unknown>> {
   readonly scope?: 'cluster' | 'zone';
 }
 
-/** What the next command needs, too, where one is advised. */
+/** Returns the `--scope` flag to append to a suggested follow-up command. */
 export const sameScope = (input: Scoped): string => (input.scope === 'zone' ? ' --scope zone' : '');
 
-/** The mesh for a caller that names no scope, and means the zone. */
+/** Returns a view of the mesh that adds `scope: 'zone'` to every coordination call. */
 function inZone(mesh: Mesh): Mesh {
   const coordination = replaced(mesh.coordination, (_, value) =>
     typeof value !== 'function'
       ? value
       : (...given: unknown[]) => {
-          // Those that take a name take it first.
+          // The options are the first argument, or the second if the first is a name.
           const at = typeof given[0] === 'string' ? 1 : 0;
           return value(...given.slice(0, at), { ...(given[at] as object), scope: 'zone' }, ...given.slice(at + 1));
         },

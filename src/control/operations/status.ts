@@ -9,7 +9,7 @@ import { askValidators, describeValidators } from './validators.ts';
 
 type MeshStatus = ReturnType<Mesh['status']>;
 interface Status extends MeshStatus {
-  /** Null in a mesh without validators: that is well, it only decides nothing. */
+  /** Null if the mesh has no validators. Such a mesh is healthy, but cannot agree on anything. */
   readonly validators: Awaited<ReturnType<typeof askValidators>> | null;
   readonly health: ReturnType<Mesh['health']>;
 }
@@ -20,7 +20,7 @@ export const status = operation({
   summary: 'one screen about the node and its mesh',
   input: { timeoutMs: timeout('1000') },
   async run(mesh, options, { signal }): Promise<Status> {
-    const totals = mesh.infrastructure.limits(); // From then on `mesh.status` has those of now.
+    const totals = mesh.infrastructure.limits(); // Refreshes the totals that `mesh.status` returns.
     const validators = await askValidators(mesh, { ...options, signal }).catch((error: unknown) => {
       if (isQuorateError(error, 'NO_VALIDATORS')) return null;
       throw error;
@@ -55,7 +55,7 @@ function describe(found: Status, reader: Reader): string {
   return `${lines.join('')}\n${validators === null ? `${paint.dim(none)}\n` : describeValidators(validators, reader)}`;
 }
 
-/** What is not well, and what to do. */
+/** Formats the health findings and their advice. */
 function describeHealth({ ready, findings }: Status['health']): string[] {
   const lines = findings.flatMap(({ level, found, advice }) => [
     row('', (level === 'fail' ? paint.red : paint.yellow)(found)),
@@ -64,7 +64,7 @@ function describeHealth({ ready, findings }: Status['health']): string[] {
   return [row('health', ready ? 'ready' : paint.red('not ready')), ...lines];
 }
 
-/** What is under way with decisions at this node. */
+/** Formats the node's pending commands, and any rival validator group. */
 function describeAgreement({ pending, rival }: MeshStatus['coordination']): string[] {
   const lines: string[] = [];
   if (pending > 0) lines.push(row('agreement', `${plural(pending, 'command')} unanswered`));
@@ -79,7 +79,7 @@ function describeAgreement({ pending, rival }: MeshStatus['coordination']): stri
   return lines;
 }
 
-/** What this node has of variables, breakers, limits and monitors; in full only what is not well. */
+/** Summarizes the node's variables, breakers, limits and monitors, with details only for problems. */
 function describeTuning({ variables, infrastructure }: MeshStatus): string[] {
   const lines: string[] = [];
   const { breakers, limiters, monitors } = infrastructure;

@@ -1,4 +1,4 @@
-/** Agents that the mesh keeps running: started, stopped and moved by hand, and where they fit. `agents` lists them. */
+/** Operations that start, stop, move and place supervised agents. `agents` lists them. */
 import { QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
 import { argument, flag, json, option, requiredOption, text, timeout, wholeFrom } from '../field.ts';
@@ -12,7 +12,7 @@ type AgentStatus = ReturnType<Mesh['agents']['list']>[number];
 const statusOf = ({ agents }: Mesh, agent: string): AgentStatus | undefined =>
   agents.list().find(({ id }) => id === agent);
 
-/** The node answers nothing else while it plans. */
+/** Planning blocks the node's event loop, so the count is limited. */
 const maxPlanned = 1_000;
 
 const id = argument('<id>', 'of an agent that the mesh keeps running', text);
@@ -108,11 +108,11 @@ export const drain = operation({
     const note = `${moved.length === 0 ? 'No agent had to move. ' : ''}The node takes no more until it is started again.`;
     return `${moved.map((agent) => describeWhere(agent, reader)).join('')}${paint.dim(note)}\n`;
   },
-  // Where no other node can take them, they run on here.
+  // Agents that no other node can take keep running here, which is not a failure.
   outcome: (moved) => (moved.some((agent) => agent.state !== 'running') ? 'failure' : undefined),
 });
 
-/** A text that travels to the command line has one line. */
+/** Splits the explanation into lines, because the command line escapes line breaks within a string. */
 function inLines({ text: words, ...placement }: Placement) {
   return { ...placement, lines: words.split('\n') };
 }

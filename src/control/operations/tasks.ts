@@ -1,4 +1,4 @@
-/** Queues of tasks for people and scripts. */
+/** Operations on task queues. */
 import { QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
 import { argument, flag, json, names, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
@@ -16,7 +16,7 @@ const queue = argument('<queue>', 'its name', text);
 const key = argument('<key>', 'of the task', text);
 const timeoutMs = timeout();
 
-/** What has ended cannot be given back any more. */
+/** Giving back a task that has already ended has no effect. */
 const heldTasks = new HeldByClients<Task>((task) => task.giveBack());
 
 export const tasks: readonly Operation[] = [
@@ -49,7 +49,7 @@ export const tasks: readonly Operation[] = [
       const task = heldTasks.get(mesh, wanted, token);
       if (action === 'progress') return task.progress(said);
       if (action === 'askHuman') return task.askHuman(plainValue(said), { signal });
-      // Refused, it stays with its client, who says less.
+      // Save the note first. If it is rejected, the client keeps the task and can retry with a shorter one.
       if (action === 'giveBack' && said !== undefined) await task.progress(said);
       return heldTasks.takeOut(mesh, wanted, token)[action](said);
     },

@@ -1,4 +1,4 @@
-/** What `quorate top` and the page show: all about the mesh that people may want to see, as it changes. */
+/** Streams the overview of the mesh that `quorate top` and the dashboard page show. */
 import { operation } from '../operation.ts';
 import { watchOverview } from '../overview/board.ts';
 

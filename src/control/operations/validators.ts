@@ -1,4 +1,4 @@
-/** The validators of the mesh, how they are, and votes on changes of their group. */
+/** Operations that show the validators and their health, and vote on changes to the group. */
 import type { Mesh } from '../../mesh.ts';
 import type { NodeId } from '../../node-id.ts';
 import { founding, inFlight } from '../diagnosis/agreement.ts';
@@ -16,14 +16,14 @@ type Zone = ReturnType<Mesh['status']>['coordination']['zone'];
 
 interface ValidatorsAnswer {
   readonly self: NodeId;
-  /** Null where a node that also works alone knows none of the mesh. */
+  /** Null if the node is hybrid and has not learned the validators of the whole mesh. */
   readonly set: ValidatorSet | null;
   readonly health: Awaited<ReturnType<Validators['health']>>;
-  /** Those of the zone of such a node. */
+  /** The zone's validators, if the node is hybrid. */
   readonly zone?: Zone;
 }
 
-/** Throws `NO_VALIDATORS` where nobody decides anything. */
+/** Returns the validators and their health. Throws `NO_VALIDATORS` if there are none. */
 export async function askValidators(
   mesh: Mesh,
   options: { readonly timeoutMs?: number; readonly signal: AbortSignal },
@@ -37,7 +37,7 @@ export async function askValidators(
 
 const node = argument('<node>', '', text);
 
-/** A vote for another group of validators; `by` is the member that takes the place of `node`. */
+/** Declares an operation that votes for a change of the validators. `by` is the member that replaces `node`. */
 function vote(
   action: string,
   summary: string,
@@ -60,7 +60,7 @@ function vote(
     async run(mesh, { node: wanted, by: other, ...options }, { signal }) {
       const { validators } = mesh.coordination;
       const { validators: present, quorum: needed } = validators.list();
-      // A validator that is gone is not a member any more.
+      // Also search the validators, because a dead validator may no longer be a member.
       const voted = findNode(mesh, wanted, present);
       const made = await change(validators, voted, { ...options, signal }, () => findNode(mesh, other ?? ''));
       return { ...made, needed };
@@ -119,7 +119,7 @@ function describeSet(
   { nameOf }: Reader,
   zone: Zone,
 ): string {
-  // Who also works alone is well without the others.
+  // A hybrid node keeps working without the rest of the mesh, so this is only a warning.
   const bad = zone === undefined ? paint.red : paint.yellow;
   const rows = health.map(({ id, primary, health: found }) => {
     const name = `${nameOf(id)}${id === self ? ' (this node)' : ''}`;

@@ -1,4 +1,4 @@
-/** Variables as people read them. */
+/** Formats variables as text. */
 import type { Mesh } from '../../mesh.ts';
 import type { Value } from '../../value.ts';
 import { plainValue } from '../json.ts';
@@ -11,22 +11,22 @@ type Observed = ReturnType<Variables['observe']>;
 type Explanation = ReturnType<Observed['explain']>;
 type Write = Awaited<ReturnType<ReturnType<Variables['adopt']>['set']>>;
 
-/** What is announced of a variable, or known of one of this node alone. */
+/** The definition of an announced variable, or of one that is local to this node. */
 export type Terms = Omit<Announced, 'scope' | 'terms'> & {
   readonly scope: 'node' | 'zone' | 'cluster';
   readonly terms: Readonly<Record<string, Value>>;
 };
 
 export interface VariableRow extends Terms {
-  /** Undefined when `obstacle` says why this node cannot tell. */
+  /** Undefined if this node cannot compute the value. `obstacle` then gives the reason. */
   readonly value: Value;
   readonly source: Explanation['source'] | undefined;
   readonly version: number;
   readonly agreed: Observed['agreed'];
-  /** Contributions that count, and entries that do not. */
+  /** The number of counted contributions. `ignored` is the number of the others. */
   readonly contributions: number;
   readonly ignored: number;
-  /** Why this node's own definition does not stand. */
+  /** Why this node's own definition is not in effect. */
   readonly conflict: string | undefined;
 }
 
@@ -37,9 +37,9 @@ export interface VariableAnswer {
 
 export interface WriteAnswer extends Write {
   readonly name: string;
-  /** It is the one value for all, and `version` is that of the agreement; otherwise one contribution among others. */
+  /** True if the write is the agreed value, with `version` as its version. False if it is one contribution. */
   readonly isAgreed: boolean;
-  /** This node takes part from now on, and did not before. */
+  /** Whether this node adopted the variable for this write. */
   readonly adopted: boolean;
 }
 
@@ -78,7 +78,7 @@ export function describeVariables(rows: readonly VariableRow[], reader: Reader):
   return `${table(headings, cells)}${rows.map((row) => remarks(row, reader)).join('')}`;
 }
 
-/** What is wrong with a variable, or keeps this node from showing it. */
+/** Formats a variable's conflicts, its other versions, and the reason why this node cannot show it. */
 function remarks(row: VariableRow, { nameOf }: Reader): string {
   const { name } = row;
   const lines = row.conflicts.map(({ node, difference }) => {
@@ -96,7 +96,7 @@ function remarks(row: VariableRow, { nameOf }: Reader): string {
   return lines.map((line) => `${line}\n`).join('');
 }
 
-/** The value, and why it is that. */
+/** Formats the value, and how it was computed. */
 export function describeExplanation({ variable, explanation }: VariableAnswer, reader: Reader): string {
   const { self, nameOf } = reader;
   const head = `${paint.bold(variable.name)} is ${paint.bold(withUnit(variable.value, variable))}\n`;
@@ -142,7 +142,7 @@ interface Seen {
   readonly at: number;
 }
 
-/** A change as it is watched, or the value at the beginning. */
+/** Formats a watched change, or the initial value. */
 export function describeChange({ at, value, ...change }: Seen): string {
   const was = 'previous' in change ? paint.dim(` (was ${plainValue(change.previous)})`) : '';
   return `${paint.dim(new Date(at).toLocaleTimeString())} ${plainValue(value)}${was}\n`;

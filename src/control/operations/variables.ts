@@ -1,6 +1,6 @@
 /**
- * Variables for people and scripts. Reading one writes nothing. Setting or agreeing on one that the program of this node has not defined makes
- * the node take part in it, as others define it, until it is withdrawn or the node stops.
+ * Operations on variables. Reading a variable has no side effects. Writing one that the node's application has not
+ * defined makes the node adopt the other nodes' definition, until it is withdrawn or the node stops.
  */
 import { isQuorateError, QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -26,10 +26,10 @@ type Write = Awaited<ReturnType<ReturnType<Variables['adopt']>['set']>>;
 
 /** The ordered map in which agreed values are kept (PROTOCOL.md). */
 const agreementsMap = 'quorate/variables';
-/** How long to wait for the answer of the validators, and then for that of this node's own watch; milliseconds. */
+/** How long to wait for the validators' reply, and then again for this node's own watch to catch up. */
 const agreementWaitMs = 2_000;
 const lookAgainMs = 20;
-/** Agreed values that are asked for at a time. One node may announce 1,000 variables. */
+/** The number of agreed values that are read concurrently. One node may announce 1,000 variables. */
 const atOnce = 100;
 
 const name = argument('<name>', '', text);
@@ -74,7 +74,7 @@ export const variables: readonly Operation[] = [
     input: { name },
     isEndless: true,
     async *run(mesh, { name: wanted }, { signal }) {
-      // Goes on when the program of this node defines the variable meanwhile.
+      // The watch ends if the node's application defines the variable in the meantime. Observe it again then.
       while (!signal.aborted) {
         using variable = mesh.variables.observe(wanted);
         const changes = variable.watch({ signal });
@@ -134,14 +134,14 @@ export const variables: readonly Operation[] = [
   }),
 ];
 
-/** Returns the variable of that name that concerns this node, if any node announces it. */
+/** Returns the definition of the variable that applies to this node, if there is one. */
 function announcedHere(mesh: Mesh, name: string): Terms | undefined {
   return (
     mesh.variables.announced().find((one) => one.name === name && one.zone === undefined) ?? ofThisNodeAlone(mesh, name)
   );
 }
 
-/** Returns a variable of scope 'node', which no other node knows. */
+/** Returns the definition of a variable with scope 'node', which is not announced to other nodes. */
 function ofThisNodeAlone(mesh: Mesh, name: string): Terms | undefined {
   const status = mesh.variables.status().find((one) => one.name === name);
   if (status === undefined) return undefined;
@@ -176,14 +176,14 @@ function rowOf(terms: Terms, variable: Observed | undefined): VariableRow {
   };
 }
 
-/** Observes a variable, with its agreed value, for as long as `show` runs. Throws when the validators do not answer: the value is not known then. */
+/** Observes a variable, waits for its agreed value, and calls `show`. Throws if the validators do not answer. */
 async function look<T>(mesh: Mesh, terms: Terms, signal: AbortSignal, show: (variable: Observed) => T): Promise<T> {
   using variable = mesh.variables.observe(terms.name);
   if (terms.here === undefined && (terms.sync === 'strong' || terms.isAgreed)) {
     const map = mesh.coordination.map(agreementsMap);
     const found = await map.get(terms.name, { signal, timeoutMs: agreementWaitMs });
     const until = performance.now() + agreementWaitMs;
-    // This node never shows an agreed value that is void, so the wait has an end.
+    // The wait needs a deadline, because this node never shows an agreed value that is invalid.
     while (found !== undefined && variable.agreed === undefined && !signal.aborted && performance.now() < until) {
       await new Promise((resolve) => setTimeout(resolve, lookAgainMs));
     }
@@ -206,7 +206,10 @@ async function list(mesh: Mesh, signal: AbortSignal): Promise<VariableRow[]> {
   return rows;
 }
 
-/** Never fails for one variable, which would hide the others: its terms may be wrong, it may be gone, the validators may not answer. */
+/**
+ * Returns a variable's row, with any error in the row so that the other variables are still listed. The definition may
+ * be invalid, the variable may be gone, or the validators may not answer.
+ */
 async function shownRow(mesh: Mesh, terms: Terms, signal: AbortSignal): Promise<VariableRow> {
   if (terms.here === undefined && terms.obstacle !== undefined) return rowOf(terms, undefined);
   try {
@@ -219,14 +222,14 @@ async function shownRow(mesh: Mesh, terms: Terms, signal: AbortSignal): Promise<
 
 async function get(mesh: Mesh, wanted: string, signal: AbortSignal): Promise<VariableAnswer> {
   const terms = announcedHere(mesh, wanted);
-  if (terms === undefined) mesh.variables.observe(wanted); // Throws, and says what to do.
+  if (terms === undefined) mesh.variables.observe(wanted); // Throws an error with advice.
   return look(mesh, terms as Terms, signal, (variable) => ({
     variable: rowOf(terms as Terms, variable),
     explanation: variable.explain(),
   }));
 }
 
-/** Returns the variable of this node, and adopts it if needed: again when the others define a later version by now. */
+/** Returns this node's variable, and adopts it if needed. Adopts it again if a newer version has been defined. */
 function takePart(mesh: Mesh, name: string): { readonly variable: ReturnType<Variables['adopt']>; adopted: boolean } {
   const before = announcedHere(mesh, name);
   if (before?.here === 'adopted') {
@@ -241,7 +244,7 @@ interface Change {
   readonly value?: string | undefined;
 }
 
-/** Writes with `write` to the variable of this node. A choice is a text, also where it looks like a number. */
+/** Parses the value and writes it with `write`. The value of a choice stays a string even if it looks like a number. */
 async function change(
   mesh: Mesh,
   { name: wanted, value: typed }: Change,
@@ -252,13 +255,13 @@ async function change(
   try {
     return { name: wanted, adopted, ...(await write(variable, value)) };
   } catch (error) {
-    // A refused write leaves nothing behind. One that may have happened stays, so that this node tells the others.
+    // Undo the adoption after a rejected write. If the outcome is unknown, keep it so that the write can spread.
     if (adopted && !isQuorateError(error, 'UNKNOWN_OUTCOME')) variable[Symbol.dispose]();
     throw error;
   }
 }
 
-/** Throws `INVALID_ARGUMENT` before anything is tried. */
+/** Throws `INVALID_ARGUMENT` for a value that cannot be parsed, before anything is written. */
 function checkValue({ value }: Change): void {
   if (value !== undefined) parseJson(value);
 }
@@ -270,19 +273,19 @@ function outcome({ unacknowledged }: WriteAnswer): 'notInTime' | undefined {
 interface Withdrawn {
   readonly name: string;
   readonly withdrawn: boolean;
-  /** The node does not take part any more. */
+  /** Whether the node has also dropped its adoption of the variable. */
   readonly left: boolean;
 }
 
 async function withdraw(mesh: Mesh, wanted: string): Promise<Withdrawn> {
   const terms = announcedHere(mesh, wanted);
   const variable = mesh.variables.get(wanted);
-  if (terms === undefined && variable === undefined) mesh.variables.observe(wanted); // Throws, and says what to do.
+  if (terms === undefined && variable === undefined) mesh.variables.observe(wanted); // Throws an error with advice.
   if (variable === undefined) return { name: wanted, withdrawn: false, left: false };
   const { counted, ignored } = variable.explain();
   const withdrawn = [...counted, ...ignored].some(({ node }) => node === mesh.id);
   const left = terms?.here === 'adopted';
-  // What the program has defined stays its own: only the contribution goes.
+  // If the application defined the variable, keep the definition and withdraw only the contribution.
   if (left) variable[Symbol.dispose]();
   else variable.withdraw();
   return { name: wanted, withdrawn, left };

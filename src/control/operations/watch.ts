@@ -57,10 +57,10 @@ function followEvents(mesh: Mesh, backlog: Backlog): (() => void)[] {
   ];
 }
 
-/** Past the bound only the newest events are kept. */
+/** When the backlog is full, the oldest events are dropped. */
 const maxBacklog = 10_000;
 
-/** Events of several sources for one reader, in the order in which they came. */
+/** Merges events from several sources for one reader, in arrival order. */
 class Backlog {
   readonly #events: WatchEvent[] = [];
   #onEvent = (): void => undefined;
@@ -72,7 +72,7 @@ class Backlog {
     this.#onEvent();
   }
 
-  /** Takes the next event of a source that has a queue of its own only when the reader has read all before it. */
+  /** Forwards events from a source that has its own buffer. Takes each one only after the backlog has drained. */
   async follow(source: AsyncIterable<WatchEvent>): Promise<void> {
     for await (const event of source) {
       this.push(event);

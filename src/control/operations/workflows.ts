@@ -1,4 +1,4 @@
-/** Runs of workflows: what they do and wait for, and what people tell them. */
+/** Operations that show and control workflow runs. */
 import { userInfo } from 'node:os';
 import { didYouMean } from '../../known-names.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -15,7 +15,7 @@ type Patience = NonNullable<Parameters<Run['pause']>[0]>;
 const id = argument('<id>', 'of the run', text);
 const timeoutMs = timeout();
 
-/** Also of a user who is in no list of users, as in some containers. */
+/** Returns the user's name, or the user id if the user has no passwd entry, as in some containers. */
 function userName(): string {
   try {
     return userInfo().username;
@@ -24,7 +24,7 @@ function userName(): string {
   }
 }
 
-/** A command that tells a run something, and shows how it is then. */
+/** Declares an operation that pauses, resumes or cancels a run, and returns its new status. */
 function tell(word: 'pause' | 'resume' | 'cancel', summary: string): Operation {
   return operation({
     name: `workflows ${word}`,

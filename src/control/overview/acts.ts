@@ -1,16 +1,16 @@
-/** What a person can do about something, as an operation of the table and as the command that is typed. */
+/** Builds the actions that the user can take, both as an operation and as the equivalent command. */
 import type { Act } from './overview.ts';
 
 /**
- * Others have chosen the names in a command, and people copy it into a shell. So each word is quoted that has more than letters, digits and harmless signs; what would steer a terminal
- * has no place in one.
+ * Quotes a word for a shell, and replaces control characters. Names come from other nodes, and users paste these
+ * commands into a shell.
  */
 function quoted(word: string): string {
   const plain = word.replace(/[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu, '?');
   return /^[\w./:@%+=,-]+$/.test(plain) ? plain : `'${plain.replaceAll("'", "'\\''")}'`;
 }
 
-/** `input`: in the order in which it is typed. `flags`: each with its value, if it has one. */
+/** Builds an action. `input` lists the arguments in command-line order. A flag without a value is given as true. */
 export function act(
   label: string,
   operation: string,
@@ -26,7 +26,7 @@ export function act(
     `--${name}`,
     ...(value === true ? [] : [quoted(value)]),
   ]);
-  // A name that begins like a flag is none behind this.
+  // `--` keeps a name that starts with a dash from being parsed as a flag.
   const end = words.some((word) => word.startsWith('-')) ? ['--'] : [];
   return {
     label,

@@ -1,4 +1,6 @@
-/** The parts of an overview that the validators answer: the agreement itself, and what is held, queued and run under it. */
+/**
+ * The parts of the overview that are read from the validators: their health, and the locks, claims, queues and runs.
+ */
 import { messageOf } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
 import { plainValue } from '../json.ts';
@@ -14,10 +16,10 @@ const maxQueues = 50;
 const maxTasks = 30;
 const maxHolds = 500;
 const maxRuns = 100;
-/** Of the tasks in these states people may want to know more. */
+/** Tasks in these states are listed individually. */
 const shownStates = ['asking', 'failed', 'running'] as const;
 
-/** Asks each validator how it is. */
+/** Queries the health of each validator. */
 export async function readAgreement({ coordination }: Mesh, signal: AbortSignal): Promise<Agreement> {
   const { pending } = coordination.status();
   try {
@@ -35,11 +37,11 @@ export async function readAgreement({ coordination }: Mesh, signal: AbortSignal)
   }
 }
 
-/** Rejects when the validators do not answer. */
+/** Reads the locks, claims, queues and workflow runs. Rejects if the validators do not answer. */
 export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Overview, 'holds' | 'queues' | 'runs'>> {
   const { coordination, workflows } = mesh;
   const patience = { timeoutMs, signal };
-  // Some true state of a moment ago is enough, and asks one validator only.
+  // A slightly stale state is good enough here, and needs only one validator.
   const cheaply = { ...patience, consistency: 'local' } as const;
   const [claims, grants, found, runs] = await Promise.all([
     coordination.claims(cheaply),
@@ -116,7 +118,7 @@ function holdsOfTasks({ queue, shown }: QueueRow): Hold[] {
   });
 }
 
-/** A question has mostly a few fields: `tag: v2, notes: Faster search`. */
+/** Formats a question, which usually has a few fields: `tag: v2, notes: Faster search`. */
 function inWords(value: unknown): string {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return plainValue(value);
   return Object.entries(value)

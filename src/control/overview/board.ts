@@ -1,6 +1,6 @@
 /**
- * Looks at a mesh while somebody watches: once for all who do, and not at all for nobody. What a node knows itself is looked at each second; what the validators must be asked for, a
- * while after they have answered.
+ * Polls the mesh for the overview. All watchers share one poller, which runs only while there is a watcher. Local state
+ * is read every second. The validators are queried again two seconds after each reply.
  */
 import { pause, realClock } from '../../clock.ts';
 import { messageOf } from '../../errors.ts';
@@ -18,14 +18,14 @@ import type { Hold, Overview, Part } from './overview.ts';
 const lookMs = 1_000;
 const askMs = 2_000;
 const diagnoseMs = 5_000;
-/** Concerns are made anew in these steps of time. */
+/** The time used for concerns is rounded down to a multiple of this, so that they change rarely. */
 const stepMs = 10_000;
 
 type Changes = Partial<Overview>;
 
 const boards = new WeakMap<Mesh, Board>();
 
-/** Gives all parts, then those that change, until `signal` aborts. */
+/** Yields all parts of the overview, and then the parts that change, until `signal` aborts. */
 export async function* watchOverview(mesh: Mesh, facts: Facts, signal: AbortSignal): AsyncGenerator<Changes, void> {
   const board = boards.get(mesh) ?? new Board(mesh, facts);
   boards.set(mesh, board);
@@ -38,9 +38,9 @@ class Board {
   readonly #mesh: Mesh;
   readonly #facts: Facts;
   readonly #watchers = new Set<(part: Part) => void>();
-  /** The newest value of each part, and its text, by which a change is known. */
+  /** The latest value of each part, with its JSON text for detecting changes. */
   readonly #parts = new Map<Part, { readonly value: unknown; readonly text: string }>();
-  /** Of the last look of the doctor, and of the one before. */
+  /** The findings of the latest diagnosis, and of the one before it. */
   #found: readonly (readonly Finding[])[] = [];
   #held = nothing;
   #seen = new Map<string, number>();
@@ -92,7 +92,7 @@ class Board {
     const { signal } = looking;
     const repeat = async (look: () => unknown, ms: number): Promise<void> => {
       while (!signal.aborted) {
-        // A part that cannot be read now, while the mesh stops say, must not end the others.
+        // A failed read, for example while the mesh is stopping, must not end the polling.
         await (async () => look())().catch(() => undefined);
         await pause(realClock, ms, signal).catch(() => undefined);
       }
@@ -119,7 +119,7 @@ class Board {
     this.#looking?.abort();
     this.#looking = undefined;
     this.#first = undefined;
-    // Whoever looks next must not hear what is over.
+    // The next watcher must not see stale findings.
     this.#found = [];
   }
 
@@ -127,7 +127,7 @@ class Board {
     const status = this.#mesh.status();
     this.#set('node', nodeOf(status));
     this.#set('members', membersOf(this.#mesh, this.#value('members') ?? [], this.#value('agreement')));
-    // A thousand records take a while to read, and seldom change.
+    // Agent records are slow to read in large meshes and rarely change, so they are read only after a change.
     if (this.#agentsChanged) this.#set('agents', agentsOf(this.#mesh));
     this.#agentsChanged = this.#mesh.agents.list().some(({ state }) => state !== 'running' && state !== 'ended');
     this.#set('calls', callsOf(status, calls));
@@ -154,7 +154,7 @@ class Board {
     this.#judge();
   }
 
-  /** The validators do not say since when somebody holds or waits, so it counts from the first sight on. */
+  /** Adds to each hold the time when it was first seen. The validators do not record when it began. */
   #dated(holds: readonly Hold[]): Hold[] {
     const seen = new Map<string, number>();
     const dated = holds.map((hold) => {
@@ -168,26 +168,26 @@ class Board {
   }
 
   async #diagnose(signal: AbortSignal): Promise<void> {
-    // One that cannot look has nothing to say, and nobody waits for it.
+    // A failed diagnosis counts as one without findings, so that watchers are not kept waiting.
     const findings = await diagnose(this.#mesh, this.#facts, signal).catch(() => []);
     if (signal.aborted) return;
     const latest = findings.filter(({ level }) => level !== 'ok');
-    // At first there is nothing to compare with. But whoever begins to look makes the node busy for a moment.
+    // The first diagnosis is compared with itself, except for the event loop: starting to poll delays it briefly.
     this.#found = [latest, this.#found[0] ?? latest.filter(({ check }) => check !== 'event loop')];
     this.#judge();
   }
 
   #judge(): void {
     const [members, agents] = [this.#value('members') ?? [], this.#value('agents') ?? []];
-    // A hybrid node can decide without them, and the doctor says what waits.
+    // A hybrid node can decide without the mesh's validators, and the diagnosis reports what has to wait.
     const isHybrid = this.#value('node')?.mode === 'hybrid';
     const agreement = (isHybrid ? undefined : this.#value('agreement')) ?? { validators: [], quorum: 0 };
     const now = Math.floor(Date.now() / stepMs) * stepMs;
     const { findings } = this.#mesh.health();
     const [latest = [], before = []] = this.#found;
-    // What the doctor sees once may be over already.
+    // Report only findings seen twice in a row, to hide transient ones.
     const seenTwice = latest.filter(({ check }) => before.some((one) => one.check === check));
-    // Of the validators the part `agreement` knows newer things.
+    // The `agreement` part has newer information about the validators than the diagnosis.
     const known = [...findings.map(({ check }) => check), ...(agreement.validators.length > 0 ? ['agreement'] : [])];
     const others = seenTwice.filter(({ check }) => !known.includes(check));
     const parts = { members, agents, agreement, ...this.#held };
@@ -210,7 +210,7 @@ class Board {
     try {
       for await (const _ of this.#mesh.registry.watch(undefined, { signal })) this.#agentsChanged = true;
     } catch {
-      // The mesh has stopped, and whoever watches it hears that.
+      // The mesh has stopped. Watchers find out when their connection closes.
     }
   }
 }

@@ -1,11 +1,14 @@
-/** The calls that a node sends while somebody looks: how many of each agent, how long they take, and the slowest. Pure but for its subscription. */
+/**
+ * Statistics of the calls that a node sends while the overview is watched: rate and latency by agent, and the slowest
+ * calls. Pure.
+ */
 import { isQuorateError, messageOf } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
 import type { Calls } from './overview.ts';
 
 type EndedCall = Parameters<Parameters<Mesh['infrastructure']['onCall']>[0]>[0];
 
-/** Rates are those of the last whole window, so that they stand still long enough to be read. */
+/** Rates come from the last complete window, so that they stay stable long enough to be read. */
 const windowMs = 10_000;
 const slowestMs = 600_000;
 const maxSlowest = 10;

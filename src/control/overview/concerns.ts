@@ -1,4 +1,4 @@
-/** What a person should see first: what waits for them, what does not work, and what is stuck, each with the reason and what to do. Pure. */
+/** Derives the concerns: pending decisions, failures and stuck work, each with a reason and advice. Pure. */
 import type { Finding } from '../../finding.ts';
 import { endOfId } from '../../node-id.ts';
 import { few, plural } from '../text.ts';
@@ -11,18 +11,18 @@ type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'holds'> 
 type Work = Pick<Parts, 'agents' | 'queues' | 'runs'>;
 
 const maxNamed = 4;
-/** Of each sort; more are counted on the pages of their own. */
+/** The maximum number of concerns of each kind. */
 const maxEach = 20;
-/** `ofMembers` says the first one better. The others are no trouble yet: feeds are repaired, and limits are there to refuse. */
+/** Checks that are not shown. `ofMembers` covers members, feeds repair themselves, and limits are meant to reject. */
 const leftOut = ['members', 'feeds', 'limits'];
-/** A validator that is so many batches behind is more than busy; two that are both well may be 16 apart. */
+/** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
 const manyBatches = 64;
-/** Whoever waits for less is not stuck yet. Milliseconds. A guess. */
+/** How long a wait must last to count as stuck. The value is an estimate. */
 const patienceMs = 10_000;
 
 const order: readonly Concern['sort'][] = ['broken', 'decide', 'doubtful', 'stuck'];
 
-/** `now`: in steps, so that the same concerns are the same text. */
+/** Returns all concerns, worst first. `now` should be rounded, so that unchanged concerns compare equal. */
 export function concernsOf(findings: readonly Finding[], parts: Parts, now: number): Concern[] {
   const all = [
     ...ofRuns(parts),
@@ -37,14 +37,14 @@ export function concernsOf(findings: readonly Finding[], parts: Parts, now: numb
   return all.sort((a, b) => order.indexOf(a.sort) - order.indexOf(b.sort));
 }
 
-/** The runs, tasks and agents that have failed or are stuck. */
+/** Returns the concerns about runs, tasks and agents that have failed or are stuck. */
 export function concernsOfWork(work: Work): Concern[] {
   return [...ofRuns(work), ...ofTasks(work), ...ofAgents(work)].filter(({ sort }) => sort !== 'decide');
 }
 
 function isConcern({ check, level, found }: Finding): boolean {
   if (level === 'ok' || leftOut.includes(check)) return false;
-  // On any network some connections fail. Nodes with other settings never get in.
+  // Some connections fail on any network. Report only nodes whose settings prevent them from ever joining.
   return check !== 'refused' || /WRONG_|NOT_ALLOWED/.test(found);
 }
 
@@ -100,7 +100,7 @@ function* ofTasks({ queues }: Work): Generator<Concern> {
 
 const isGone = ({ state }: MemberRow): boolean => state === 'unreachable' || state === 'removed';
 
-/** Tells of those that are behind, and what the silence of some means for the others. */
+/** Reports validators that lag or do not answer, and how many more failures the group tolerates. */
 function* ofValidators({ agreement, members }: Parts, findings: readonly Finding[]): Generator<Concern> {
   const { validators, quorum } = agreement;
   for (const { id, lag = 0 } of validators) {
@@ -140,7 +140,7 @@ const reasons: Readonly<Record<string, string>> = {
   validator: 'its validator is behind the others',
 };
 
-/** What other nodes say of themselves. */
+/** Reports other members that declare themselves not ready. */
 function* ofUnready({ members }: Parts): Generator<Concern> {
   const unready = members.filter((member) => member.unready.length > 0 && !isGone(member) && member.state !== 'left');
   for (const { name, unready: checks } of unready.slice(0, maxEach)) {
@@ -158,15 +158,15 @@ const adviceOnGone = (number: number): string =>
     ? 'Start its process again if it ended. If it runs, look at the network to its machine.'
     : 'Start their processes again if they ended. If they run, look at the network to their machines.';
 
-/** Nodes of one state are one concern: a dead switch takes many. */
+/** Reports all unreachable nodes as one concern, because one network failure can affect many. */
 function* ofMembers({ members, agreement }: Parts): Generator<Concern> {
-  // Those that are removed are told of for as long as they are remembered.
+  // Removed members are reported for as long as the membership remembers them.
   const all = members.filter(isGone);
   const zones = new Set(all.map(({ zone }) => zone));
   const [zone = ''] = zones;
   const ofZone = members.filter((member) => member.zone === zone && member.state !== 'left');
   const isWholeZone = zones.size === 1 && all.length > 1 && ofZone.length === all.length;
-  // Of the others `ofValidators` or a finding tells.
+  // Unreachable validators are reported by `ofValidators`, or by a finding.
   const silent = silentOnes(agreement);
   const others = all.filter(({ id }) => !silent.includes(id));
   if (others.length === 0) return;
@@ -214,7 +214,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
   };
 }
 
-/** Who waits for what somebody else has. */
+/** Reports long waits for a lock or claim. */
 function* ofWaiting({ holds, members }: Parts, now: number): Generator<Concern> {
   const nameOf = (node: string): string => members.find(({ id }) => id === node)?.name ?? node.slice(-8);
   const waiting = holds.filter(({ isHeld, since }) => !isHeld && (since === undefined || now - since > patienceMs));

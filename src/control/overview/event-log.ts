@@ -1,11 +1,11 @@
-/** What has happened in the mesh, as this node heard of it: the latest, for people who look afterwards. Costs nothing until something happens. */
+/** Records the most recent mesh events that this node has seen, for the overview. It does no polling. */
 import type { Mesh } from '../../mesh.ts';
 import type { Happening } from './overview.ts';
 
-/** A guess: more than a person reads. */
+/** An estimate of more events than anyone will read. */
 const maxKept = 200;
 const maxText = 400;
-/** What happens again within this time is counted. Milliseconds. A guess. */
+/** A repeat within this time increments a counter instead of adding an event. The value is an estimate. */
 const againMs = 600_000;
 
 const cut = (text: string): string => (text.length > maxText ? `${text.slice(0, maxText)}…` : text);
@@ -34,9 +34,9 @@ export class EventLog implements Disposable {
     this.#offs = [
       mesh.membership.on('change', ({ member, previous }) => {
         const { id, state, zone } = member;
-        // One neighbour doubts a node now and then, and is wrong.
+        // Suspicions are skipped, because a single neighbour is sometimes wrong.
         const isDoubt = state === 'suspect' || (state === 'alive' && previous === 'suspect');
-        // Nothing new for people: it could not be reached before.
+        // The removal of a node that was already reported as unreachable adds no information.
         const isLate = state === 'removed' && previous === 'unreachable';
         if (id === mesh.id || state === previous || isDoubt || isLate) return;
         const isNew = previous === undefined || (previous === 'left' && state === 'alive');
@@ -85,7 +85,7 @@ export class EventLog implements Disposable {
     if (this.#events.length > maxKept) this.#events.shift();
   }
 
-  /** Adds what is tried again and again, and fails each time, only once. */
+  /** Adds an event, or increments its counter if the same event was added recently. */
   #count(level: Level, what: string, text: string): void {
     const at = this.#events.findLastIndex((event) => event.what === what && event.text === cut(text));
     const last = this.#events[at];

@@ -1,7 +1,7 @@
-/** How it is, in one sentence. */
+/** Summarizes the state of the mesh in one sentence. */
 import type { Concern, Overview } from './overview.ts';
 
-/** A longer one is no headline. Characters. */
+/** The maximum length of a headline, in characters. */
 const longest = 64;
 
 const counted: Readonly<Record<Concern['sort'], (number: number) => string>> = {
@@ -11,7 +11,9 @@ const counted: Readonly<Record<Concern['sort'], (number: number) => string>> = {
   stuck: (number) => `${number} things are stuck`,
 };
 
-/** `concerns`: the worst first. `said`: the concern that the text is about, if it is about one. */
+/**
+ * Returns the headline. `concerns` must be sorted worst first. `said` is the concern that it quotes in full, if any.
+ */
 export function headlineOf({ concerns, isLooking }: Pick<Overview, 'concerns' | 'isLooking'>): {
   readonly text: string;
   readonly said?: Concern;
@@ -20,7 +22,7 @@ export function headlineOf({ concerns, isLooking }: Pick<Overview, 'concerns' | 
   if (worst === undefined) return { text: isLooking ? 'Looking …' : 'All is well.' };
   const alike = concerns.filter(({ sort }) => sort === worst.sort);
   if (alike.length > 1) return { text: `${counted[worst.sort](alike.length)}.` };
-  // The details of what is broken are below. A question is nothing without them.
+  // Drop the details of a failure, which are shown below the headline. A question needs its details.
   const [text = ''] = worst.sort === 'decide' ? [worst.what] : worst.what.split(/: |; /);
   if (text.length > longest)
     return { text: worst.sort === 'decide' ? 'One thing waits for you.' : 'Look at one thing.' };

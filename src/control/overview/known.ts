@@ -1,4 +1,4 @@
-/** The parts of an overview that a node knows without asking others. */
+/** The parts of the overview that come from the node's local state. */
 import { messageOf } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
 import { toJson } from '../json.ts';
@@ -18,21 +18,24 @@ import type {
 
 type Status = ReturnType<Mesh['status']>;
 
-/** Of each list; the page says that there are more. */
+/** The maximum number of rows in each list. */
 const maxRows = 5_000;
 const maxVariables = 200;
 const maxText = 200;
 
 export const short = (text: string): string => (text.length > maxText ? `${text.slice(0, maxText - 1)}…` : text);
 
-/** Enough to compare; the last digits change all the time. */
+/** Rounds to two significant digits, because further digits change constantly. */
 const rounded = (value: number): number => Number(value.toPrecision(2));
 
 export function nodeOf({ id, name, mesh, mode, version, startedAt, lag }: Status): Overview['node'] {
   return { id, name, mesh, mode, version, startedAt, lateMs: Math.round(lag.eventLoopMs / 20) * 20 };
 }
 
-/** A validator that is missing stays: the others wait for it. `before`: the rows of the last look. */
+/**
+ * Returns the member rows. A missing validator stays listed as unreachable, because the group still counts on it.
+ * `before` holds the previous rows.
+ */
 export function membersOf({ membership }: Mesh, before: readonly MemberRow[], agreement?: Agreement): MemberRow[] {
   const rows = knownMembers(membership);
   const missing = agreement?.validators.filter(({ view }) => view === undefined) ?? [];
@@ -104,7 +107,7 @@ export function breakersOf({ infrastructure }: Status): BreakerRow[] {
   );
 }
 
-/** A moment that is the same each time it is asked for. */
+/** Converts a delay to a timestamp. Rounds it to a second, so that it stays the same between polls. */
 const inSeconds = (ms: number): number => Math.round((Date.now() + ms) / 1_000) * 1_000;
 
 export function limitsOf({ infrastructure }: Status): LimitRow[] {
@@ -129,7 +132,7 @@ export function monitorsOf({ infrastructure }: Status): MonitorRow[] {
 
 type Observed = ReturnType<Mesh['variables']['observe']>;
 
-/** Reads the variables that live nodes announce. Observes each from its first sight on, so that a strong one has its agreed value. */
+/** Reads the variables that live nodes announce. Keeps observing them, so that strong ones have their agreed value. */
 export class VariableReader implements Disposable {
   readonly #observed = new Map<string, Observed>();
 
@@ -161,7 +164,7 @@ export class VariableReader implements Disposable {
           problem: conflict && short(conflict.message),
         };
       } catch (error) {
-        // Its terms may be wrong, or it has just gone. That must not hide the others.
+        // The definition may be invalid, or the variable may have just disappeared. Still list the others.
         const problem = obstacle ?? messageOf(error);
         return { ...about, value: undefined, contributions: 0, ignored: 0, problem: short(problem) };
       }

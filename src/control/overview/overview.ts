@@ -1,15 +1,18 @@
-/** What one look at a mesh shows: the answer of the operation `top`, for the page and for the terminal. Nodes are named by their ids; `members` has their names. */
+/**
+ * The reply of the `top` operation, which the dashboard page and `quorate top` display. Nodes are identified by id, and
+ * `members` has their names.
+ */
 import type { Value } from '../../value.ts';
 
-/** All parts. An answer has those that have changed since the one before; the first has all. */
+/** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
 export interface Overview {
-  /** The node that was asked. */
+  /** The queried node. */
   readonly node: AskedNode;
-  /** What is not well, and what waits for a person; the worst first. */
+  /** Problems and pending decisions, worst first. */
   readonly concerns: readonly Concern[];
-  /** True until the node has looked at all that `quorate doctor` looks at: before that it does not know that all is well. */
+  /** True until the first diagnosis has finished. Until then, empty `concerns` do not mean that the mesh is healthy. */
   readonly isLooking: boolean;
-  /** What is held, and who waits for it. */
+  /** The holders of locks, claims and tasks, and their waiters. */
   readonly holds: readonly Hold[];
   readonly members: readonly MemberRow[];
   readonly agents: readonly AgentRow[];
@@ -21,7 +24,7 @@ export interface Overview {
   readonly breakers: readonly BreakerRow[];
   readonly limits: readonly LimitRow[];
   readonly monitors: readonly MonitorRow[];
-  /** The latest last. */
+  /** Recent events, oldest first. */
   readonly events: readonly Happening[];
 }
 
@@ -32,47 +35,50 @@ export interface AskedNode {
   readonly mode: string;
   readonly version: string;
   readonly startedAt: number;
-  /** How late its timers fire, milliseconds. */
+  /** The event loop delay. */
   readonly lateMs: number;
 }
 
-/** Something that a person can do: an operation of the table with its input, and the same as a command. */
+/** An action that the user can take: an operation with its input, and the equivalent command. */
 export interface Act {
   readonly label: string;
   readonly operation: string;
   readonly input: Readonly<Record<string, Value>>;
   readonly command: string;
-  /** The field of the input that the person says. */
+  /** The input field that the user must fill in. */
   readonly asks?: string;
-  /** It ends something that works: ask again. */
+  /** Whether the action is destructive and needs confirmation. */
   readonly isHarsh?: true;
 }
 
 export interface Concern {
-  /** `broken`: it does not work. `decide`: it waits for a person. `doubtful`: it works, and may not for long. `stuck`: it waits for something else. */
+  /**
+   * `broken`: has failed. `decide`: waits for a person. `doubtful`: works, but is at risk. `stuck`: waits for something
+   * other than a person.
+   */
   readonly sort: 'decide' | 'broken' | 'doubtful' | 'stuck';
   readonly what: string;
   readonly why?: string | undefined;
   readonly advice?: string | undefined;
-  /** Milliseconds since 1970, as all times here. */
+  /** Milliseconds since 1970, like all timestamps in this file. */
   readonly since?: number | undefined;
   readonly acts?: readonly Act[];
 }
 
 export interface Hold {
   readonly sort: 'lock' | 'semaphore' | 'election' | 'claim' | 'task' | 'name';
-  /** What is held. */
+  /** The name of the resource. */
   readonly name: string;
   readonly node: string;
-  /** The agent for which it is held, and what for. */
+  /** The agent for which the resource is held. */
   readonly agent?: string | undefined;
   readonly purpose?: string | undefined;
-  /** False: it waits. */
+  /** False for a waiter. */
   readonly isHeld: boolean;
   /** When the lease ends, unless it is renewed. */
   readonly until?: number | undefined;
   readonly since?: number | undefined;
-  /** Ends the holder, where that can be done from here. */
+  /** An action that takes the resource from its holder, if there is one. */
   readonly act?: Act | undefined;
 }
 
@@ -84,9 +90,9 @@ export interface MemberRow {
   readonly zone: string;
   readonly roles: readonly string[];
   readonly version: string;
-  /** From the node that was asked. */
+  /** The round-trip time from the queried node. */
   readonly rttMs: number | undefined;
-  /** As in `MemberInfo`; empty for the node that was asked, of which `concerns` say more. */
+  /** As in `MemberInfo`. Empty for the queried node, whose problems are listed in `concerns`. */
   readonly unready: readonly string[];
 }
 
@@ -95,24 +101,24 @@ export interface AgentRow {
   readonly kind: string | undefined;
   readonly capabilities: readonly string[];
   readonly node: string | undefined;
-  /** `healthy`, `degraded` …; of one that the mesh keeps and that does not run: `waiting`, `starting`, `failed`. */
+  /** The health, such as `healthy`. For a supervised agent that is not running: `waiting`, `starting` or `failed`. */
   readonly state: string;
   readonly error: string | undefined;
 }
 
 export interface Calls {
-  /** Sent from the node that was asked, and not yet answered. */
+  /** The number of calls from the queried node that are awaiting a reply. */
   readonly pending: number;
-  /** Agents of that node that have something to do. */
+  /** The agents on that node that have running or queued messages. */
   readonly mailboxes: readonly { readonly agent: string; readonly running: number; readonly queued: number }[];
-  /** Agents that the node that was asked has called in the last seconds. `ms`: the mean. */
+  /** The agents that the queried node has called in the last few seconds. `ms` is the mean latency. */
   readonly agents: readonly {
     readonly agent: string;
     readonly perSecond: number;
     readonly failed: number;
     readonly ms: number;
   }[];
-  /** Of the last minutes, the slowest first. `error`: why it failed. */
+  /** The slowest calls of the last few minutes, slowest first. `error` is set for a failed call. */
   readonly slowest: readonly {
     readonly at: number;
     readonly agent: string;
@@ -128,16 +134,16 @@ export interface Agreement {
   readonly f: number;
   readonly quorum: number;
   readonly validators: readonly ValidatorRow[];
-  /** Commands of the node that was asked, in flight. */
+  /** The number of commands that the queried node has in flight. */
   readonly pending: number;
-  /** Why what is agreed on could not be read; it is shown as it was before. */
+  /** Why the agreed state could not be read. The overview then shows the last known state. */
   readonly problem: string | undefined;
 }
 
 export interface ValidatorRow {
   readonly id: string;
   readonly isPrimary: boolean;
-  /** Undefined: it does not answer. */
+  /** Undefined if the validator does not answer. */
   readonly view?: number | undefined;
   readonly executed?: number | undefined;
   readonly lag?: number | undefined;
@@ -147,9 +153,9 @@ export interface ValidatorRow {
 
 export interface QueueRow {
   readonly queue: string;
-  /** How many are in each state. */
+  /** The number of tasks in each state. */
   readonly tasks: Readonly<Record<string, number>>;
-  /** The first ones that run, ask or have failed. */
+  /** The first few tasks that are running, waiting for an answer, or failed. */
   readonly shown: readonly TaskRow[];
 }
 
@@ -159,7 +165,7 @@ export interface TaskRow {
   readonly node: string | undefined;
   readonly agent: string | undefined;
   readonly failures: number;
-  /** Its question, its error, or what its worker said last. */
+  /** The task's question, its error, or its worker's last note. */
   readonly said: string | undefined;
   readonly changedAt: number;
 }
@@ -183,13 +189,13 @@ export interface RunRow {
 export interface VariableRow {
   readonly name: string;
   readonly kind: string;
-  /** As JSON, where it is no number. */
+  /** A number, a string, or the JSON text of any other value. */
   readonly value: number | string | undefined;
   readonly unit: string | undefined;
   readonly rule: string;
   readonly contributions: number;
   readonly ignored: number;
-  /** Why it has no value, or does not count here. */
+  /** Why the variable has no value, or why this node's definition is ignored. */
   readonly problem: string | undefined;
 }
 
@@ -224,14 +230,14 @@ export interface MonitorRow {
 }
 
 export interface Happening {
-  /** Rises by one. */
+  /** A sequence number. */
   readonly nr: number;
   readonly at: number;
   readonly level: 'good' | 'bad' | 'doubtful' | 'plain';
-  /** What it is about, and what happened. */
+  /** The subject of the event. `text` describes what happened to it. */
   readonly what: string;
   readonly text: string;
-  /** How often it has happened since then, where that is more than once. */
+  /** How often the event has occurred since `at`, if more than once. */
   readonly times?: number;
 }
 
