@@ -1,6 +1,6 @@
 /**
- * The pre-shared key of a mesh comes from a file or the environment, never from an argument: every user of the machine can see
- * arguments, and shells keep them in their history. The key is never printed.
+ * Reads the mesh's pre-shared key from a file or the environment, and never prints it. It is not accepted as an
+ * argument, because other users can see arguments and shells keep them in their history.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { messageOf, QuorateError } from '../errors.ts';

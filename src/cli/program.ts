@@ -37,7 +37,7 @@ const sections: readonly (readonly [heading: string, commands: readonly CliComma
   ['Its mesh:', [mcp, repo]],
 ];
 
-/** The command under which `name` is: the program, or that of its first word. */
+/** Returns the parent command of `name`: the program itself, or the group named by the first of two words. */
 function groupOf(program: Command, name: string): Command {
   const [first = '', second] = name.split(' ');
   if (second === undefined) return program;
@@ -45,7 +45,7 @@ function groupOf(program: Command, name: string): Command {
   return group ?? program.command(first).description(groups[first] ?? '');
 }
 
-/** Help and wrong usage of every command end as those of the program do. */
+/** Gives every command the exit code help, and makes it throw instead of exiting the process. */
 function finish(commands: readonly Command[]): void {
   for (const command of commands) {
     command.exitOverride().addHelpText('after', exitCodesHelp);
@@ -53,7 +53,7 @@ function finish(commands: readonly Command[]): void {
   }
 }
 
-/** What people type who know the thing by another name. */
+/** Maps words that users often try to the command that they probably want. */
 const otherWords: Readonly<Record<string, string>> = {
   run: 'workflows',
   runs: 'workflows',
