@@ -63,14 +63,14 @@ export function addCommand(group: Command, declared: CliCommand, shell: Shell, e
     .description(summary)
     .enablePositionalOptions();
   if (!isOffline) {
-    built.option('--node <name>', 'the running node to ask: its name, process id or part of its id, or its mesh');
+    built.option('--node <name>', 'the running node to use: its name, process id, part of its id, or mesh');
   }
   built.option('--json', 'print JSON, one value per line');
   for (const [field, kind] of Object.entries(input)) {
     if (isArgument(kind)) built.argument(kind.usage, kind.help);
     else built.addOption(new FieldOption(field, kind));
   }
-  if (hint !== undefined) built.showHelpAfterError(`(${hint}; add --help for what there is)`);
+  if (hint !== undefined) built.showHelpAfterError(`(${hint}; add --help for usage)`);
   if (usage !== undefined) built.usage(usage);
   if (help !== undefined) built.addHelpText('after', help);
   built.action(async () => exit(await run(declared, built, shell)));

@@ -13,16 +13,17 @@ const defaultKillAfterMs = 2_000;
 
 export const killAfterMs = option(
   '--kill-after <ms>',
-  `from SIGTERM to SIGKILL when the lock is lost (default ${defaultKillAfterMs})`,
+  `time between SIGTERM and SIGKILL when the lock is lost (default ${defaultKillAfterMs})`,
   numberFrom(0),
   () => defaultKillAfterMs,
 );
 
 export const heldHelp = `
-The command finds the fencing token in QUORATE_TOKEN: pass it on to what you
-protect, which refuses a lower one than it has seen. When the lock is lost the
-command gets SIGTERM, then SIGKILL. A SIGKILL to this program frees the lock,
-but does not end what the command started: only the token keeps that out.`;
+The command receives the fencing token in QUORATE_TOKEN. Pass it to the resource
+that you protect, which should reject tokens lower than the highest it has seen.
+If the lock is lost, the command gets SIGTERM, then SIGKILL. Killing quorate
+itself with SIGKILL frees the lock but leaves the command running. Only the
+token protects the resource then.`;
 
 /** Resolves with the exit code of the command. */
 export async function runHolding(
@@ -94,7 +95,7 @@ function gone(name: string, cause: unknown): QuorateError {
   const why = messageOf(cause);
   return new QuorateError(
     'GRANT_LOST',
-    `The lock '${name}' was lost before its command was done with it: ${why} Look at what the command did; others may have had the lock.`,
+    `The lock '${name}' was lost before its command was done with it: ${why} Check what the command did: another process may have held the lock meanwhile.`,
     { name },
     { cause },
   );

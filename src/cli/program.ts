@@ -82,7 +82,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
     .description('Agents that find each other, share state and agree, with no server.')
     .version(version)
     .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock inspect`.
-    .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for what there is)`)
+    .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for usage)`)
     .configureHelp({ minWidthToWrap: 20 }) // Wrap the help even in a narrow terminal.
     .addHelpText('after', exitCodesHelp)
     .exitOverride()
@@ -96,7 +96,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
   program.addHelpCommand(
     new Command('help')
       .argument('[command]')
-      .description('display help for command, or error code')
+      .description('show help for a command or an error code')
       .helpGroup('A node:'),
   );
   finish(program.commands);

@@ -47,7 +47,7 @@ export async function chooseNode(
     choice.client.close();
     const unnamed = hasManyMeshes
       ? 'Nodes of several meshes run here'
-      : 'Several nodes run here, and this changes one of them';
+      : 'Several nodes run here, and this command applies to one of them';
     const why = named.length > 1 ? `'${wanted}' could be any of several nodes` : unnamed;
     throw new QuorateError('CONTROL_UNAVAILABLE', `${why}; choose one:\n${list(matching)}`, {
       nodes: matching.map(({ greeting }) => greeting),

@@ -50,7 +50,7 @@ function optional<T>(
 
 /** Declares `--timeout` for operations that need agreement. `fallback` is the default shown in the help. */
 export function timeout(fallback = '10000'): Field<number | undefined> {
-  return option('--timeout <ms>', `wait so long at most (default ${fallback})`, milliseconds);
+  return option('--timeout <ms>', `maximum time to wait (default ${fallback})`, milliseconds);
 }
 
 const word = (typed: string): unknown => typed;

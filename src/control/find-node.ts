@@ -29,7 +29,7 @@ export function findNode({ membership }: Mesh, wanted: string, others: readonly 
     throw new QuorateError('NO_MATCH', `No member is called '${wanted}'. There are ${named(ids)}.`, { wanted });
   }
   if (matches.length === 1) return first;
-  throw new QuorateError('INVALID_ARGUMENT', `'${wanted}' could be any of ${named(matches)}. Say which.`, {
+  throw new QuorateError('INVALID_ARGUMENT', `'${wanted}' could be any of ${named(matches)}. Use a full name or id.`, {
     wanted,
     matches,
   });

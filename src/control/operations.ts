@@ -47,9 +47,9 @@ export const groups: Readonly<Record<string, string>> = {
   tasks: 'queues of tasks that outlive their workers',
   validators: 'show and change the validators',
   map: 'entries that all nodes share',
-  auction: 'sell something to the agents of the mesh',
+  auction: 'run auctions among agents',
   workflows: 'work that outlives its process',
-  variables: 'what nodes tune together, and why',
+  variables: 'show and change shared variables',
   breakers: 'circuit breakers of the node; reset, trip',
   limits: 'rate limits: share, demand, totals; resume',
 };

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LinkState } from './link.ts';
 import { Nodes } from './nodes.tsx';
 import { Now } from './now.tsx';
-import { Agents, Agreement, Held, Lately, Protection, SlowCalls, Unused, Variables, Work } from './parts.tsx';
+import { Agents, Agreement, Held, Protection, RecentEvents, SlowCalls, Unused, Variables, Work } from './parts.tsx';
 import { Mesh } from './pieces.tsx';
 import { Results } from './search.tsx';
 import { Sheet, thingIn } from './sheet.tsx';
@@ -74,7 +74,7 @@ function App() {
       </header>
       {link === 'lost' && (
         <p class="lost" role="alert">
-          The node {mesh.node.name} does not answer. Below is how it was before; the page goes on by itself when it is
+          The node {mesh.node.name} does not answer. This is the last known state. The page updates when the node is
           back.
         </p>
       )}
@@ -95,7 +95,7 @@ function App() {
             </div>
             <aside>
               <Agreement />
-              <Lately />
+              <RecentEvents />
               <SlowCalls />
             </aside>
           </>
@@ -111,14 +111,16 @@ function Waiting({ link }: { readonly link: LinkState }) {
     <main class="waiting">
       {link === 'refused' ? (
         <>
-          <h1>This page needs its whole address.</h1>
+          <h1>This page needs its full address.</h1>
           <p>
-            Open the address that the node has printed at its start: it ends in <code>#token=…</code>. A node that was
-            started again has a new one.
+            Open the address that the node printed at startup: it ends in <code>#token=…</code>. The token changes when
+            the node restarts.
           </p>
         </>
       ) : (
-        <p role="status">{link === 'lost' ? 'The node does not answer. Does it still run?' : 'Asking the node …'}</p>
+        <p role="status">
+          {link === 'lost' ? 'The node does not answer. Is it still running?' : 'Connecting to the node …'}
+        </p>
       )}
     </main>
   );

@@ -64,7 +64,7 @@ function Zone({
               >
                 <Dot mood={moodOf(state)} />
                 <span>{name}</span>
-                {!isDense && <small>{id === mesh.node.id ? 'asked' : state === 'alive' ? ms(rttMs) : state}</small>}
+                {!isDense && <small>{id === mesh.node.id ? 'this node' : state === 'alive' ? ms(rttMs) : state}</small>}
               </a>
             </li>
           );

@@ -228,16 +228,16 @@ export function Agreement() {
   const crashes = validators.length - quorum;
   const survives =
     f > 0
-      ? `survives ${plural(f, 'liar')}`
-      : crashes > 0 && `survives ${crashes === 1 ? 'a crash' : `${crashes} crashes`}`;
+      ? `tolerates ${plural(f, 'malicious validator')}`
+      : crashes > 0 && `tolerates ${crashes === 1 ? 'a crash' : `${crashes} crashes`}`;
   const verdict =
     spare < 0
-      ? `${answering} of ${validators.length} validators answer, and ${quorum} must. Nothing can be decided until ${-spare} more do.`
-      : `${answering} of ${validators.length} validators answer, and ${quorum} must. ${spare === 0 ? 'None may fail now.' : `${spare} may fail.`}`;
+      ? `${answering} of ${validators.length} validators answer, ${quorum} needed. Nothing can be decided until ${-spare} more do.`
+      : `${answering} of ${validators.length} validators answer, ${quorum} needed. ${spare === 0 ? 'One more failure stops decisions.' : `${spare} more may fail.`}`;
   return (
     <Section title="Agreement" note={survives || undefined}>
       <p class={spare < 0 ? 'verdict bad' : 'verdict'}>{verdict}</p>
-      {problem !== undefined && <p class="verdict">What is held, queued and run is shown as it was before.</p>}
+      {problem !== undefined && <p class="verdict">Locks, tasks and workflow runs may be out of date.</p>}
       <ul class="rows">
         {validators.map(({ id, isPrimary, view, executed, lag = 0, isActive }) => (
           <li key={id}>
@@ -251,7 +251,7 @@ export function Agreement() {
                     ? `${count(lag)} batches behind`
                     : isActive
                       ? `batch ${count(executed ?? 0)}`
-                      : 'choosing who leads'}
+                      : 'electing a leader'}
               </p>
             </div>
           </li>
@@ -287,7 +287,7 @@ export function Protection() {
   const { breakers, limits, monitors } = mesh;
   if (breakers.length + limits.length + monitors.length === 0) return null;
   return (
-    <Section title="Protection" note={`as ${mesh.node.name} has it`}>
+    <Section title="Protection" note={`as seen from ${mesh.node.name}`}>
       <ul class="rows">
         {breakers.map(({ id, agent, state, failures, calls, reason }) => (
           <li key={`${id} ${agent}`}>
@@ -329,7 +329,7 @@ export function Protection() {
 
 function limitText({ share, demand, refused, waiting, used, perSecond }: Overview['limits'][number]): string {
   return [
-    ...(perSecond === undefined ? [] : [`${figure(demand)} a second wanted here, ${figure(share)} allowed`]),
+    ...(perSecond === undefined ? [] : [`${figure(demand)} a second requested here, ${figure(share)} allowed`]),
     ...(used === undefined ? [] : [used]),
     ...(refused > 0 ? [`${count(refused)} refused`] : []),
     ...(waiting > 0 ? [`${count(waiting)} waiting`] : []),
@@ -348,14 +348,14 @@ function together(events: Overview['events']): Overview['events'] {
   return found;
 }
 
-export function Lately() {
+export function RecentEvents() {
   const { mesh } = useMesh();
   const latest = together(mesh.events).toReversed();
   return (
-    <Section title="Lately">
+    <Section title="Recent events">
       {latest.length === 0 ? (
         <p class="empty">
-          Nothing has happened since {mesh.node.name} started. Nodes that come, go or fail will be here.
+          Nothing has happened since {mesh.node.name} started. Nodes that join, leave or fail will be listed here.
         </p>
       ) : (
         <Few of={latest} most={14}>

@@ -125,7 +125,7 @@ function NodeSheet({ id }: Of) {
             {answer.accusations.map(({ accuser, at, evidence, detail }) => (
               <li key={accuser}>
                 <div>
-                  <NodeName id={accuser} /> says:{' '}
+                  <NodeName id={accuser} /> reports:{' '}
                   {evidence === 'connection-reset' ? 'its process has ended' : 'it does not answer'}
                   <p>{detail}</p>
                 </div>
@@ -181,12 +181,12 @@ function AgentSheet({ id }: Of) {
       {about?.description !== undefined && <p>{about.description}</p>}
       <Facts
         of={{
-          Can: agent.capabilities.join(', '),
+          Capabilities: agent.capabilities.join(', '),
           Kind: agent.kind,
           Free: Object.entries(about?.capacity ?? {})
             .map(([name, free]) => `${name} ${figure(free)}`)
             .join(', '),
-          'At work on': mailbox && plural(mailbox.running, 'message'),
+          Handling: mailbox && plural(mailbox.running, 'message'),
           Waiting: mailbox && plural(mailbox.queued, 'message'),
           Methods: Object.keys(about?.methods ?? {}).join(', '),
         }}

@@ -354,7 +354,7 @@ describe('quorate auction', () => {
       code: exitCodes.failure,
       err: expect.stringContaining('the minimum is now 12'),
     });
-    expect((await run('auction', 'show', 'e1')).out).toMatch(/least worth bidding: 12\n {2}bo bid 7/);
+    expect((await run('auction', 'show', 'e1')).out).toMatch(/minimum useful bid: 12\n {2}bo bid 7/);
     expect(await run('auction', 'result', 'e1', '--timeout', '20')).toMatchObject({ code: exitCodes.notInTime });
   });
 

@@ -255,7 +255,7 @@ describe('quorate doctor', () => {
     const { code, out } = await run('doctor', '--data-dir', join(folder, 'nowhere'), '--bootstrap', '127.0.0.1:1');
     expect(code).toBe(exitCodes.failure);
     expect(out).toMatch(/✗ data +.*nowhere/);
-    expect(out).toMatch(/✗ bootstrap .*ECONNREFUSED\n +→ Is that node up/);
+    expect(out).toMatch(/✗ bootstrap .*ECONNREFUSED\n +→ Check the address, and that the node is running/);
   });
 });
 

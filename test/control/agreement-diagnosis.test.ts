@@ -29,7 +29,7 @@ describe('those who decide', () => {
   it('are found by their ids where they have no names', async () => {
     const mesh = { ...decidedBy(undefined), membership: { nameOf: (id: string) => `…${id}` } } as unknown as Mesh;
     const [check] = await diagnoseAgreement(mesh, status(), signal);
-    expect(check?.advice).toContain("which node is …a, type 'quorate keygen --data-dir DIR'");
+    expect(check?.advice).toContain("which node is …a, run 'quorate keygen --data-dir DIR'");
   });
 
   it.each<[string, Mesh, string, string]>([

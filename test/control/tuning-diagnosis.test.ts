@@ -56,6 +56,6 @@ it('a limit that a caller has paused for hours is a finding, and not what it ref
   const limiters = [{ id: 'llm', refused: 3, admitted: 1, pausedMs: 60_000_000 }];
   const paused = { ...nothing, infrastructure: { ...nothing.infrastructure, limiters } } as unknown as MeshStatus;
   expect(diagnoseTuning(paused, [], String)).toMatchObject([
-    { level: 'warn', found: expect.stringContaining('nobody pass for 16 h 40 min') },
+    { level: 'warn', found: expect.stringContaining('is paused for 16 h 40 min') },
   ]);
 });

@@ -154,7 +154,7 @@ it('goes on after a restart of the machine, and for the other worktrees', async 
   expect(background()).not.toContain(killed);
   expect(readFileSync(join(root, '.claude/settings.local.json'), 'utf8')).toBe(settings);
   expect(git(fix, 'status', '--porcelain')).toBe('');
-  expect(await repo(root, 'remove')).toContain('goes on for 1 other checkout');
+  expect(await repo(root, 'remove')).toContain('keeps running for 1 other checkout');
   expect(git(fix, 'status', '--porcelain')).toBe('');
   // Claude Code has the servers of all worktrees in one place.
   const { projects } = JSON.parse(readFileSync(join(folder, 'home/.claude.json'), 'utf8'));
@@ -211,7 +211,7 @@ it('begins anew when another machine has taken over the mesh, and is gone', asyn
     await quorate(there, ['repo', '--bootstrap', String(port)], other);
     const own = await validators();
     // Hands the mesh over, if the other one has offered to decide by now.
-    expect(await repo(root, 'remove')).toContain('Others have used the mesh');
+    expect(await repo(root, 'remove')).toContain('Other nodes have used the mesh');
     decides = (await validators()).join() !== own.join();
   }
   await quorate(there, ['repo', 'remove'], other);
@@ -268,7 +268,7 @@ it('leaves alone the server that the user has added under the same name, and say
   await repo(root);
   // Somebody has changed what it was given.
   writeFileSync(claude, readFileSync(claude, 'utf8').replace('"type": "http"', '"type": "sse"'));
-  expect(await repo(root, 'remove')).toContain(`${claude} was changed since, and still asks.`);
+  expect(await repo(root, 'remove')).toContain(`${claude} was edited after the setup, and still calls quorate.`);
 });
 
 it('leaves what a mesh has agreed on to the other programs that use it', async () => {
@@ -277,9 +277,7 @@ it('leaves what a mesh has agreed on to the other programs that use it', async (
   try {
     await other.json({ event: 'ready' });
     const node = join(folder, 'state/@repositories/node');
-    expect(await repo(root, 'remove')).toContain(
-      `Others have used the mesh, so what it has agreed on stays in ${node}.`,
-    );
+    expect(await repo(root, 'remove')).toContain(`Other nodes have used the mesh, so its data stays in ${node}.`);
     expect(await repo(root, 'remove')).toContain('was not set up');
     expect(readdirSync(node)).toContain('node.key');
     expect(background()).toEqual([other.pid]);

@@ -11,16 +11,16 @@ import { chooseNode } from '../running-node.ts';
 
 export const backup = command({
   name: 'backup',
-  summary: 'copy what a node keeps into a file',
+  summary: "back up a node's data to a file",
   input: {
-    file: argument('<file>', 'a new file. It will hold the private key of the node', text),
-    dataDir: option('--data-dir <dir>', 'the directory of a node, running or not (default: of the node asked)', text),
+    file: argument('<file>', 'the file to create; it will contain the private key of the node', text),
+    dataDir: option('--data-dir <dir>', 'the data directory to back up (default: that of the running node)', text),
   },
   async run({ file, dataDir }, { terminal, json, node }) {
     const path = dataDir ?? (await askDataDir(node));
     const { backupDataDir } = await import('../../admin.ts');
     await backupDataDir(path, file);
-    terminal.out(json ? `${toJson({ file, dataDir: path })}\n` : `${path} is in ${file} now. Keep it secret.\n`);
+    terminal.out(json ? `${toJson({ file, dataDir: path })}\n` : `Backed up ${path} to ${file}. Keep it secret.\n`);
     return exitCodes.ok;
   },
 });
@@ -30,7 +30,9 @@ async function askDataDir(node: string | undefined): Promise<string> {
   try {
     const { dataDir, name } = (await client.request('status')) as { readonly dataDir?: string; readonly name: string };
     if (dataDir !== undefined) return dataDir;
-    throw new QuorateError('INVALID_ARGUMENT', `${name} keeps nothing: it has no data directory.`, { node: name });
+    throw new QuorateError('INVALID_ARGUMENT', `${name} cannot be backed up: it has no data directory.`, {
+      node: name,
+    });
   } finally {
     client.close();
   }
@@ -38,13 +40,13 @@ async function askDataDir(node: string | undefined): Promise<string> {
 
 export const restore = command({
   name: 'restore',
-  summary: 'make a data directory from a backup',
+  summary: 'create a data directory from a backup',
   input: {
-    file: argument('<file>', 'made by quorate backup', text),
-    dataDir: requiredOption('--data-dir <dir>', 'a new directory', text),
+    file: argument('<file>', "a file from 'quorate backup'", text),
+    dataDir: requiredOption('--data-dir <dir>', 'the directory to create', text),
     validator: option(
       '--validator <alone|new>',
-      "if it was a validator. 'alone': the mesh has no other, and it continues from the state in the backup; 'new': there are others, and it gets a new identity",
+      "required if the node was a validator. 'alone': it is the only one, and continues from the backup. 'new': there are others, and it gets a new identity",
       oneOf('alone', 'new'),
     ),
   },

@@ -20,7 +20,7 @@ export const claim = command({
     if (paths.indexOf('--') > 0 && paths.at(-1) !== '--') return;
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      'Say first what to claim, and after -- which command to run meanwhile: quorate claim <paths...> --purpose <text> -- command args… (To see who works on what: quorate claims)',
+      'Give the paths to claim, then --, then the command to run: quorate claim <paths...> --purpose <text> -- command args… (To see who works on what: quorate claims)',
     );
   },
   run({ paths, killAfterMs: killAfter, ...input }, context) {

@@ -15,15 +15,15 @@ import type { Terminal } from '../output.ts';
 
 const input = {
   folder: argument('[folder]', 'folder of text to index (default: this one)', text),
-  stay: option('--stay', 'keep the mesh up afterwards, to be joined and asked', flag),
-  indexers: option('--indexers <n>', 'indexer processes beside the coordinator (default 5)', wholeFrom(4), () => 5),
+  stay: option('--stay', 'keep the mesh running afterwards, so that you can join and query it', flag),
+  indexers: option('--indexers <n>', 'number of indexer processes (default 5)', wholeFrom(4), () => 5),
   paceMs: option(
     '--pace <ms>',
-    'a batch lasts at least so long; default 300, so that people can follow; 0 with --json',
+    'minimum time per batch, to slow the demo down (default 300; 0 with --json)',
     numberFrom(0),
   ),
-  kill: option('--no-kill', 'kill nobody', flag),
-  deadline: option('--deadline <s>', 'give up after so many seconds (default 120)', numberFrom(1), () => 120),
+  kill: option('--no-kill', 'do not kill a process', flag),
+  deadline: option('--deadline <s>', 'give up after this many seconds (default 120)', numberFrom(1), () => 120),
 };
 
 export const demo = command({
@@ -77,7 +77,7 @@ async function run(options: Input<typeof input>, { terminal, interrupted, json }
 }
 
 function tellHowToBegin(terminal: Terminal): void {
-  terminal.out('Now yourself: type this in two terminals, and the two find each other.\n');
+  terminal.out('Try it yourself: run this in two terminals, and the nodes find each other.\n');
   terminal.out(`\n  ${paint.cyan(`${invocation()} up`)}\n\n`);
 }
 

@@ -6,7 +6,7 @@ import { option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { doctor as operation } from '../../control/operations/doctor.ts';
-import { ago, paint } from '../../control/text.ts';
+import { ago, paint, plural } from '../../control/text.ts';
 import { isQuorateError, type QuorateError } from '../../errors.ts';
 import { type Finding, fail, ok } from '../../finding.ts';
 import { addresses } from '../addresses.ts';
@@ -32,7 +32,8 @@ export const doctor = command({
     for (const check of checks) terminal.out(json ? `${toJson(check)}\n` : describe(readable(check)));
     const failed = checks.filter(({ level }) => level === 'fail').length;
     const warned = checks.filter(({ level }) => level === 'warn').length;
-    const verdict = failed + warned === 0 ? paint.green('All is well.') : `${failed} failed, ${warned} to look at.`;
+    const verdict =
+      failed + warned === 0 ? paint.green('All is well.') : `${failed} failed, ${plural(warned, 'warning')}.`;
     if (!json) terminal.out(`\n${verdict}\n`);
     return failed === 0 ? exitCodes.ok : exitCodes.failure;
   },
@@ -84,13 +85,13 @@ function checkSocket(path: string): Finding {
   const mode = statSync(path).mode & 0o777;
   const found = `${path} is ${mode.toString(8).padStart(4, '0')}`;
   if ((mode & 0o077) === 0) return ok('control', found);
-  return fail('control', found, `Other users of this machine can command the node: chmod 600 ${path}`);
+  return fail('control', found, `Other users of this machine can control the node. Run: chmod 600 ${path}`);
 }
 
 async function checkAddress(address: string, signal: AbortSignal): Promise<Finding> {
   const { open, why } = await dial(address, signal);
   if (open) return ok('bootstrap', `${address} answers`);
-  return fail('bootstrap', `${address} does not answer: ${why}`, 'Is that node up, and the address right?');
+  return fail('bootstrap', `${address} does not answer: ${why}`, 'Check the address, and that the node is running.');
 }
 
 const levels: readonly Finding['level'][] = ['ok', 'warn', 'fail'];

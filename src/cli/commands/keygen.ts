@@ -9,32 +9,33 @@ import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 
 const founding = `
-To found a group of validators, make their keys first; each of them starts with
-the ids of all:
+To found a group of validators, create their keys first. Then start each one
+with the ids of all:
   for n in 1 2 3 4; do quorate keygen --data-dir node-$n; done
   ids=ID1,ID2,ID3,ID4
   quorate up --data-dir node-1 --validators $ids --listen 4701
   quorate up --data-dir node-2 --validators $ids --bootstrap 127.0.0.1:4701
-Start 3 and 4 like 2. Four validators tolerate one malicious one (f = 1); three
-with --f 0 tolerate one that crashes. All other nodes join as ever.`;
+Start nodes 3 and 4 like node 2. Four validators tolerate one malicious
+validator (f = 1). Three with --f 0 tolerate one crash. Other nodes join as
+usual.`;
 
 export const keygen = command({
   name: 'keygen',
-  summary: 'make the key of a node or of a mesh',
+  summary: 'create a node key or a network key',
   input: {
     dataDir: option(
       '--data-dir <dir>',
-      'make the key of a node there, unless it has one, and print its id (for --allow)',
+      'create a node key there if it has none, and print the node id (for --allow)',
       text,
     ),
-    network: option('--network', 'a pre-shared key: only nodes with the same one can connect', flag),
-    out: option('--out <file>', 'write the key there (0600, never over an existing file) instead of printing it', text),
+    network: option('--network', 'create a pre-shared key; only nodes that have it can connect', flag),
+    out: option('--out <file>', 'write the network key to this new file (mode 0600) instead of printing it', text),
   },
   help: founding,
   isOffline: true,
   check({ network = false, dataDir }) {
     if (network === (dataDir !== undefined)) {
-      throw new QuorateError('INVALID_ARGUMENT', 'Say which key: --data-dir for a node, or --network for a mesh.');
+      throw new QuorateError('INVALID_ARGUMENT', 'Choose one key: --data-dir for a node, or --network for a mesh.');
     }
   },
   async run({ dataDir, out }, { terminal, json }) {

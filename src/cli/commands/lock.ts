@@ -32,7 +32,7 @@ export const lock = command({
     if (program.length > 0) return;
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      `Say after -- which command to run under the lock: quorate lock ${name} -- command args… (To see its holder: quorate lock inspect ${name})`,
+      `The command to run is missing. Put it after --: quorate lock ${name} -- command args… (To see its holder: quorate lock inspect ${name})`,
     );
   },
   run: ({ program = [], killAfterMs: killAfter, ...input }, context) =>

@@ -10,18 +10,21 @@ export const mcp = command({
   name: 'mcp',
   summary: 'tools for coding agents (MCP)',
   input: {
-    agent: option('--agent <name>', 'what others call this agent (default: agent and its process id)', text),
-    owner: option('--owner <session>', 'claims of one owner never exclude each other (default: its own)', text),
-    queue: option('--queue <name>', 'whose tasks they share (default: the name of the repository, or todo)', text),
+    agent: option('--agent <name>', 'the name that other agents see (default: agent-<process id>)', text),
+    owner: option('--owner <session>', 'claims with the same owner never conflict (default: a random owner)', text),
+    queue: option('--queue <name>', 'the task queue to use (default: the name of the repository, or todo)', text),
     http: option(
       '--http <port>',
-      'serve all sessions on loopback, not one on stdio; secret: QUORATE_MCP_SECRET',
+      'serve many sessions on this loopback port instead of one on stdio; set the secret in QUORATE_MCP_SECRET',
       wholeFrom(0),
     ),
   },
   async run({ agent = `agent-${process.pid}`, owner, queue, http }, { node, terminal, interrupted }) {
     if (http !== undefined && owner !== undefined) {
-      throw new QuorateError('INVALID_ARGUMENT', '--owner is for one session: with --http each has its own claims.');
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        '--owner cannot be used with --http, where each session owns its claims.',
+      );
     }
     // Imported lazily, so that other commands start faster.
     const [{ serveTools, sessionOf }, { Checkout, realPath }] = await Promise.all([

@@ -17,12 +17,13 @@ import { Checkout, realPath } from '../repo/checkout.ts';
 import { Checkouts, type SetUp } from '../repo/checkouts.ts';
 
 const help = `
-Coding agents that are started in this repository then ask before they edit a
-file, and one that another agent works on is refused. Run it again to see who
-works on what. The agents of two machines see each other when both are in one
-mesh. Make its key, and copy the file to the other machine:
+Sets up the coding agents in this repository to check before each edit. An edit
+is refused if another agent is working on the file. Run the command again to see
+who works on what.
+
+To connect the agents of two machines, create a key and copy it to the other:
   quorate keygen --network --out mesh.key
-On one machine, then on the other:
+Then run the first line on one machine, and the second on the other:
   quorate repo --listen 0.0.0.0:4700 --network-key-file mesh.key
   quorate repo --bootstrap 10.0.0.1:4700 --network-key-file mesh.key`;
 
@@ -33,7 +34,7 @@ export const repo = command({
     action: argument('[action]', "'remove' undoes everything", oneOf('remove')),
     listen: option('--listen <address...>', 'let other machines join here: host:port or port', addresses),
     bootstrap: option('--bootstrap <address...>', 'join the mesh of another machine', addresses),
-    networkKeyFile: option('--network-key-file <file>', "the key of that mesh, from 'quorate keygen --network'", text),
+    networkKeyFile: option('--network-key-file <file>', "the network key, from 'quorate keygen --network'", text),
   },
   help,
   isOffline: true,
@@ -76,7 +77,7 @@ export const repo = command({
       return exitCodes.ok;
     } catch (error) {
       if (!isQuorateError(error, 'NO_QUORUM')) throw error;
-      const advice = `If the machines that decided are gone for good, start over: ${invocation()} repo remove, then this again.`;
+      const advice = `If the validators are gone for good, start over: run '${invocation()} repo remove', then this command again.`;
       throw new QuorateError(error.code, `${error.message} ${advice}`, error.data, { cause: error });
     } finally {
       client.close();
@@ -106,7 +107,7 @@ async function describeMesh(
   const whose =
     bootstrap === undefined
       ? ''
-      : `This machine joins the mesh at ${bootstrap.join(' ')}, as it was told. Another --bootstrap changes that, and 'repo remove' ends it.\n`;
+      : `This machine joins the mesh at ${bootstrap.join(' ')}, as configured. Use --bootstrap to change that, or 'repo remove' to end it.\n`;
   if (!isChanged) return whose;
   const { addresses: all } = (await client.request('status')) as { readonly addresses: readonly string[] };
   const reached = directOnes(all).find((address) => !isLoopback(address));
@@ -124,19 +125,20 @@ async function remove(
   const { files, problems } = checkouts.remove(root) ?? {};
   if (files === undefined) terminal.out(`${root} was not set up.\n`);
   else terminal.out(`Changed back:\n${files.map((file) => `  ${file}\n`).join('') || '  nothing\n'}`);
-  for (const problem of problems ?? []) terminal.out(`${paint.yellow(problem)} Take out what has 'quorate' in it.\n`);
+  for (const problem of problems ?? [])
+    terminal.out(`${paint.yellow(problem)} Remove the entries that mention 'quorate'.\n`);
   const [next, ...others] = checkouts.roots();
   if (next !== undefined) {
     // Set up the remaining checkouts again: worktrees share a settings file with the removed one.
     const { client, door } = await background.start(interrupted);
     client.close();
     checkouts.setUp(next, door, others);
-    terminal.out(`The process in the background goes on for ${plural(others.length + 1, 'other checkout')}.\n`);
+    terminal.out(`The background process keeps running for ${plural(others.length + 1, 'other checkout')}.\n`);
     return;
   }
   const kept = await background.end();
   if (kept === undefined) return;
   terminal.out(
-    `Others have used the mesh, so what it has agreed on stays in ${kept}. Delete it when nobody needs it.\n`,
+    `Other nodes have used the mesh, so its data stays in ${kept}. Delete it when it is no longer needed.\n`,
   );
 }

@@ -19,7 +19,7 @@ export const top = command({
   name: 'top',
   summary: operation.summary,
   input: {},
-  help: '\nInto a file or another program it prints once, and ends.\n',
+  help: '\nIf the output is a file or a pipe, it prints one snapshot and exits.\n',
   async run(_, { terminal, interrupted, json, node }) {
     const { client } = await chooseNode(node);
     const over = new AbortController();
@@ -87,7 +87,7 @@ class Screen {
     const shown = lines.slice(this.#from, this.#from + room);
     const below = lines.length - this.#from - shown.length;
     const keys = paint.dim(
-      `q ends it${lines.length > room ? ` · ↑ ↓ move${below > 0 ? ` · ${below} more lines` : ''}` : ''}`,
+      `q quits${lines.length > room ? ` · ↑ ↓ scroll${below > 0 ? ` · ${below} more lines` : ''}` : ''}`,
     );
     const all = [...shown, ...Array.from({ length: room - shown.length }, () => ''), '', keys];
     this.#terminal.out(`\x1b[H${all.map((line) => `${line}\x1b[K`).join('\n')}`);

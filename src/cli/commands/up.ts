@@ -30,17 +30,21 @@ const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
 };
 
 const input = {
-  mesh: option('--mesh <name>', 'the mesh to be in; meshes of different names never merge (default: default)', text),
-  name: option('--name <name>', 'the name of this node, for people (default: its host and a number)', text),
+  mesh: option('--mesh <name>', 'the mesh to join; meshes with different names never merge (default: default)', text),
+  name: option('--name <name>', 'the display name of this node (default: the host name and a number)', text),
   zone: option('--zone <zone>', 'where this node is, e.g. eu-west-1a', text),
-  hybrid: option('--hybrid', 'work and decide for the zone without the others', flag),
+  hybrid: option('--hybrid', 'keep this zone working and deciding when it is cut off from the others', flag),
   replicate: option('--replicate <part>', "'zone': keep only the data of this zone", oneOf('all', 'zone')),
-  dataDir: option('--data-dir <dir>', 'keep the identity here (default: a directory of this user for each mesh)', text),
-  ephemeral: option('--ephemeral', 'keep nothing, and look for no other nodes on this machine', flag),
+  dataDir: option(
+    '--data-dir <dir>',
+    'store the identity and data here (default: a directory per user and mesh)',
+    text,
+  ),
+  ephemeral: option('--ephemeral', 'store nothing, and do not look for other nodes on this machine', flag),
   listen: option('--listen <address...>', 'multiaddr, host:port or port (default: a free port on loopback)', addresses),
-  announce: option('--announce <address...>', 'tell others these addresses instead', addresses),
+  announce: option('--announce <address...>', 'advertise these addresses instead of the listen addresses', addresses),
   relay: option('--no-relay', 'do not relay for members that cannot be dialled', flag),
-  bootstrap: option('--bootstrap <address...>', 'members to join by; any one is enough', addresses),
+  bootstrap: option('--bootstrap <address...>', 'addresses of members to join through; one is enough', addresses),
   networkKeyFile: option(
     '--network-key-file <file>',
     `pre-shared key, from 'quorate keygen --network' (or in ${networkKeyVariable})`,
@@ -49,21 +53,29 @@ const input = {
   allow: option('--allow <id...>', 'only these node ids may be members', words),
   validators: option(
     '--validators <ids>',
-    "found the group that decides, with these nodes: id,id,… ('self': this node)",
+    "found the validator group with these nodes: id,id,… ('self': this node)",
     names,
   ),
   f: option(
     '--f <n>',
-    'how many validators may be malicious (default: as many as their number tolerates; 0: they only crash)',
+    'how many validators may be malicious (default: the most that the group can tolerate; 0 tolerates only crashes)',
     wholeFrom(0),
   ),
-  group: option('--group <id>', "accept only this group of validators (its id: 'quorate validators')", text),
-  trustChanges: option('--trust-changes', 'agree whenever another one votes for a change', flag),
-  durable: option('--no-durable', 'a validator here keeps its promises in memory only, and must never come back', flag),
-  echo: option('--echo [id]', 'register an agent that sends back what it is sent (id: echo)', flagOrText),
+  group: option('--group <id>', "accept only this group of validators ('quorate validators' shows its id)", text),
+  trustChanges: option(
+    '--trust-changes',
+    'vote for every change of the validators that another validator votes for',
+    flag,
+  ),
+  durable: option(
+    '--no-durable',
+    'keep the validator log in memory only; such a validator must never be restarted',
+    flag,
+  ),
+  echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
   load: option(
     '--load <module...>',
-    'import this module: its default export gets the mesh, to register agents; machines: its state machines',
+    "import this module and call its default export with the mesh; it may also export state machines as 'machines'",
     words,
   ),
   mcp: option('--mcp <port>', "also serve coding agents, as 'quorate mcp --http' does", wholeFrom(0)),
@@ -72,11 +84,15 @@ const input = {
   health: option('--health <address>', 'serve /livez and /readyz over HTTP there: 8080, or 0.0.0.0:8080', place),
   dashboard: option(
     '--dashboard [address]',
-    'serve a page there that shows what is going on (default: a free port on loopback)',
+    'serve a status page at this address (default: a free port on loopback)',
     anyPlace,
   ),
-  dashboardChanges: option('--dashboard-changes', 'let that page approve, retry and end things', flag),
-  control: option('--no-control', 'no control socket: the other commands cannot reach this node', flag),
+  dashboardChanges: option(
+    '--dashboard-changes',
+    'allow changes from that page, such as approving, retrying and cancelling',
+    flag,
+  ),
+  control: option('--no-control', 'do not open a control socket; other commands then cannot reach this node', flag),
 };
 type Options = Input<typeof input>;
 
@@ -191,7 +207,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
     // The HTTP servers stop last, so that health checks can see that the node is stopping.
     for (const server of web) await server.stop();
   }
-  report('stopped', { node: mesh.id }, () => 'stopped, and told the other nodes');
+  report('stopped', { node: mesh.id }, () => 'stopped, and notified the other nodes');
   // The node stopped because of an error, not Ctrl-C, so the exit code must report a failure.
   if (isQuorateError(interrupted.reason)) throw interrupted.reason;
   return exitCodes.ok;
@@ -199,7 +215,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
 
 /** Reports the node as not ready, so that a rolling update waits until this node has registered its agents. */
 function whileLoading({ alive, findings }: NodeHealth): NodeHealth {
-  const advice = 'Wait. If this lasts, check that the function which the module exports returns.';
+  const advice = 'Wait. If this persists, check that the default export of the module returns.';
   const loading = unready('starting', 'a module of --load is still registering its agents', advice);
   return { alive, ready: false, findings: [loading, ...findings] };
 }
@@ -323,7 +339,7 @@ function announce(
   if (join !== undefined) terminal.out(`\nTo join from another terminal:\n\n  ${paint.cyan(join)}\n`);
   if (control !== undefined) {
     const others = 'members, agents, validators, watch, doctor';
-    terminal.out(`\nTo ask this node:\n\n  ${paint.cyan(`${command} status`)} (or ${others})\n`);
+    terminal.out(`\nTo query this node:\n\n  ${paint.cyan(`${command} status`)} (or ${others})\n`);
   }
   if (addresses.every(isLoopback)) {
     const listen = paint.cyan('--listen 0.0.0.0:4700');
@@ -346,7 +362,7 @@ async function followEvents(mesh: Mesh, report: Report, signal: AbortSignal): Pr
   });
   const offHealth = mesh.on('health', ({ finding, ended }) => {
     const { found, advice, unready } = finding;
-    const text = ended ? `well again: ${found}` : `${unready ? 'not ready: ' : ''}${found}. ${advice}`;
+    const text = ended ? `resolved: ${found}` : `${unready ? 'not ready: ' : ''}${found}. ${advice}`;
     report('health', { finding, ended }, () => text);
   });
   mesh.health(); // The first call starts the health monitoring.

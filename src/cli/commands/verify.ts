@@ -18,9 +18,9 @@ import { readable } from '../readable.ts';
 const input = {
   file: argument('<file>', 'a certificate, from --certificate or encodeCertificate', text),
   validators: option('--validators <ids>', 'the node ids that founded the group: id,id,…', names),
-  f: option('--f <n>', 'how many of them may be malicious (default: as many as their number tolerates)', wholeFrom(0)),
+  f: option('--f <n>', 'how many of them may be malicious (default: the most that they can tolerate)', wholeFrom(0)),
   mesh: option('--mesh <name>', 'name of the mesh (default: default)', text, () => 'default'),
-  local: option('--local <id>', 'instead: the one node of a mesh of one process', text),
+  local: option('--local <id>', 'the node id of a single-process mesh, instead of --validators', text),
 };
 
 export const verify = command({
@@ -39,7 +39,7 @@ function trustOf({ validators = [], f, mesh, local }: Omit<Input<typeof input>, 
   if ((validators.length === 0) === (local === undefined)) {
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      'Say which nodes you trust: --validators with the ids of the founders (from the operators, not from the certificate), or --local.',
+      'Specify the nodes that you trust: --validators with the ids of the founders (from the operators, not from the certificate), or --local.',
     );
   }
   if (local !== undefined) return { local: nodeId(local) };
@@ -50,7 +50,7 @@ function nodeId(typed: string): NodeId {
   if (isNodeId(typed)) return typed;
   throw new QuorateError(
     'INVALID_ARGUMENT',
-    `'${typed}' is not a valid node id (12D3KooW…); whole ids are needed here.`,
+    `'${typed}' is not a valid node id (12D3KooW…); the full id is required here.`,
   );
 }
 

@@ -55,7 +55,7 @@ export function printPlan(terminal: Terminal, folder: string, processes: number,
     `The job: count every word in the texts of ${printable(resolve(folder))}`,
     ...(kill
       ? [
-          'Half way, one process is killed. Its agent runs again in another one, and the\nanswer must be right all the same.',
+          'Halfway through, one process is killed. Its agent restarts in another one, and\nthe answer must still be right.',
         ]
       : []),
     '',

@@ -54,7 +54,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     if (agent === undefined) return nameless();
     const body = parsed(await request.text());
     const answer = root && (await answerHook({ agent, root, ...(pid && { pid }) }, body, sessions));
-    return answer ? Response.json(answer) : new Response('This is not what a hook sends.', { status: 400 });
+    return answer ? Response.json(answer) : new Response('This is not a valid hook request.', { status: 400 });
   };
   const route = (answer: Answer): Route => ({
     answer: (request) => Promise.resolve(answer(request)).finally(() => sessions.save()),

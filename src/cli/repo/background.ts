@@ -73,7 +73,7 @@ export class Background {
     if (state === undefined) {
       throw new QuorateError(
         'DATA_DIR_UNUSABLE',
-        'QUORATE_STATE_DIR is empty, so nothing can be kept for this repository. Unset it, or let it name a directory.',
+        'QUORATE_STATE_DIR is empty, so no state can be stored for this repository. Unset it, or set it to a directory.',
       );
     }
     this.#state = state;
@@ -210,7 +210,7 @@ export class Background {
     const options = optionsOf(joining).join(' ');
     const undo =
       options &&
-      ` It was started with ${options}, as it was told. Name others, or remove all repositories to forget them.`;
+      ` It was started with ${options}, as configured. Pass other values, or remove all repositories to reset them.`;
     return new QuorateError('CONTROL_UNAVAILABLE', `The node in the background did not start: ${why}${undo}`);
   }
 

@@ -122,7 +122,11 @@ const placeOf = (root: string, door: Door): Place => ({ door, root, main: mainCh
 /** Returns the entries that the checkout's and the user's settings files should contain. */
 function planFor(root: string, door: Door): Plan {
   if (!isInstalled('curl')) {
-    return { hosts: [], problems: ['Coding agents ask by curl. Install it, then run this again.'], entries: [] };
+    return {
+      hosts: [],
+      problems: ['The hooks of coding agents need curl. Install it, then run this again.'],
+      entries: [],
+    };
   }
   const place = placeOf(root, door);
   const problems = isProxied(process.env) ? [proxyProblem] : [];
@@ -151,7 +155,7 @@ function problemOf(root: string, entries: readonly Entry[]): string | undefined 
       const path = relative(root, entry.file);
       if (standing(entry) === 'something else') {
         const name = entry.at?.filter((one) => one !== '').join('.');
-        return `${entry.file} has '${name}' already, for something else. Take it out, then run this again.`;
+        return `${entry.file} already has a different '${name}'. Remove it, then run this again.`;
       }
       if (isWithin(path) && isTracked(root, entry.file)) {
         return `${path} is committed, and would get a secret. To keep it out of commits: git rm --cached ${path}`;

@@ -107,7 +107,9 @@ export function undo({ file, isNew, mode, folder, added }: Edit): void {
     if (isNew && ['', '{}'].includes(left.trim())) rmSync(file);
     else if (left !== text) replace(file, left, mode);
     if (added.some((one) => isAsking(left, typeof one === 'string' ? one : one.text))) {
-      throw new QuorateError('INVALID_ARGUMENT', `${file} was changed since, and still asks.`, { file });
+      throw new QuorateError('INVALID_ARGUMENT', `${file} was edited after the setup, and still calls quorate.`, {
+        file,
+      });
     }
   }
   if (folder === undefined) return;
@@ -194,7 +196,7 @@ export function readOwn<T>(file: string): T | undefined {
   try {
     return JSON.parse(readFileSync(file, 'utf8')) as T;
   } catch (cause) {
-    const message = `${file} cannot be read: ${messageOf(cause)}. Delete it, and what has 'quorate' in the settings of your coding agents. Then try again.`;
+    const message = `${file} cannot be read: ${messageOf(cause)}. Delete it, and remove the 'quorate' entries from the settings of your coding agents. Then try again.`;
     throw new QuorateError('DATA_DIR_UNUSABLE', message, { file }, { cause });
   }
 }

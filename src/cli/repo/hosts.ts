@@ -84,16 +84,14 @@ const foreignTable =
 
 const codex: Host = {
   name: 'Codex',
-  next: 'type /hooks there once, and trust those of quorate',
+  next: 'type /hooks there once, and trust the hooks of quorate',
   isHere: () => isInstalled('codex') || existsSync(homeOf('CODEX_HOME', '.codex')),
   /** Codex rejects duplicate tables, and merges the user's settings with the project's. */
   problem({ root }) {
     const folders = [homeOf('CODEX_HOME', '.codex'), join(root, '.codex')];
     const files = folders.map((folder) => join(folder, 'config.toml')).filter((file) => existsSync(file));
     const file = files.find((one) => foreignTable.test(readFileSync(one, 'utf8')));
-    return (
-      file && `${file} has a server 'quorate' already. Take it out (codex mcp remove quorate), then run this again.`
-    );
+    return file && `${file} has a server 'quorate' already. Remove it (codex mcp remove quorate), then run this again.`;
   },
   entries(place) {
     const file = join(place.root, '.codex/hooks.json');

@@ -11,7 +11,7 @@ import { answer, type Board, describeBoard, type Question, readBoard } from './b
 import type { Checkout } from './checkout.ts';
 
 const lookEveryMs = 500;
-const howToAnswer = 'Answer with the number and your words: 1 yes';
+const howToAnswer = 'Type the number and your answer: 1 yes';
 
 /** Gives each question a stable number, because the list may change while the user is typing an answer. */
 export class Numbers {
@@ -51,7 +51,7 @@ export function boardReader(
       return { board: last, trouble: '' };
     } catch (error) {
       if (last === undefined || !client.isOpen) throw error;
-      return { board: last, trouble: `This may be old: ${printableLines(messageOf(error))}\n` };
+      return { board: last, trouble: `This may be out of date: ${printableLines(messageOf(error))}\n` };
     }
   };
 }
@@ -88,7 +88,7 @@ export async function showLive(
     while (!over.signal.aborted) {
       const { board, trouble } = await read();
       numbers.show(board.questions);
-      const hint = board.questions.length === 0 ? 'Ctrl-C leaves; the agents go on.' : howToAnswer;
+      const hint = board.questions.length === 0 ? 'Ctrl-C exits; the agents keep running.' : howToAnswer;
       const text = `\n${describeBoard(board, numbers.of)}\n${paint.yellow(trouble)}${paint.dim(`${said}${hint}`)}\n`;
       if (text !== drawn && !over.signal.aborted) {
         const up = height + typed.getCursorPos().rows;

@@ -113,8 +113,8 @@ function main(mesh: Overview, width: number, now: number): string[] {
       [...byCapability].sort(([, a], [, b]) => b - a),
       ([name, number]) => row({ mood: 'good', name, about: plural(number, 'agent') }, width),
     ),
-    ...few('Messages that wait', busy, ({ agent, queued, running }) =>
-      row({ mood: 'doubtful', name: agent, about: `${queued} wait, ${running} at work` }, width),
+    ...few('Queued messages', busy, ({ agent, queued, running }) =>
+      row({ mood: 'doubtful', name: agent, about: `${queued} queued, ${running} running` }, width),
     ),
     ...few('Variables', variables, ({ name, value, unit = '', contributions, problem }) => {
       const shown = typeof value === 'number' ? figure(value) : (value ?? '–');
@@ -178,7 +178,7 @@ function aside({ events, agreement, members }: Overview, width: number, now: num
   const answering = validators.filter(({ view }) => view !== undefined).length;
   return [
     ...section(
-      `Agreement: ${answering} of ${validators.length} answer, ${quorum} must`,
+      `Agreement: ${answering} of ${validators.length} answer, ${quorum} needed`,
       validators.map(({ id, isPrimary, view, lag = 0 }) =>
         row(
           {
@@ -190,7 +190,7 @@ function aside({ events, agreement, members }: Overview, width: number, now: num
         ),
       ),
     ),
-    ...few('Lately', events.toReversed(), ({ at, level, what, text, times }) =>
+    ...few('Recent events', events.toReversed(), ({ at, level, what, text, times }) =>
       row(
         { mood: moodOf(level), name: `${what} ${text}${times === undefined ? '' : ` (${times}×)`}`, end: ago(at, now) },
         width,

@@ -89,7 +89,7 @@ async function answerTo(
       `This page is read-only. Start the node with --dashboard-changes, or type 'quorate ${operation}'.`,
     );
   }
-  if (streams.open >= maxStreams) return refused(503, 'Too many windows show this page.');
+  if (streams.open >= maxStreams) return refused(503, 'This page is open in too many windows. Close some of them.');
   const { signal } = asked;
   async function* events(): AsyncGenerator<Uint8Array, void> {
     streams.open += 1;

@@ -79,7 +79,7 @@ function cannotListen(cause: NodeJS.ErrnoException, host: string, port: number):
     const message = `Port ${port} is in use by another process. Stop that process, or choose another port; 0 takes any free one.`;
     return new QuorateError('PORT_IN_USE', message, { port });
   }
-  const message = `HTTP cannot be served on ${host}, port ${port}: ${cause.message}. Name an address of this machine, and a port that this user may take.`;
+  const message = `HTTP cannot be served on ${host}, port ${port}: ${cause.message}. Name an address of this machine, and a port that this user may listen on.`;
   return new QuorateError('INVALID_ARGUMENT', message, { host, port }, { cause });
 }
 
@@ -104,25 +104,24 @@ async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: 
   const asked = incoming.headers.host;
   // Only HTTP/1.0 clients, such as some health checks, omit the `Host` header.
   if (asked !== undefined && !isOwnName(asked, host, isFromBrowser))
-    return refusal(403, `This is not ${printableHost(asked)}: ask by an IP address.`);
+    return refusal(403, `The host name ${printableHost(asked)} is not allowed. Use an IP address.`);
   if (origin !== undefined && originHost(origin) !== asked)
-    return refusal(403, 'This is for pages of this server only.');
+    return refusal(403, 'Requests from pages of other origins are not allowed.');
   const address = new URL((incoming.url ?? '/').replace(/^\/+/, '/'), 'http://localhost');
   const route = routeTo(address.pathname, routes);
   if (token !== undefined && route?.isOpen !== true && !isSame(authorization, `Bearer ${token}`)) {
     return refusal(401, 'Send the token that was printed at the start: Authorization: Bearer …');
   }
-  if (route === undefined) return refusal(404, `There is: ${Object.keys(routes).join(', ')}`);
+  if (route === undefined) return refusal(404, `Not found. Available paths: ${Object.keys(routes).join(', ')}`);
   const body = await bodyOf(incoming, maxBodyBytes);
-  if (body === undefined) return refusal(413, `A request has at most ${maxBodyBytes} bytes.`);
+  if (body === undefined) return refusal(413, `The request body is too large: the limit is ${maxBodyBytes} bytes.`);
   return route.answer(requestOf(address, body, incoming, outgoing));
 }
 
 const refusal = (status: number, text: string): Response => new Response(`${text}\n`, { status });
 
 /** Sanitizes the client's `Host` header for use in a response. */
-const printableHost = (asked: string): string =>
-  asked.replace(/[^\w.:[\]-]/g, '').slice(0, 100) || 'the one that you mean';
+const printableHost = (asked: string): string => asked.replace(/[^\w.:[\]-]/g, '').slice(0, 100) || 'in this request';
 
 /** Browsers send at least one of these. Without TLS it is often only the last one, which a page cannot remove. */
 const browserHeaders = ['origin', 'sec-fetch-site', 'accept-language'];

@@ -15,7 +15,7 @@ const check = 'agreement';
 
 /** Advice for a node that has no validators. */
 export const founding =
-  'The first node that runs without --hybrid and --bootstrap decides for the mesh: start it, in the office for example, and give the others its address.';
+  'The first node that runs without --hybrid and --bootstrap becomes the validator of the mesh. Start such a node, and give its address to the others with --bootstrap.';
 
 export async function diagnoseAgreement(
   { coordination: { validators }, membership }: Mesh,
@@ -30,7 +30,7 @@ export async function diagnoseAgreement(
   if (zone === undefined) return [ofMesh];
   // A hybrid node keeps working without the rest of the mesh, so this is only a warning.
   const isWell = ofMesh.level !== 'fail' && set !== undefined;
-  const found = `what belongs to the zone works, and the rest waits: ${ofMesh.found.replace(decidesNothing, '')}`;
+  const found = `the zone keeps working, but mesh-wide operations wait: ${ofMesh.found.replace(decidesNothing, '')}`;
   return [
     checkZone(zone, (id) => membership.nameOf(id)),
     { ...ofMesh, check: 'mesh', ...(!isWell && { level: 'warn', found }) },
@@ -43,16 +43,20 @@ function checkZone(
   nameOf: (id: string) => string,
 ): Finding {
   if (group !== undefined) {
-    const found = `${present.length} of ${validators.length} validators of the zone are there, ${quorum} are needed`;
+    const found = `${present.length} of ${validators.length} validators of the zone are reachable, ${quorum} are needed`;
     const missing = validators.filter((id) => !present.includes(id)).map(nameOf);
     return missing.length === 0 ? ok(check, found) : warn(check, found, adviceOnSilent(missing));
   }
   const found = 'this node knows no validators of its zone yet';
-  return warn(check, found, 'The first node of a zone becomes one within seconds. If not, look at its log.');
+  return warn(
+    check,
+    found,
+    'The first node of a zone becomes a validator within seconds. If it does not, check its log.',
+  );
 }
 
 const adviceOnSilent = (names: readonly string[]): string =>
-  `Look at ${names.join(', ')}: the group tolerates fewer failures until they answer.`;
+  `Check ${names.join(', ')}: the group tolerates fewer failures until they answer.`;
 
 const decidesNothing = 'nothing can be decided: ';
 
@@ -68,7 +72,7 @@ function known(validators: Validators): ValidatorSet | undefined {
 /** Reports a mesh without validators. That is a failure only if commands are waiting for agreement. */
 function withoutValidators(pending: number): Finding {
   const found = 'this node knows no validators, so locks, votes and shared data do not work here';
-  const advice = `Look at the check 'bootstrap': a node learns the validators from other members. ${founding}`;
+  const advice = `See the 'bootstrap' check: a node learns the validators from other members. ${founding}`;
   return pending === 0 ? warn(check, found, advice) : fail(check, `${found}; commands wait: ${pending}`, advice);
 }
 
@@ -77,10 +81,10 @@ function checkHealth({ validators, quorum }: ValidatorSet, all: Health, nameOf: 
   const answering = validators.length - silent.length;
   const found = `${answering} of ${validators.length} validators answer, ${quorum} are needed`;
   if (answering < quorum) {
-    const advice = `Start ${quorum - answering} of these again, or repair the network to them: ${silent.join(', ')}.`;
+    const advice = `Restart at least ${quorum - answering} of these, or repair the network to them: ${silent.join(', ')}.`;
     // This node has only the id of a validator that it has never connected to.
     const nameless = silent.find((name) => name.startsWith('…'));
-    const whose = ` To find out which node is ${nameless}, type 'quorate keygen --data-dir DIR' with the directories of your nodes: it prints the id.`;
+    const whose = ` To find out which node is ${nameless}, run 'quorate keygen --data-dir DIR' for the data directory of each node: it prints the id.`;
     return fail(check, `${decidesNothing}${found}`, nameless === undefined ? advice : advice + whose);
   }
   if (silent.length > 0) {
@@ -89,6 +93,6 @@ function checkHealth({ validators, quorum }: ValidatorSet, all: Health, nameOf: 
   const slow = all.filter(({ health }) => health !== undefined && (health.lag > inFlight || !health.active));
   if (slow.length === 0) return ok(check, found);
   const names = slow.map(({ id }) => nameOf(id)).join(', ');
-  const advice = "'quorate validators' shows more. If this persists, look at their disks and the network.";
+  const advice = "'quorate validators' shows details. If this persists, check their disks and the network.";
   return warn(check, `${names}: behind, or changing the primary`, advice);
 }

@@ -73,7 +73,7 @@ function checkVersions({ membership }: Mesh): Finding {
   return warn(
     check,
     found,
-    'Upgrade them. CHANGELOG.md says what changed, and docs/operations.md in which order to go.',
+    'Upgrade them. CHANGELOG.md lists the changes, and docs/operations.md describes the order.',
   );
 }
 
@@ -90,17 +90,17 @@ export function checkDataDir(directory: string): Finding[] {
   const isOpen = (found.mode & 0o022) !== 0;
   const access = isOpen
     ? warn('data', `other users can write to ${directory}`, `chmod 700 ${directory}`)
-    : ok('data', `${directory} belongs to this user`);
+    : ok('data', `only its owner can write to ${directory}`);
   return [access, checkKey(`${directory}/node.key`)];
 }
 
 function checkKey(file: string): Finding {
   const found = tryStat(file);
   if (found === undefined) return warn('key', `${file} does not exist`, 'The next start creates it.');
-  if ((found.mode & 0o077) === 0) return ok('key', `only this user can read ${file}`);
+  if ((found.mode & 0o077) === 0) return ok('key', `only its owner can read ${file}`);
   return fail(
     'key',
-    `other users can read ${file}, and with it act as this node`,
+    `other users can read ${file}, and use it to impersonate this node`,
     `chmod 600 ${file}; if another user may have read it, delete it and start with a new identity`,
   );
 }
@@ -123,13 +123,13 @@ function checkClock({ membership }: Mesh, checkups: Checkups): Finding {
     const found = isHere
       ? `the clock here is ${apart} ${clockAheadMs > 0 ? 'behind' : 'ahead of'} those of ${wrong.length} neighbours`
       : `the clock of ${membership.nameOf(node)} is ${apart} ${clockAheadMs > 0 ? 'ahead of' : 'behind'} the one here`;
-    const advice = `${isHere ? 'Set it' : 'Compare both with the true time'}, and let a time service (chrony, systemd-timesyncd) steer it. Clocks decide which of two nodes registered an agent first.`;
+    const advice = `${isHere ? 'Correct this clock' : 'Check both clocks'}, and run a time service (chrony, systemd-timesyncd). Clocks decide which of two nodes registered an agent first.`;
     return warn('clock', found, advice);
   }
   const set = Math.round(Date.now() - (performance.timeOrigin + performance.now()));
   if (Math.abs(set) > wrongMs) {
-    const found = `the clock was set by ${duration(Math.abs(set))} since this process started`;
-    return warn('clock', found, 'Let a time service (chrony, systemd-timesyncd) steer it.');
+    const found = `the clock has jumped by ${duration(Math.abs(set))} since this process started`;
+    return warn('clock', found, 'Run a time service (chrony, systemd-timesyncd) to keep it steady.');
   }
   return ok('clock', checkups.length === 0 ? 'runs evenly' : 'runs evenly, and agrees with those of the neighbours');
 }
@@ -175,11 +175,12 @@ async function checkBootstrap({ peers, joinFailures }: Status, address: string, 
   const reason = failure === undefined ? undefined : `${failure.code}: ${failure.message}`;
   // A node connects to about ten peers, and the bootstrap node need not be one of them.
   if (port.open && reason === undefined) return ok(check, `${address} answers`);
-  if (port.open) return fail(check, `${address} answers, but ${reason}`, 'See the reason.');
+  if (port.open)
+    return fail(check, `${address} answers, but ${reason}`, 'Fix the cause in that message. This node keeps retrying.');
   return warn(
     check,
     `${address} does not answer: ${reason ?? port.why}`,
-    'Is that node up, and the address right? This node tries it again for as long as it runs.',
+    'Check the address, and that the node is running. This node keeps retrying.',
   );
 }
 
@@ -212,7 +213,7 @@ function checkMembers({ members, peers, mode }: Status): Finding {
   }
   const doubted = members.suspect + members.unreachable;
   if (doubted === 0) return ok('members', found);
-  const advice = "'quorate members' shows which; 'quorate members --why <id>' shows the members that accuse one.";
+  const advice = "'quorate members' lists them; 'quorate members --why <id>' shows who reported a member, and why.";
   return warn('members', `${found}, ${doubted} suspect or unreachable`, advice);
 }
 
@@ -224,7 +225,7 @@ function checkReadiness({ id: self, membership }: Mesh): Finding[] {
   if (all.length === 0) return [];
   const some = all.slice(0, 3).map(({ id, unready = [] }) => `${membership.nameOf(id)} (${unready.join(', ')})`);
   const more = all.length > some.length ? ` and ${all.length - some.length} more` : '';
-  return [warn('others', `not ready: ${some.join(', ')}${more}`, "Run 'quorate doctor' there to see what to do.")];
+  return [warn('others', `not ready: ${some.join(', ')}${more}`, "Run 'quorate doctor' on those nodes for advice.")];
 }
 
 const secondLookMs = 1_000;
@@ -238,7 +239,8 @@ async function checkFeeds(mesh: Mesh, signal: AbortSignal): Promise<Finding> {
   if (lag.feedsBehind === 0) return ok('feeds', found);
   const ofOthers = (all: Status['feeds']): string => JSON.stringify(all.filter(({ author }) => author !== mesh.id));
   if (ofOthers(feeds) !== ofOthers(before.feeds)) return ok('feeds', `${feeds.length} feeds, changes are arriving`);
-  const advice = 'They are repaired from other members within seconds; if this persists, look at the members above.';
+  const advice =
+    "Replication normally catches up within seconds. If this persists, check 'quorate members' and the network.";
   return warn('feeds', found, advice);
 }
 
@@ -248,7 +250,7 @@ const adviceOnJoining: Readonly<Record<string, string>> = {
   WRONG_MESH: 'If it belongs here, start it with the mesh name of this node (--mesh).',
   WRONG_VERSION: 'Install the same version of quorate there as here.',
   NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes.',
-  IDENTITY_IN_USE: 'Two processes have one key. Stop one of them, or give it a data directory of its own.',
+  IDENTITY_IN_USE: 'Two processes use the same node key. Stop one of them, or give it its own data directory.',
 };
 /** How long a rejection counts as recent. A rejected node retries every few seconds, or every minute. */
 const latelyMs = 300_000;
@@ -273,7 +275,7 @@ function checkRefusals({ refused: counts, lastRefused }: Status): Finding[] {
     return [{ reason, told: `${reason} ${count}×${at === undefined ? '' : `, last ${ago(at, Date.now())} ago`}` }];
   });
   if (others.length > 0) return [...stranded, refusedData(others)];
-  return stranded.length > 0 ? stranded : [ok('refused', 'nobody and nothing was refused lately')];
+  return stranded.length > 0 ? stranded : [ok('refused', 'no nodes or messages were refused recently')];
 }
 
 function refusedData(refused: readonly { readonly reason: string; readonly told: string }[]): Finding {
@@ -283,9 +285,9 @@ function refusedData(refused: readonly { readonly reason: string; readonly told:
 
 function adviceOnRefusals(reasons: readonly string[]): string {
   if (reasons.includes('refused: authors')) {
-    return 'More nodes were here than `registry.maxNodes` allows: raise it on all nodes, or stop nodes.';
+    return 'The mesh has had more nodes than `registry.maxNodes` allows: raise it on all nodes, or stop nodes.';
   }
-  return 'A peer sends data that is not valid; SECURITY.md says what such a peer can do.';
+  return 'A peer sends data that is not valid; SECURITY.md describes what a malicious peer can do.';
 }
 
 /** The queue length at which an agent is reported. It is an estimate: the queue of a hung agent keeps growing. */
@@ -294,10 +296,10 @@ const manyWaiting = 100;
 function checkMailboxes({ calls: { mailboxes } }: Status): Finding {
   const full = mailboxes.filter(({ queued }) => queued >= manyWaiting);
   const running = mailboxes.reduce((sum, box) => sum + box.running, 0);
-  if (full.length === 0) return ok('calls', `${running} handled now, none waits for long`);
+  if (full.length === 0) return ok('calls', `${running} in progress, no long queues`);
   return warn(
     'calls',
     full.map(({ agent, queued }) => `${queued} messages wait for agent '${agent}'`).join(', '),
-    'Its handlers hang, or are too few: see what they wait for, or register more agents.',
+    'The agent is stuck or overloaded. Check what its handlers are waiting for, or register more agents.',
   );
 }

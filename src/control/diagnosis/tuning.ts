@@ -34,7 +34,7 @@ function summary(wrong: readonly Finding[], well: Finding, all: readonly unknown
   if (wrong.length === 0) return all.length === 0 ? [] : [well];
   if (wrong.length <= maxFindings) return wrong;
   const more = `${wrong.length - maxFindings} more like these`;
-  return [...wrong.slice(0, maxFindings), warn(well.check, more, 'Mend those above first, then ask again.')];
+  return [...wrong.slice(0, maxFindings), warn(well.check, more, 'Fix the problems above, then run this again.')];
 }
 
 function conflicts(variables: Status['variables'], announced: Announced, nameOf: NameOf): Finding[] {
@@ -56,7 +56,7 @@ function conflicts(variables: Status['variables'], announced: Announced, nameOf:
       return warn(
         'variables',
         `'${name}' is defined differently by ${nodes}: ${fields?.join('; ')}`,
-        'The contributions of those nodes are ignored: give their programs the definition of the others.',
+        'The contributions of those nodes are ignored: change their definition to match the other nodes.',
       );
     });
   return [...mine, ...others];
@@ -74,7 +74,7 @@ function openBreakers(breakers: Infrastructure['breakers']): Finding[] {
       return warn(
         'breakers',
         `breaker '${id}' is ${state} for agent '${agent}'${reason ? `: ${reason}` : ''}`,
-        `Look at that agent. ${next} 'quorate breakers reset ${id}' closes it at once.`,
+        `Check that agent. ${next} 'quorate breakers reset ${id}' closes it at once.`,
       );
     });
 }
@@ -85,12 +85,14 @@ function refusingLimits(limiters: Infrastructure['limiters']): Finding[] {
       ? [
           warn(
             'limits',
-            `limit '${id}' lets nobody pass for ${duration(pausedMs)}: a caller was told to wait`,
-            `If that is wrong (a 'Retry-After' is in seconds), 'quorate limits resume ${id}' ends it.`,
+            `limit '${id}' is paused for ${duration(pausedMs)}: a caller was told to wait`,
+            `If that is wrong (a 'Retry-After' is in seconds), 'quorate limits resume ${id}' ends the pause.`,
           ),
         ]
       : []),
-    ...(conflict === undefined ? [] : [warn('limits', conflict, 'Until then each node keeps to its own options.')]),
+    ...(conflict === undefined
+      ? []
+      : [warn('limits', conflict, 'Until this is fixed, each node uses its own options.')]),
   ]);
   const refusing = limiters
     .filter(({ refused, pausedMs }) => refused > 0 && !(pausedMs >= longPauseMs))
@@ -107,8 +109,8 @@ function refusingLimits(limiters: Infrastructure['limiters']): Finding[] {
         'limits',
         `${refusals}; the share of this node is ${figure(share)} of ${requestsPerSecond ?? 'any'}/s`,
         demand > share
-          ? `The demand here is ${figure(demand)}/s: raise the limit, ask for less, or let calls wait (whenExceeded: 'wait'). Shares: 'quorate limits'.`
-          : 'The demand is below the share now, so those were bursts. A larger burst admits them.',
+          ? `The demand here is ${figure(demand)}/s: raise the limit, make fewer calls, or let calls wait (whenExceeded: 'wait'). Shares: 'quorate limits'.`
+          : 'The demand is below the share now, so the refused calls came in bursts. Raise the burst option to admit them.',
       );
     });
   return [...stopped, ...refusing];
@@ -118,7 +120,7 @@ function alarms(monitors: Infrastructure['monitors']): Finding[] {
   const conflicts = monitors.flatMap(({ conflict }) =>
     conflict === undefined
       ? []
-      : [warn('monitors', conflict, 'Until then each group of equal monitors has values of its own.')],
+      : [warn('monitors', conflict, 'Until this is fixed, only monitors with the same options share their values.')],
   );
   const raised = monitors
     .filter(({ level }) => level !== 'ok')
@@ -128,20 +130,20 @@ function alarms(monitors: Infrastructure['monitors']): Finding[] {
       return (level === 'critical' ? fail : warn)(
         'monitors',
         `monitor '${id}' is ${level}: ${aggregation} of ${metric} is ${found}, measured ${samples}× on ${where}`,
-        adviceOn[metric] ?? 'The application measures this: see what its documentation says.',
+        adviceOn[metric] ?? 'This metric comes from the application: see its documentation.',
       );
     });
   return [...conflicts, ...raised];
 }
 
 const adviceOn: Readonly<Record<string, string>> = {
-  coordinationLatency: "'quorate validators' shows which validator is slow: its disk, or the network to it.",
+  coordinationLatency: "'quorate validators' shows which validator is slow. Check its disk and its network.",
   callLatency:
-    "The agents called are slow, or too few: 'quorate agents' shows them, 'quorate breakers' those that fail.",
+    "The called agents are slow or overloaded. 'quorate agents' lists them, and 'quorate breakers' shows which fail.",
   eventLoopLag: 'A long computation is blocking one of those processes. Move it to a worker thread.',
-  cpu: 'Those processes want more than they have: start more nodes, or give them less to do.',
-  memory: 'Look for what grows in those processes; a restart buys time.',
-  mailboxDepth: 'Agents get more messages than they handle: start more of them, or limit their callers.',
-  variableSkew: 'Some node has not contributed for a long time: is its tuner running?',
-  replicationLag: "Feeds do not get through: look at the members ('quorate members') and the network between.",
+  cpu: 'Those processes are short of CPU. Start more nodes, or reduce their load.',
+  memory: 'Check those processes for a memory leak. A restart helps temporarily.',
+  mailboxDepth: 'Agents receive more messages than they can handle: start more of them, or limit their callers.',
+  variableSkew: 'A node has not contributed for a long time. Check that its tuner is running.',
+  replicationLag: "Replication is delayed. Check the members ('quorate members') and the network between them.",
 };

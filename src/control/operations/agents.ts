@@ -15,12 +15,12 @@ type Criteria = NonNullable<Parameters<Registry['query']>[0]>;
 type QueryOptions = NonNullable<Parameters<Registry['query']>[1]>;
 
 const input = {
-  limit: option('--limit <n>', 'at most so many', wholeFrom(0)),
+  limit: option('--limit <n>', 'maximum number of agents', wholeFrom(0)),
   order: option('--order <path>', 'sort by this field, e.g. capacity.cpu', text),
   desc: option('--desc', 'largest first', flag),
   scope: option(
     '--scope <scope>',
-    'cluster, zone (of the node asked) or node (only its own)',
+    'cluster, zone (that of the queried node) or node (only the queried node)',
     oneOf('cluster', 'zone', 'node'),
   ),
 };
@@ -38,7 +38,7 @@ export const agents = operation({
   input: {
     criteria: argument(
       '[terms...]',
-      'an id, or only those that match, e.g. capabilities=summarise zone=eu-1',
+      'an agent id, or criteria such as capabilities=summarise zone=eu-1',
       agentOrCriteria,
     ),
     ...input,
@@ -76,7 +76,7 @@ function idIn(asked: Criteria | undefined): string | undefined {
 export const query = operation({
   name: 'query',
   isReading: true,
-  summary: 'find agents by what they can do',
+  summary: 'find agents that match criteria',
   input: { criteria: argument('<terms...>', examples, criteria), ...input },
   run: find,
   text: describeAgents,

@@ -4,18 +4,22 @@ import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import { table } from '../text.ts';
 
-const map = argument('<map>', 'its name', text);
-const key = argument('<key>', '', text);
+const map = argument('<map>', 'the name of the map', text);
+const key = argument('<key>', 'the key of the entry', text);
 const timeoutMs = timeout();
-const ifVersion = option('--if-version <n>', 'only if this version is there now (0: none)', wholeFrom(0));
+const ifVersion = option(
+  '--if-version <n>',
+  'only if the entry has this version (0: only if it does not exist)',
+  wholeFrom(0),
+);
 
 export const atoms: readonly Operation[] = [
   operation({
     name: 'counter',
-    summary: 'a number that all share',
+    summary: 'read or add to a shared counter',
     hint: "to add 1, type '--add 1'",
     input: {
-      name: argument('<name>', 'of the counter, any text', text),
+      name: argument('<name>', 'the name of the counter', text),
       add: option('--add <n>', 'a whole number, which may be negative', wholeFrom()),
       timeoutMs,
     },
@@ -28,8 +32,8 @@ export const atoms: readonly Operation[] = [
   operation({
     name: 'map list',
     isReading: true,
-    summary: 'the entries of a map that all share',
-    input: { map, prefix: option('--prefix <text>', 'only keys that begin so', text), timeoutMs },
+    summary: 'list the entries of a shared map',
+    input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text), timeoutMs },
     run: (mesh, { map: name, ...options }, { signal }) =>
       Array.fromAsync(mesh.coordination.map(name).entries({ ...options, signal })),
     text: (entries) =>
@@ -41,7 +45,7 @@ export const atoms: readonly Operation[] = [
   operation({
     name: 'map get',
     isReading: true,
-    summary: 'the value of an entry; with --json its version, too. Exit code 4 when there is none',
+    summary: 'print the value of an entry (with --json, also its version); exit code 4 if it does not exist',
     input: { map, key, timeoutMs },
     run: async (mesh, { map: name, key: wanted, ...options }, { signal }) =>
       (await mesh.coordination.map(name).get(wanted, { ...options, signal })) ?? null,
@@ -58,7 +62,7 @@ export const atoms: readonly Operation[] = [
   }),
   operation({
     name: 'map delete',
-    summary: 'delete an entry. Exit code 4 when there is none',
+    summary: 'delete an entry; exit code 4 if it does not exist',
     input: { map, key, ifVersion, timeoutMs },
     run: (mesh, { map: name, key: wanted, ...options }, { signal }) =>
       mesh.coordination.map(name).delete(wanted, { ...options, signal }),
@@ -68,8 +72,8 @@ export const atoms: readonly Operation[] = [
   operation({
     name: 'map watch',
     isReading: true,
-    summary: 'the entries of a map, and then each change, until Ctrl-C',
-    input: { map, prefix: option('--prefix <text>', 'only keys that begin so', text) },
+    summary: 'print the entries of a map, and then each change, until Ctrl-C',
+    input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text) },
     isEndless: true,
     async *run(mesh, { map: name, prefix }, { signal }) {
       yield* mesh.coordination.map(name).watch({ prefix, signal });

@@ -40,14 +40,14 @@ const mechanism: Kind<Options['mechanism']> = {
 };
 const defaultBidMs = 60_000;
 
-const id = argument('<id>', '', text);
+const id = argument('<id>', 'the id of the auction', text);
 const amount = wholeFrom(0);
 const whole = wholeFrom(1);
 
 export const auctions: readonly Operation[] = [
   operation({
     name: 'auction open',
-    summary: 'open one and print its id. Amounts are whole numbers of the smallest unit, times milliseconds.',
+    summary: 'open an auction and print its id; amounts are whole numbers of the smallest unit',
     input: {
       resource: argument('<resource>', 'what is sold: JSON, or plain text', json),
       timeoutMs: timeout(),
@@ -57,19 +57,15 @@ export const auctions: readonly Operation[] = [
         mechanism,
         () => 'sealedBidSecondPrice',
       ),
-      reserve: option('--reserve <amount>', 'nothing is sold below it (default 0)', amount),
+      reserve: option('--reserve <amount>', 'the lowest price to sell at (default 0)', amount),
       bidders: option('--bidders <agents>', 'only these may bid: a,b,c (default: every agent)', names),
-      id: option('--id <text>', 'names it (default: random)', text),
+      id: option('--id <text>', 'the id of the auction (default: random)', text),
       bidMs: option('--bid <ms>', `sealed, english: how long bids are taken (default ${defaultBidMs})`, whole),
       revealMs: option('--reveal <ms>', 'sealed: how long bidders have to reveal (default 30000)', whole),
-      startPrice: option('--start <amount>', 'english: the least first bid; dutch: the first price', amount),
-      increment: option(
-        '--increment <amount>',
-        'english: by how much a bid must exceed the one before (default 1)',
-        whole,
-      ),
-      stepBy: option('--step <amount>', 'dutch: what the price falls by', whole),
-      stepMs: option('--every <ms>', 'dutch: how long each price stands', whole),
+      startPrice: option('--start <amount>', 'english: the minimum first bid; dutch: the starting price', amount),
+      increment: option('--increment <amount>', 'english: the minimum raise over the previous bid (default 1)', whole),
+      stepBy: option('--step <amount>', 'dutch: the price reduction per step', whole),
+      stepMs: option('--every <ms>', 'dutch: the time between steps', whole),
     },
     check({ mechanism: kind, startPrice, stepBy, stepMs }) {
       if (kind === 'dutch' && [startPrice, stepBy, stepMs].includes(undefined)) {
@@ -86,10 +82,10 @@ export const auctions: readonly Operation[] = [
   }),
   operation({
     name: 'auction bid',
-    summary: 'bid for an agent of the node that is asked; that node reveals a sealed bid by itself',
+    summary: 'bid on behalf of an agent of the queried node, which reveals a sealed bid automatically',
     input: {
       id,
-      amount: argument('<amount>', '', amount),
+      amount: argument('<amount>', 'the amount to bid', amount),
       as: requiredOption('--as <agent>', 'the agent that bids', text),
       timeoutMs: timeout(),
     },
@@ -104,7 +100,7 @@ export const auctions: readonly Operation[] = [
   operation({
     name: 'auction show',
     isReading: true,
-    summary: 'how it stands: phase, bids, the least that is worth bidding',
+    summary: 'show the phase, the bids and the minimum useful bid',
     input: { id, timeoutMs: timeout() },
     run: (mesh, { id: wanted, ...options }, { signal }) =>
       mesh.coordination.inspectAuction(wanted, { ...options, signal }),
@@ -117,7 +113,7 @@ export const auctions: readonly Operation[] = [
     input: {
       id,
       timeoutMs: timeout('until it is over'),
-      certificate: certificate("write the result with its proof there, for 'quorate verify'"),
+      certificate: certificate("write the result and its proof to this file, for 'quorate verify'"),
     },
     async run(mesh, { id: wanted, certificate: isProofWanted, ...options }, { signal }) {
       const auction = await mesh.coordination.joinAuction(wanted, { signal });
@@ -130,7 +126,7 @@ export const auctions: readonly Operation[] = [
   operation({
     name: 'auction list',
     isReading: true,
-    summary: 'auctions that take bids or are being revealed',
+    summary: 'list the auctions in the bidding or reveal phase',
     input: { timeoutMs: timeout() },
     run: (mesh, options, { signal }) => mesh.coordination.openAuctions({ ...options, signal }),
     text: describeList,
@@ -146,7 +142,7 @@ export function describeResult(result: Result, { nameOf }: Pick<Reader, 'nameOf'
       : `${paint.green('sold')} to ${paint.bold(winner.agent)} on ${nameOf(winner.node)} for ${price} ${paint.dim(`(token ${token})`)}`;
   const lines = [verdict, ...bids.map((bid) => `  ${bid.agent} bid ${bid.amount}`)];
   if (unrevealed.length > 0) {
-    lines.push(paint.yellow(`  not revealed, so out: ${unrevealed.map(({ agent }) => agent).join(', ')}`));
+    lines.push(paint.yellow(`  excluded, bid not revealed: ${unrevealed.map(({ agent }) => agent).join(', ')}`));
   }
   return `${lines.join('\n')}\n`;
 }
@@ -158,7 +154,7 @@ function describeState(state: State, reader: Reader): string {
   const lines = [
     `${paint.bold(state.id)} ${paint.dim(`(${terms.mechanism})`)}: ${phase}, ends in ${until(endsAt)}`,
     `  ${toJson(terms.resource)}`,
-    `  the least worth bidding: ${minimum}`,
+    `  minimum useful bid: ${minimum}`,
     ...bids.map((bid) => `  ${bid.agent} bid ${bid.amount ?? '(sealed)'}`),
   ];
   return `${lines.join('\n')}\n`;

@@ -21,30 +21,31 @@ const namesOrCount = {
 
 export const barrier = operation({
   name: 'barrier',
-  summary: 'come to a barrier and wait for the others',
+  summary: 'wait for others at a barrier',
   input: {
-    id: argument('<id>', 'of the barrier; callers with the same id and terms meet there', text),
+    id: argument('<id>', 'the id of the barrier; callers with the same id and terms meet there', text),
     timeoutMs: timeout(),
-    participants: option('--participants <names>', 'how many are waited for, or their names: a,b,c', namesOrCount),
-    perZone: option('--per-zone <counts>', 'how many of each zone: eu-1=5,eu-2=3', counts()),
-    hierarchical: option('--hierarchical', 'one message for each zone: for many participants', flag),
+    participants: option('--participants <names>', 'the number of participants, or their names: a,b,c', namesOrCount),
+    perZone: option('--per-zone <counts>', 'the number of participants in each zone: eu-1=5,eu-2=3', counts()),
+    hierarchical: option('--hierarchical', 'send one message per zone; use it for many participants', flag),
     onLost: option(
       '--on-lost <rule>',
-      'when one is lost: wait (default), break, or proceed',
+      'when a participant is lost: wait (default), break, or proceed',
       oneOf('wait', 'break', 'proceed'),
     ),
-    minimum: option('--minimum <n>', 'with --on-lost proceed: how many must have come', count),
-    deadlineMs: option('--deadline <ms>', 'how long it may take from the first arrival on', count),
+    minimum: option('--minimum <n>', 'with --on-lost proceed: how many must have arrived', count),
+    deadlineMs: option('--deadline <ms>', 'the time limit, counted from the first arrival', count),
     as: option(
       '--as <name>',
       'the name to arrive as (default: a new one each time; needed when participants are named)',
       text,
     ),
-    status: option('--status', 'only say which participants have come and which are missing', flag),
+    status: option('--status', 'only show which participants have arrived and which are missing', flag),
   },
   check({ participants, perZone }) {
     if ((participants === undefined) === (perZone === undefined)) {
-      const problem = 'Say how many participants are waited for: --participants 3 (or names), or --per-zone a=5,b=3.';
+      const problem =
+        'Specify the participants in exactly one way: --participants 3 (or names), or --per-zone a=5,b=3.';
       throw new QuorateError('INVALID_ARGUMENT', problem);
     }
   },

@@ -52,10 +52,11 @@ export const call = operation({
   check({ agent, where, all, strategy, stream, idempotencyKey }) {
     if (agent === undefined && where === undefined) throw refused('Which agent? Give its id, or --where terms.');
     if (agent !== undefined && where !== undefined) throw refused('Name an agent or use --where, not both.');
-    if (all && where === undefined) throw refused('Which agents? Say it with --where.');
-    if (all && (stream || strategy !== undefined)) throw refused('--all goes with neither --stream nor --strategy.');
+    if (all && where === undefined) throw refused('--all needs --where to select the agents.');
+    if (all && (stream || strategy !== undefined))
+      throw refused('--all cannot be combined with --stream or --strategy.');
     if (stream && idempotencyKey !== undefined) {
-      throw refused('A streamed reply is not kept, so --key means nothing with --stream. Leave one out.');
+      throw refused('A streamed reply is not kept, so --key has no effect with --stream. Remove one of them.');
     }
   },
   async *run(mesh, { agent, where, message = null, all, stream, strategy, ...rest }, { signal }) {

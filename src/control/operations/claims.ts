@@ -9,12 +9,12 @@ export const claim = operation({
   summary: 'hold files while a command runs',
   input: {
     paths: argument('<paths...>', "files, folders or patterns, such as src/auth, 'docs/*.md' and port:3000", words),
-    purpose: requiredOption('--purpose <text>', 'what others see when they want the same', text),
-    agent: option('--agent <name>', 'for whom it is', text),
-    owner: option('--owner <session>', 'claims of one owner never exclude each other', text),
-    leaseMs: option('--lease <ms>', 'how long it stays held when this node dies (default 10000)', milliseconds),
+    purpose: requiredOption('--purpose <text>', 'the reason, shown to others who want the same paths', text),
+    agent: option('--agent <name>', 'the agent that the claim is for', text),
+    owner: option('--owner <session>', 'claims with the same owner never conflict', text),
+    leaseMs: option('--lease <ms>', 'how long the claim stays held if the node dies (default 10000)', milliseconds),
     timeoutMs: timeout(),
-    wait: option('--no-wait', 'only if all is free now; exit code 6 if not', flag),
+    wait: option('--no-wait', 'do not wait; exit code 6 if any path is taken', flag),
   },
   async *run(mesh, { paths, ...options }, { signal }) {
     yield* hold(mesh, await mesh.coordination.claim(paths, { ...options, signal }), signal);
@@ -28,7 +28,7 @@ export const claims: readonly Operation[] = [
     isReading: true,
     summary: 'list claimed files and their holders',
     input: {
-      overlapping: argument('[path]', 'only claims that have a path in common with it', text),
+      overlapping: argument('[path]', 'only claims that overlap this path', text),
       timeoutMs: timeout(),
     },
     run: (mesh, input, { signal }) => mesh.coordination.claims({ ...input, signal }),

@@ -15,15 +15,15 @@ type Breaker = NonNullable<ReturnType<Mesh['infrastructure']['breaker']>>;
 const maxNamed = 4;
 
 const breaker = {
-  id: argument('<id>', '', text),
-  agent: option('--agent <id>', 'the agent, of a breaker for several', text),
+  id: argument('<id>', 'the id of the breaker', text),
+  agent: option('--agent <id>', 'the agent, if the breaker covers several', text),
 };
 
 export const infrastructure: readonly Operation[] = [
   operation({
     name: 'breakers list',
     isReading: true,
-    summary: 'each agent: state, failures over the scope and the nodes that reported them',
+    summary: 'show the state and failures of each agent, and the nodes that reported them',
     isDefault: true,
     input: {},
     run: async (mesh) => mesh.infrastructure.status().breakers,
@@ -31,7 +31,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'breakers reset',
-    summary: 'close it in its whole scope',
+    summary: 'close a breaker on all nodes in its scope',
     input: breaker,
     async run(mesh, { id, agent }) {
       const found = breakerOf(mesh, id);
@@ -42,7 +42,7 @@ export const infrastructure: readonly Operation[] = [
   }),
   operation({
     name: 'breakers trip',
-    summary: 'open it in its whole scope',
+    summary: 'open a breaker on all nodes in its scope',
     input: { ...breaker, ms: option('--ms <n>', 'for this long (default: until it is reset)', wholeFrom(1)) },
     async run(mesh, { id, ...options }) {
       const found = breakerOf(mesh, id);
@@ -54,7 +54,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'limits list',
     isReading: true,
-    summary: 'share, demand and refusals of this node; totals of all',
+    summary: 'show the share, demand and refusals of this node, and the totals of all nodes',
     isDefault: true,
     input: {},
     async run({ infrastructure: all }) {
@@ -67,7 +67,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'limits resume',
     summary: 'end the pause of a limit, on all nodes',
-    input: { id: argument('<id>', '', text) },
+    input: { id: argument('<id>', 'the id of the limit', text) },
     async run({ infrastructure: all }, { id }) {
       const found = all.limiter(id);
       if (found === undefined) {

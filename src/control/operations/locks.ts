@@ -12,8 +12,8 @@ type Inspection = Awaited<ReturnType<Coordination['inspect']>>;
 
 const heldLocks = new HeldByClients<Lock>((lock) => lock.release());
 
-const name = argument('<name>', 'of the lock, any text', text);
-const held = { name, token: argument('<token>', 'that the lock was granted with', numberFrom(0)) };
+const name = argument('<name>', 'the name of the lock', text);
+const held = { name, token: argument('<token>', 'the fencing token of the lock', numberFrom(0)) };
 
 export const lock = scoped(
   operation({
@@ -21,9 +21,9 @@ export const lock = scoped(
     summary: 'hold a lock while a command runs',
     input: {
       name,
-      leaseMs: option('--lease <ms>', 'how long it stays held when this node dies (default 10000)', milliseconds),
+      leaseMs: option('--lease <ms>', 'how long the lock stays held if the node dies (default 10000)', milliseconds),
       timeoutMs: timeout(),
-      wait: option('--no-wait', 'only if it is free now; exit code 6 if not', flag),
+      wait: option('--no-wait', 'do not wait; exit code 6 if the lock is taken', flag),
     },
     async *run(mesh, { name: wanted, ...options }, { signal }) {
       yield* hold(mesh, await mesh.coordination.lock(wanted, { ...options, signal }), signal);
@@ -47,8 +47,8 @@ const questions: readonly Operation[] = [
   operation({
     name: 'lock inspect',
     isReading: true,
-    summary: 'the holder and its token, and the nodes that wait; exit code 4 when the lock is free',
-    input: { name: argument('<name>', '', text), timeoutMs: timeout() },
+    summary: 'show the holder, its token and the waiting nodes; exit code 4 if the lock is free',
+    input: { name: argument('<name>', 'the name of the lock', text), timeoutMs: timeout() },
     run: (mesh, { name: wanted, ...options }, { signal }) => mesh.coordination.inspect(wanted, { ...options, signal }),
     text: (found, reader, { name: wanted }) => describe(wanted, found, reader),
     outcome: (found) => (found === undefined ? 'noMatch' : undefined),
@@ -56,11 +56,14 @@ const questions: readonly Operation[] = [
   operation({
     name: 'lock list',
     isReading: true,
-    summary: 'who holds locks, permits and leaderships, and who waits for them',
-    input: { limit: option('--limit <n>', 'at most so many (default 100)', wholeFrom(1)), timeoutMs: timeout() },
+    summary: 'list the holders and waiters of locks, semaphores and elections',
+    input: {
+      limit: option('--limit <n>', 'maximum number of entries (default 100)', wholeFrom(1)),
+      timeoutMs: timeout(),
+    },
     run: (mesh, options, { signal }) => mesh.coordination.held({ ...options, signal }),
     text(found, { nameOf }) {
-      if (found.length === 0) return `${paint.dim('Nobody holds any.')}\n`;
+      if (found.length === 0) return `${paint.dim('No locks are held.')}\n`;
       const rows = found.map(({ name: of, sort, holders, waiters, waiting }) => [
         of,
         sort,

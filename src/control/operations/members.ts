@@ -16,7 +16,7 @@ export const members = operation({
   name: 'members',
   isReading: true,
   summary: 'list the members and their states',
-  input: { why: option('--why <node>', 'which members accuse this one, since when, and why', text) },
+  input: { why: option('--why <node>', 'show which members report this node as failed, since when, and why', text) },
   async run(mesh, { why }) {
     const { membership } = mesh;
     if (why === undefined) return membership.members().map((member) => ({ ...member, self: member.id === mesh.id }));
@@ -29,7 +29,7 @@ export const members = operation({
 
 export const endMember = operation({
   name: 'members end',
-  summary: 'end the process of a member on this machine; what it holds is free then',
+  summary: 'terminate the process of a member on this machine, which releases what it holds',
   input: { node: argument('<node>', 'its name or id', text) },
   async run(mesh, { node: wanted }) {
     const node = findNode(mesh, wanted);
@@ -38,7 +38,7 @@ export const endMember = operation({
     for (const client of answering) client.close();
     const pid = answering.find(({ greeting }) => greeting.node === node)?.greeting.pid;
     if (pid === undefined) {
-      const message = `${name} is not on the machine of ${mesh.status().name}, or has no control socket of this user. Type there: quorate members end ${name}`;
+      const message = `${name} is not on the machine of ${mesh.status().name}, or has no control socket of this user. Run this on its machine: quorate members end ${name}`;
       throw new QuorateError('NO_MATCH', message, { node });
     }
     process.kill(pid, 'SIGTERM');

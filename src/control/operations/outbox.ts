@@ -7,7 +7,7 @@ export const outbox = operation({
   name: 'outbox',
   isReading: true,
   summary: 'list messages that wait for a connection',
-  input: { all: option('--all', 'also what was applied or has failed lately', flag) },
+  input: { all: option('--all', 'also list entries that were recently applied or failed', flag) },
   async run(mesh, { all }) {
     const found = Map.groupBy(await Array.fromAsync(mesh.outbox.list()), ({ state }) => state);
     const { kept = [], applied = [], failed = [] } = Object.fromEntries(found);

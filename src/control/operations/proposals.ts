@@ -66,12 +66,12 @@ export const proposals: readonly Operation[] = [
       zones: option('--zones <zones>', 'more than half of each of these zones must agree, too', names),
       id: option(
         '--id <text>',
-        'names it (default: random); with the same id and terms it is the same proposal',
+        'the id of the proposal (default: random); the same id and terms refer to the same proposal',
         text,
         () => crypto.randomUUID(),
       ),
-      deadlineMs: option('--timeout <ms>', 'it is decided by then, one way or the other (default 10000)', wholeFrom(1)),
-      certificate: certificate("write the decision with its proof there, for 'quorate verify'"),
+      deadlineMs: option('--timeout <ms>', 'the deadline for the decision (default 10000)', wholeFrom(1)),
+      certificate: certificate("write the decision and its proof to this file, for 'quorate verify'"),
     },
     notice: ({ id, ...input }) =>
       `Proposal ${id}. Vote with: quorate vote ${id} accept --as <agent>${sameScope(input)}`,
@@ -86,13 +86,13 @@ export const proposals: readonly Operation[] = [
   }),
   operation({
     name: 'vote',
-    summary: 'vote in the name of an agent',
+    summary: 'vote on behalf of an agent',
     input: {
-      id: argument('<id>', 'of the proposal', text),
+      id: argument('<id>', 'the id of the proposal', text),
       vote: argument('<vote>', 'accept or reject', oneOf('accept', 'reject')),
       as: requiredOption('--as <agent>', 'the agent that votes', text),
-      value: option('--value <json>', 'accept this instead of the proposal as it is', json),
-      reason: option('--reason <text>', 'for people to read', text),
+      value: option('--value <json>', 'vote for this value instead of the proposed one', json),
+      reason: option('--reason <text>', 'the reason for the vote', text),
     },
     async run(mesh, { id, vote, ...ballot }, { signal }) {
       await mesh.coordination.vote(id, { ...ballot, accept: vote === 'accept', signal });
@@ -104,17 +104,17 @@ export const proposals: readonly Operation[] = [
   operation({
     name: 'proposals',
     isReading: true,
-    summary: 'open proposals, or the decision on one',
+    summary: 'list open proposals, or show a decision',
     input: {
-      id: argument('[id]', 'the decision on this one (with --timeout: wait for it)', text),
+      id: argument('[id]', 'show the decision on this proposal (with --timeout: wait for it)', text),
       timeoutMs: option('--timeout <ms>', 'with an id: wait at most this long (default 0)', wholeFrom(1)),
-      agent: option('--agent <id>', 'only those that this agent may vote on', text),
-      limit: option('--limit <n>', 'at most so many (default 100)', wholeFrom(1)),
-      certificate: certificate('with an id: write the decision with its proof there'),
+      agent: option('--agent <id>', 'only proposals that this agent may vote on', text),
+      limit: option('--limit <n>', 'maximum number of proposals (default 100)', wholeFrom(1)),
+      certificate: certificate('with an id: write the decision and its proof to this file'),
     },
     check({ id, timeoutMs, certificate: isProofWanted }) {
       if (id !== undefined || (timeoutMs === undefined && !isProofWanted)) return;
-      throw new QuorateError('INVALID_ARGUMENT', 'Say which proposal: --timeout and --certificate need its id.');
+      throw new QuorateError('INVALID_ARGUMENT', '--timeout and --certificate need the id of a proposal.');
     },
     async run({ coordination }, { id, timeoutMs, certificate: isProofWanted, ...chosen }, { signal }) {
       if (id === undefined) return coordination.openProposals({ ...chosen, signal });

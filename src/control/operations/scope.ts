@@ -5,7 +5,7 @@ import type { Fields, Input, Operation } from '../operation.ts';
 
 const scope = option(
   '--scope <scope>',
-  "'zone': what is of the zone of the node asked (default: cluster)",
+  "'zone': act within the zone of the queried node (default: cluster)",
   oneOf('cluster', 'zone'),
 );
 

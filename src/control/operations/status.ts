@@ -17,7 +17,7 @@ interface Status extends MeshStatus {
 export const status = operation({
   name: 'status',
   isReading: true,
-  summary: 'one screen about the node and its mesh',
+  summary: 'show the status of a node and its mesh',
   input: { timeoutMs: timeout('1000') },
   async run(mesh, options, { signal }): Promise<Status> {
     const totals = mesh.infrastructure.limits(); // Refreshes the totals that `mesh.status` returns.

@@ -15,16 +15,16 @@ const statusOf = ({ agents }: Mesh, agent: string): AgentStatus | undefined =>
 /** Planning blocks the node's event loop, so the count is limited. */
 const maxPlanned = 1_000;
 
-const id = argument('<id>', 'of an agent that the mesh keeps running', text);
+const id = argument('<id>', 'the id of an agent that the mesh keeps running', text);
 
 export const supervision: readonly Operation[] = [
   operation({
     name: 'agents start',
-    summary: 'start an agent where it fits; the mesh keeps it running',
+    summary: 'start an agent on a suitable node; the mesh keeps it running',
     input: {
-      kind: argument('<kind>', 'that a process of the mesh hosts, by agents.define', text),
-      id: option('--id <id>', 'of the agent (default: its kind and eight letters)', text),
-      input: option('--input <json>', 'what the agent is given each time it starts: JSON, or plain text', json),
+      kind: argument('<kind>', 'a kind that some node has defined with agents.define', text),
+      id: option('--id <id>', 'the id of the agent (default: its kind and eight letters)', text),
+      input: option('--input <json>', 'the input that the agent receives at every start: JSON, or plain text', json),
       timeoutMs: timeout('60000'),
     },
     async run(mesh, { kind, ...options }, { signal }) {
@@ -36,7 +36,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'agents stop',
-    summary: 'end an agent wherever it runs, and those that it started',
+    summary: 'stop an agent, and the agents that it started',
     input: { id },
     async run(mesh, { id: agent }, { signal }) {
       if (await mesh.agents.stop(agent, { signal })) return statusOf(mesh, agent);
@@ -51,7 +51,10 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'agents move',
     summary: 'move an agent with its state to another node; calls wait meanwhile',
-    input: { id, to: option('--to <node>', 'its name or id (default: where the agent fits best)', text) },
+    input: {
+      id,
+      to: option('--to <node>', 'the name or id of the target node (default: where the agent fits best)', text),
+    },
     async run(mesh, { id: agent, to }, { signal }) {
       await mesh.agents.move(agent, { ...(to !== undefined && { to: findNode(mesh, to) }), signal });
       return statusOf(mesh, agent);
@@ -61,9 +64,9 @@ export const supervision: readonly Operation[] = [
   operation({
     name: 'place',
     isReading: true,
-    summary: 'say where agents of a kind would run',
+    summary: 'show where agents of a kind would run',
     input: {
-      kind: requiredOption('--plan <kind>', 'of the agents', text),
+      kind: requiredOption('--plan <kind>', 'the kind of agent', text),
       count: option('--count <n>', 'how many agents (default 1)', wholeFrom(1), () => 1),
     },
     check({ count }) {
@@ -75,7 +78,7 @@ export const supervision: readonly Operation[] = [
   }),
   operation({
     name: 'rebalance',
-    summary: 'say which agents should move, or move them',
+    summary: 'suggest or apply moves of agents',
     input: { apply: option('--apply', 'move them, a tenth of all agents at a time', flag) },
     async run(mesh, { apply = false }, { signal }) {
       const { moves, stuck } = await mesh.agents.rebalance({ dryRun: !apply, signal });
@@ -86,7 +89,7 @@ export const supervision: readonly Operation[] = [
       const lines = [...moves.map((move) => move.text), ...stuck.map((agent) => agent.lines.join('\n  '))];
       if (waiting > 0) lines.push(`${plural(waiting, 'agent')} fit on no node, and wait: see 'quorate agents'.`);
       if (lines.length === 0) return `${paint.dim('All agents run where they fit.')}\n`;
-      const note = apply ? `${plural(moves.length, 'agent')} moved.` : 'Nothing has moved. --apply does it.';
+      const note = apply ? `${plural(moves.length, 'agent')} moved.` : 'Nothing has moved. Add --apply to move them.';
       return `${lines.join('\n')}\n${paint.dim(note)}\n`;
     },
     json: (answer) => [answer],
@@ -105,7 +108,7 @@ export const drain = operation({
   },
   notice: () => 'Moving agents; calls to them wait meanwhile …',
   text(moved, reader) {
-    const note = `${moved.length === 0 ? 'No agent had to move. ' : ''}The node takes no more until it is started again.`;
+    const note = `${moved.length === 0 ? 'No agent had to move. ' : ''}The node accepts no new agents until it is restarted.`;
     return `${moved.map((agent) => describeWhere(agent, reader)).join('')}${paint.dim(note)}\n`;
   },
   // Agents that no other node can take keep running here, which is not a failure.

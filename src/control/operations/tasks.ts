@@ -12,8 +12,8 @@ type Queue = Awaited<ReturnType<Mesh['coordination']['queues']>>[number];
 type Listed = readonly Info[] | readonly Queue[];
 type Task = NonNullable<Awaited<ReturnType<ReturnType<Mesh['coordination']['tasks']>['take']>>>;
 
-const queue = argument('<queue>', 'its name', text);
-const key = argument('<key>', 'of the task', text);
+const queue = argument('<queue>', 'the name of the queue', text);
+const key = argument('<key>', 'the key of the task', text);
 const timeoutMs = timeout();
 
 /** Giving back a task that has already ended has no effect. */
@@ -57,11 +57,11 @@ export const tasks: readonly Operation[] = [
   operation({
     name: 'tasks questions',
     isReading: true,
-    summary: 'what tasks of all queues ask a human',
+    summary: 'list the open questions of tasks in all queues',
     input: { timeoutMs },
     run: (mesh, options, { signal }) => mesh.coordination.openQuestions({ ...options, signal }),
     text(found, { nameOf }) {
-      if (found.length === 0) return `${paint.dim('No task asks anything.')}\n`;
+      if (found.length === 0) return `${paint.dim('No task has an open question.')}\n`;
       const rows = found.map(({ queue: name, key: of, holder, changedAt, question }) => {
         const by = holder === undefined ? '' : (holder.agent ?? nameOf(holder.node));
         return [name, of, by, ago(changedAt, Date.now()), question.slice(0, 200)];
@@ -72,10 +72,10 @@ export const tasks: readonly Operation[] = [
   operation({
     name: 'tasks list',
     isReading: true,
-    summary: 'the queues; or the tasks of one, and who works on them, the latest changes last',
+    summary: 'list the queues, or the tasks of one queue with their workers (most recently changed last)',
     isDefault: true,
     input: {
-      queue: argument('[queue]', 'its name', text),
+      queue: argument('[queue]', 'the name of the queue', text),
       state: option(
         '--state <state>',
         'only waiting, ready, running, asking (a human), done, failed or cancelled',
@@ -96,14 +96,14 @@ export const tasks: readonly Operation[] = [
     summary: 'add a task, and print its key',
     input: {
       queue,
-      input: argument('<input>', 'what its worker is given: JSON, or plain text', json),
+      input: argument('<input>', 'the input for the worker: JSON, or plain text', json),
       key: option(
         '--key <key>',
-        'names it; a key that is known is not added again, and refused with another input (default: random)',
+        'the key of the task (default: random); an existing key is not added again, and is an error if the input differs',
         text,
       ),
-      priority: option('--priority <n>', 'higher ones are taken first (default 0)', wholeFrom()),
-      after: option('--after <keys>', 'tasks that must be done before: a,b,c', names),
+      priority: option('--priority <n>', 'tasks with a higher priority are taken first (default 0)', wholeFrom()),
+      after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
       timeoutMs,
     },
     run: (mesh, { queue: name, timeoutMs: within, ...task }, { signal }) =>
@@ -112,7 +112,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks retry',
-    summary: 'retry a task that failed all its attempts, or take one from its worker',
+    summary: 'retry a task that failed all its attempts, or take a task away from its worker',
     input: { queue, key, timeoutMs },
     async run(mesh, { queue: name, key: wanted, ...options }, { signal }) {
       if (await mesh.coordination.tasks(name).retry(wanted, { ...options, signal })) return;
@@ -124,8 +124,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks cancel',
-    summary: 'cancel tasks, and those that wait for them',
-    input: { queue, keys: argument('<keys...>', 'of the tasks', words), timeoutMs },
+    summary: 'cancel tasks, and the tasks that depend on them',
+    input: { queue, keys: argument('<keys...>', 'the keys of the tasks', words), timeoutMs },
     async run(mesh, { queue: name, keys, ...options }, { signal }) {
       const tasks = mesh.coordination.tasks(name);
       const all = await Promise.all(keys.map(async (one) => [one, await tasks.cancel(one, { ...options, signal })]));
@@ -171,5 +171,5 @@ function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly q
       said === undefined ? '' : plainValue(said).slice(0, 80),
     ];
   });
-  return table(['TASK', 'STATE', 'WORKER', 'SINCE', 'LAST WORD'], rows);
+  return table(['TASK', 'STATE', 'WORKER', 'SINCE', 'DETAILS'], rows);
 }

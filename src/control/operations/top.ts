@@ -5,7 +5,7 @@ import { watchOverview } from '../overview/board.ts';
 export const top = operation({
   name: 'top',
   isReading: true,
-  summary: 'what is going on, on one screen',
+  summary: 'show a live overview of the mesh',
   input: {},
   isEndless: true,
   run: (mesh, _, { facts, signal }) => watchOverview(mesh, facts, signal),

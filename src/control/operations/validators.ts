@@ -35,7 +35,7 @@ export async function askValidators(
   return { self, set, health: await coordination.validators.health(options), ...(zone && { zone }) };
 }
 
-const node = argument('<node>', '', text);
+const node = argument('<node>', 'the name or id of the node', text);
 
 /** Declares an operation that votes for a change of the validators. `by` is the member that replaces `node`. */
 function vote(
@@ -52,7 +52,7 @@ function vote(
       ...by,
       f: option(
         '--f <n>',
-        'how many of the new set may be malicious (default: as many as their number tolerates; 0 stays 0)',
+        'how many of the new set may be malicious (default: the most that it can tolerate, or 0 if f is 0 now)',
         wholeFrom(0),
       ),
       timeoutMs: timeout(),
@@ -73,20 +73,20 @@ export const validators: readonly Operation[] = [
   operation({
     name: 'validators list',
     isReading: true,
-    summary: 'the group, and view, sequence and lag of each validator',
+    summary: 'show the group, and the view, sequence and lag of each validator',
     isDefault: true,
     input: { timeoutMs: timeout('1000') },
     run: (mesh, options, { signal }) => askValidators(mesh, { ...options, signal }),
     text: describeValidators,
   }),
-  vote('add', 'vote for a member to become a validator; it needs a --data-dir', {}, (all, node, options) =>
+  vote('add', 'vote to add a member as a validator; the member needs a --data-dir', {}, (all, node, options) =>
     all.add(node, options),
   ),
-  vote('remove', 'vote for a validator to go', {}, (all, node, options) => all.remove(node, options)),
+  vote('remove', 'vote to remove a validator', {}, (all, node, options) => all.remove(node, options)),
   vote(
     'replace',
-    'vote for a member to take the place of a validator, for instance a dead one',
-    { by: argument('<by>', '', text) },
+    'vote to replace a validator, such as a dead one, with another member',
+    { by: argument('<by>', 'the name or id of its replacement', text) },
     (all, node, options, by) => all.replace(node, by(), options),
   ),
 ];

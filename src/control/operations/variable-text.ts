@@ -132,7 +132,7 @@ export function describeWrite(answer: WriteAnswer): string {
     lines.push(`  ${paint.yellow(`not acknowledged by ${agent}: ${reason}`)}`);
   }
   if (adopted)
-    lines.push(paint.dim(`  This node takes part in it from now on; no more: quorate variables withdraw ${name}`));
+    lines.push(paint.dim(`  This node takes part in it from now on. To undo that: quorate variables withdraw ${name}`));
   return `${lines.join('\n')}\n`;
 }
 

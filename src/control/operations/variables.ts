@@ -32,18 +32,18 @@ const lookAgainMs = 20;
 /** The number of agreed values that are read concurrently. One node may announce 1,000 variables. */
 const atOnce = 100;
 
-const name = argument('<name>', '', text);
+const name = argument('<name>', 'the name of the variable', text);
 
 const writing = {
   timeoutMs: timeout(),
-  ifVersion: option('--if-version <n>', 'only if this version was agreed on last (0: none)', wholeFrom(0)),
+  ifVersion: option('--if-version <n>', 'only if this is the latest agreed version (0: none)', wholeFrom(0)),
 };
 
 export const variables: readonly Operation[] = [
   operation({
     name: 'variables list',
     isReading: true,
-    summary: 'every variable that a live node announces, with its value',
+    summary: 'list every variable that a live node announces, with its value',
     isDefault: true,
     input: {},
     run: (mesh, _, { signal }) => list(mesh, signal),
@@ -52,7 +52,7 @@ export const variables: readonly Operation[] = [
   operation({
     name: 'variables get',
     isReading: true,
-    summary: 'the value alone; with --json all there is to know',
+    summary: 'print the value; with --json, all details',
     input: { name },
     run: (mesh, { name: wanted }, { signal }) => get(mesh, wanted, signal),
     text: ({ variable }) => `${plainValue(variable.value)}\n`,
@@ -61,7 +61,7 @@ export const variables: readonly Operation[] = [
   operation({
     name: 'variables explain',
     isReading: true,
-    summary: 'why it has this value: the share of each contribution, and the contributions that do not count',
+    summary: 'explain the value: the share of each contribution, and which ones are ignored',
     input: { name },
     run: (mesh, { name: wanted }, { signal }) => get(mesh, wanted, signal),
     text: describeExplanation,
@@ -70,7 +70,7 @@ export const variables: readonly Operation[] = [
   operation({
     name: 'variables watch',
     isReading: true,
-    summary: 'the value, and then each change, until Ctrl-C',
+    summary: 'print the value, and then each change, until Ctrl-C',
     input: { name },
     isEndless: true,
     async *run(mesh, { name: wanted }, { signal }) {
@@ -87,12 +87,16 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables set',
-    summary: 'contribute a value; of a strong variable: change it. Exit code 6 when agents have not acknowledged',
+    summary: 'contribute a value, or change a strong variable; exit code 6 if agents have not acknowledged',
     input: {
       name,
-      value: argument('<value>', '', text),
+      value: argument('<value>', 'JSON, or plain text', text),
       ...writing,
-      weight: option('--weight <w>', 'what it weighs, 0 to what the variable allows (default 1)', numberFrom(0)),
+      weight: option(
+        '--weight <w>',
+        'the weight of the contribution, from 0 to the maximum of the variable (default 1)',
+        numberFrom(0),
+      ),
     },
     check: checkValue,
     async run(mesh, { name: wanted, value, ...options }, { signal }): Promise<WriteAnswer> {
@@ -107,8 +111,9 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables coordinate',
-    summary: 'agree on one value for all (default: the present one). Exit code 6 when agents have not acknowledged',
-    input: { name, value: argument('[value]', '', text), ...writing },
+    summary:
+      'agree on one value for all nodes (default: the current value); exit code 6 if agents have not acknowledged',
+    input: { name, value: argument('[value]', 'JSON, or plain text', text), ...writing },
     check: checkValue,
     async run(mesh, { name: wanted, value, ...options }, { signal }): Promise<WriteAnswer> {
       const written = await change(mesh, { name: wanted, value }, (variable, chosen) =>
@@ -126,7 +131,7 @@ export const variables: readonly Operation[] = [
   }),
   operation({
     name: 'variables withdraw',
-    summary: "take this node's contribution back",
+    summary: "withdraw this node's contribution",
     input: { name },
     run: (mesh, { name: wanted }) => withdraw(mesh, wanted),
     text: ({ withdrawn }, _, { name: wanted }) =>

@@ -12,7 +12,7 @@ type Run = ReturnType<Mesh['workflows']['get']>;
 type Event = Awaited<ReturnType<Run['history']>>[number];
 type Patience = NonNullable<Parameters<Run['pause']>[0]>;
 
-const id = argument('<id>', 'of the run', text);
+const id = argument('<id>', 'the id of the run', text);
 const timeoutMs = timeout();
 
 /** Returns the user's name, or the user id if the user has no passwd entry, as in some containers. */
@@ -43,12 +43,12 @@ export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows list',
     isReading: true,
-    summary: 'the runs, the latest first, and what they wait for',
+    summary: 'list the runs, newest first, and what they wait for',
     isDefault: true,
     input: {
-      workflow: option('--workflow <name>', 'only those of this workflow', text),
-      open: option('--open', 'only those that have not ended', flag),
-      limit: option('--limit <n>', 'at most so many (default 100)', wholeFrom(1)),
+      workflow: option('--workflow <name>', 'only runs of this workflow', text),
+      open: option('--open', 'only runs that have not ended', flag),
+      limit: option('--limit <n>', 'maximum number of runs (default 100)', wholeFrom(1)),
       timeoutMs,
     },
     run: (mesh, options, { signal }) => mesh.workflows.list({ ...options, signal }),
@@ -69,7 +69,7 @@ export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows show',
     isReading: true,
-    summary: 'a run with its history',
+    summary: 'show a run with its history',
     input: { id, timeoutMs },
     async run({ workflows: all }, { id: wanted, ...options }, { signal }) {
       const run = all.get(wanted);
@@ -82,9 +82,9 @@ export const workflows: readonly Operation[] = [
     name: 'workflows start',
     summary: 'start a run on a node that defines the workflow',
     input: {
-      workflow: argument('<workflow>', 'its name', text),
+      workflow: argument('<workflow>', 'the name of the workflow', text),
       input: argument('[input]', 'JSON, or plain text', json),
-      id: option('--id <id>', 'names the run; with the same id and input it is the same run', text),
+      id: option('--id <id>', 'the id of the run; the same id and input refer to the same run', text),
       timeoutMs,
     },
     async run(mesh, { workflow, input, ...options }, { signal }) {
@@ -95,15 +95,15 @@ export const workflows: readonly Operation[] = [
     text: describeStarted,
     outcome: ({ workflow, defined = [workflow] }) => (defined.includes(workflow) ? undefined : 'noMatch'),
   }),
-  tell('pause', 'let a run begin no other step'),
-  tell('resume', 'continue a run that is paused or stuck, or whose node does nothing'),
-  tell('cancel', 'end a run; what its steps have done is undone'),
+  tell('pause', 'keep a run from starting further steps'),
+  tell('resume', 'continue a run that is paused or stuck, or whose node makes no progress'),
+  tell('cancel', 'cancel a run, and undo its finished steps'),
   operation({
     name: 'workflows signal',
-    summary: 'tell a run of an event',
+    summary: 'send an event to a run',
     input: {
       id,
-      event: argument('<event>', 'its name', text),
+      event: argument('<event>', 'the name of the event', text),
       value: argument('[value]', 'JSON, or plain text', json),
       timeoutMs,
     },
@@ -116,13 +116,13 @@ export const workflows: readonly Operation[] = [
   }),
   operation({
     name: 'workflows approve',
-    summary: 'answer what a run asks a person',
+    summary: 'approve or reject a request of a run',
     input: {
       id,
-      name: argument('<name>', 'of the question', text),
-      reject: option('--reject', 'say no', flag),
-      by: option('--by <name>', 'who decides (default: you, as this machine calls you)', text, userName),
-      note: option('--note <text>', 'why', text),
+      name: argument('<name>', 'the name of the approval', text),
+      reject: option('--reject', 'reject instead of approving', flag),
+      by: option('--by <name>', 'who decides (default: your user name)', text, userName),
+      note: option('--note <text>', 'the reason for the decision', text),
       timeoutMs,
     },
     async run({ workflows: all }, { id: wanted, name, reject = false, by, note, ...options }, { signal }) {

@@ -112,7 +112,7 @@ function holdsOfTasks({ queue, shown }: QueueRow): Hold[] {
         purpose: said,
         isHeld: true,
         since: changedAt,
-        act: act('Give to another', 'tasks retry', { queue, key }),
+        act: act('Reassign', 'tasks retry', { queue, key }),
       } as const,
     ];
   });

@@ -67,9 +67,9 @@ function* ofRuns({ runs }: Work): Generator<Concern> {
     if (state === 'stuck' || state === 'waiting') {
       const why =
         state === 'stuck'
-          ? 'Its code does not fit what it has done, or its processes have ended again and again.'
+          ? 'Its code no longer matches its history, or its processes have crashed repeatedly.'
           : `No live node defines the workflow '${workflow}' in its version.`;
-      const advice = state === 'stuck' ? 'Mend the code, then resume it.' : 'Start a node that defines it.';
+      const advice = state === 'stuck' ? 'Fix the code, then resume it.' : 'Start a node that defines it.';
       const acts = [
         act(state === 'stuck' ? 'Resume' : 'Cancel', `workflows ${state === 'stuck' ? 'resume' : 'cancel'}`, { id }),
       ];
@@ -83,7 +83,7 @@ function* ofTasks({ queues }: Work): Generator<Concern> {
     for (const { key, state, said, changedAt: since } of shown.slice(0, maxEach)) {
       if (state !== 'asking') continue;
       const acts = [act('Answer', 'tasks answer', { queue, key }, { asks: 'answer' })];
-      yield { sort: 'decide', what: said ?? 'A task asks something.', why: `Task ${key} of ${queue}`, since, acts };
+      yield { sort: 'decide', what: said ?? 'A task has a question.', why: `Task ${key} of ${queue}`, since, acts };
     }
     const failed = shown.filter(({ state }) => state === 'failed');
     const [first] = failed;
@@ -106,7 +106,7 @@ function* ofValidators({ agreement, members }: Parts, findings: readonly Finding
   for (const { id, lag = 0 } of validators) {
     if (lag < manyBatches) continue;
     const name = members.find((member) => member.id === id)?.name ?? endOfId(id);
-    const advice = 'It catches up by itself. If not, look at its disk, and at the network to the others.';
+    const advice = 'It should catch up by itself. If it does not, check its disk and its network.';
     yield { sort: 'doubtful', what: `${name} is behind the other validators`, advice };
   }
   const silent = silentOnes(agreement);
@@ -128,14 +128,14 @@ function* ofValidators({ agreement, members }: Parts, findings: readonly Finding
   yield {
     sort: spare < 0 ? 'broken' : 'doubtful',
     what: `${names} ${areDown ? `${is} down` : `${does} not answer`}. ${meaning}`,
-    why: `${validators.length - silent.length} of ${validators.length} validators answer, ${quorum} must.`,
+    why: `${validators.length - silent.length} of ${validators.length} validators answer, ${quorum} needed.`,
     advice: adviceOnGone(silent.length),
     since: areDown ? Math.min(...known.map(({ since }) => since)) : undefined,
   };
 }
 
 const reasons: Readonly<Record<string, string>> = {
-  disk: 'its disk is full, or fails',
+  disk: 'its disk is full or failing',
   'event loop': 'its process is too busy',
   validator: 'its validator is behind the others',
 };
@@ -145,7 +145,7 @@ function* ofUnready({ members }: Parts): Generator<Concern> {
   const unready = members.filter((member) => member.unready.length > 0 && !isGone(member) && member.state !== 'left');
   for (const { name, unready: checks } of unready.slice(0, maxEach)) {
     const why = checks.map((check) => reasons[check] ?? check).join(', and ');
-    const advice = `'quorate doctor' on its machine says more, and what to do.`;
+    const advice = `Run 'quorate doctor' on its machine for details and advice.`;
     yield { sort: 'broken', what: `${name} is not ready: ${why}`, advice };
   }
 }
@@ -155,8 +155,8 @@ const silentOnes = ({ validators }: Parts['agreement']): string[] =>
 
 const adviceOnGone = (number: number): string =>
   number === 1
-    ? 'Start its process again if it ended. If it runs, look at the network to its machine.'
-    : 'Start their processes again if they ended. If they run, look at the network to their machines.';
+    ? 'Restart its process if it has exited. Otherwise check the network to its machine.'
+    : 'Restart their processes if they have exited. Otherwise check the network to their machines.';
 
 /** Reports all unreachable nodes as one concern, because one network failure can affect many. */
 function* ofMembers({ members, agreement }: Parts): Generator<Concern> {
@@ -189,7 +189,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
     const acts = kind === undefined ? [] : [act('Start again', 'agents start', { kind }, { flags: { id } })];
     yield {
       sort: 'broken',
-      what: `Agent ${id} failed too often, and was given up`,
+      what: `Agent ${id} failed too often, and is no longer restarted`,
       why: error,
       advice: 'Fix the cause, then start it again.',
       acts,
@@ -210,7 +210,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
       maxNamed,
     )} ${waiting.length === 1 ? 'fits' : 'fit'} on no node`,
     why: first.error,
-    advice: `Start a node that hosts '${first.kind}', or has room. 'quorate place --plan ${first.kind}' says what each node lacks.`,
+    advice: `Start a node that hosts '${first.kind}', or has room. 'quorate place --plan ${first.kind}' shows what each node lacks.`,
   };
 }
 
@@ -222,13 +222,13 @@ function* ofWaiting({ holds, members }: Parts, now: number): Generator<Concern> 
     const holder = holds.find((other) => other.isHeld && other.name === name);
     const by =
       holder === undefined
-        ? 'Somebody else has it, or a part of it.'
+        ? 'Another owner holds all or part of it.'
         : `${holder.agent ?? nameOf(holder.node)} has it${holder.purpose ? `: ${holder.purpose}` : ''}.`;
     yield {
       sort: 'stuck',
       what: `${agent ?? nameOf(node)} waits for ${name}`,
       why: by,
-      advice: purpose && `It wants it to ${purpose}.`,
+      advice: purpose && `Its purpose: ${purpose}.`,
       since,
     };
   }

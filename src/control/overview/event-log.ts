@@ -44,16 +44,14 @@ export class EventLog implements Disposable {
         this.add(state === 'left' ? 'plain' : (levelOf[state] ?? 'plain'), nameOf(id), text);
       }),
       mesh.on('validators', ({ validators, f }) =>
-        this.add('plain', 'agreement', `is up to ${validators.map(nameOf).join(', ')} from now on (f = ${f})`),
+        this.add('plain', 'agreement', `now has the validators ${validators.map(nameOf).join(', ')} (f = ${f})`),
       ),
       mesh.on('validatorFailed', ({ error }) => this.add('bad', 'the validator here', `has stopped: ${error.message}`)),
       mesh.on('rivalValidators', ({ group }) =>
-        this.add('bad', 'agreement', `has a rival: the group ${group.slice(0, 8)} was founded apart`),
+        this.add('bad', 'agreement', `has a rival: the group ${group.slice(0, 8)} was founded separately`),
       ),
       mesh.on('equivocation', ({ node, kind }) => this.add('bad', nameOf(node), `has signed two different ${kind}`)),
-      mesh.on('quarantined', ({ node, reason }) =>
-        this.add('bad', nameOf(node), `is not believed any more: ${reason}`),
-      ),
+      mesh.on('quarantined', ({ node, reason }) => this.add('bad', nameOf(node), `is quarantined: ${reason}`)),
       mesh.on('joinFailed', ({ address, error }) =>
         this.#count(
           'doubtful',
@@ -66,10 +64,10 @@ export class EventLog implements Disposable {
       ),
       mesh.on('alert', ({ monitor, level, metric, aggregation, value }) => {
         const found = value === undefined ? '' : `: ${aggregation} of ${metric} is ${Number(value.toPrecision(4))}`;
-        this.add(levelOf[level] ?? 'plain', `monitor ${monitor}`, `says ${level}${found}`);
+        this.add(levelOf[level] ?? 'plain', `monitor ${monitor}`, `reports ${level}${found}`);
       }),
       mesh.on('agentFailed', ({ agent, error }) =>
-        this.add('bad', agent, `failed too often, and was given up: ${error}`),
+        this.add('bad', agent, `failed too often, and is no longer restarted: ${error}`),
       ),
       mesh.on('definitionConflict', ({ variable, error }) => this.add('doubtful', variable, error.message)),
     ];

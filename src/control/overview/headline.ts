@@ -6,8 +6,8 @@ const longest = 64;
 
 const counted: Readonly<Record<Concern['sort'], (number: number) => string>> = {
   broken: (number) => `${number} things are broken`,
-  decide: (number) => `${number} things wait for you`,
-  doubtful: (number) => `It works, but look at ${number} things`,
+  decide: (number) => `${number} things need your decision`,
+  doubtful: (number) => `It works, but ${number} things need attention`,
   stuck: (number) => `${number} things are stuck`,
 };
 
@@ -19,12 +19,12 @@ export function headlineOf({ concerns, isLooking }: Pick<Overview, 'concerns' | 
   readonly said?: Concern;
 } {
   const [worst] = concerns;
-  if (worst === undefined) return { text: isLooking ? 'Looking …' : 'All is well.' };
+  if (worst === undefined) return { text: isLooking ? 'Checking …' : 'All is well.' };
   const alike = concerns.filter(({ sort }) => sort === worst.sort);
   if (alike.length > 1) return { text: `${counted[worst.sort](alike.length)}.` };
   // Drop the details of a failure, which are shown below the headline. A question needs its details.
   const [text = ''] = worst.sort === 'decide' ? [worst.what] : worst.what.split(/: |; /);
   if (text.length > longest)
-    return { text: worst.sort === 'decide' ? 'One thing waits for you.' : 'Look at one thing.' };
+    return { text: worst.sort === 'decide' ? 'One thing needs your decision.' : 'One thing needs attention.' };
   return { text: /[.?!]$/.test(text) ? text : `${text}.`, ...(text === worst.what && { said: worst }) };
 }

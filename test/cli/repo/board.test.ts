@@ -95,7 +95,7 @@ it('stays while the validators do not answer, and ends with the node', async () 
   isSilent = false;
   const { board } = await read();
   isSilent = true;
-  expect(await read()).toEqual({ board, trouble: 'This may be old: Too few answered.\n' });
+  expect(await read()).toEqual({ board, trouble: 'This may be out of date: Too few answered.\n' });
   const gone = boardReader(client, checkout);
   await gone();
   client.close();

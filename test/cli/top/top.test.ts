@@ -55,10 +55,10 @@ it('fills a terminal until q, moves with the arrows, and leaves the terminal as 
   let press: (key: string) => void = () => undefined;
   let drawn = '';
   const out = (text: string): void => {
-    const isFirst = !drawn.includes('q ends it');
+    const isFirst = !drawn.includes('q quits');
     drawn += text;
     // It has drawn once, so it can move down; then it ends.
-    if (isFirst && drawn.includes('q ends it')) for (const key of ['down', 'q']) press(key);
+    if (isFirst && drawn.includes('q quits')) for (const key of ['down', 'q']) press(key);
   };
   const onKey = (listener: typeof press) => {
     press = listener;

@@ -43,7 +43,7 @@ it('answers by the longest path that fits', async () => {
 
 it('says what there is to who asks for something else', async () => {
   server = await serveWeb({ port: 0, routes: { '/livez': { answer: () => new Response('ok') } } });
-  expect(await ask({ path: '/health' })).toBe('404 There is: /livez\n');
+  expect(await ask({ path: '/health' })).toBe('404 Not found. Available paths: /livez\n');
 });
 
 it('refuses a name that somebody else may have pointed at this machine, and pages of other servers', async () => {

@@ -24,7 +24,7 @@ const member = (name: string, state: string, zone = 'east'): MemberRow => {
 it('has nothing to say of a mesh that is well', () => {
   expect(concernsOf([ok('clock', 'runs evenly')], nothing, now)).toEqual([]);
   expect(headline([])).toEqual({ text: 'All is well.' });
-  expect(headline([], true)).toEqual({ text: 'Looking …' });
+  expect(headline([], true)).toEqual({ text: 'Checking …' });
 });
 
 it('puts what is broken first, then what waits for a person, with what to do', () => {
@@ -92,7 +92,7 @@ it('says what the silence of a validator means for the others, and tells of it o
 it('tells of other nodes that say they are not ready', () => {
   const members = [member('a', 'alive'), { ...member('b', 'alive'), unready: ['disk'] }];
   expect(concernsOf([], { ...nothing, members }, now)).toMatchObject([
-    { sort: 'broken', what: 'b is not ready: its disk is full, or fails' },
+    { sort: 'broken', what: 'b is not ready: its disk is full or failing' },
   ]);
 });
 
