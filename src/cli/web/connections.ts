@@ -1,27 +1,26 @@
 /**
- * Who may hold a connection to the HTTP server. Strangers may reach it, and the probes of a supervisor must be answered all the same.
+ * Limits what clients can make the HTTP server do. Attackers may reach it, and health probes must still be answered.
  *
- * So a new connection always gets a place. When there are too many, the network address that has most of them loses its oldest.
+ * A new connection is therefore always accepted. If there are too many, the address with the most loses its oldest.
  */
-import { createServer, IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { IncomingMessage, Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { subnetOf } from '../../subnet.ts';
+import { SlicedSocket } from './sliced-socket.ts';
 
-/** A guess: a node has some readers, and each connection takes a file handle that the mesh needs, too. */
+/** An estimate. A node has few HTTP clients, and each connection uses a file descriptor that the mesh may need. */
 const maxConnections = 256;
-/** Requests that a client sends before it has the answers. Hardly any client sends more than one. */
+/** The maximum number of unanswered requests on a connection. Few clients pipeline requests at all. */
 const maxWaiting = 8;
-/** A body may come in so many pieces, and in one more for each `pieceBytes`. Packets are longer than that. */
+/** A body may arrive in this many chunks, plus one for every `pieceBytes`. Ordinary packets are larger than that. */
 const freePieces = 64;
 const pieceBytes = 256;
 
 export function limitedServer(patienceMs: number): Server {
   const times = { headersTimeout: patienceMs, requestTimeout: patienceMs, connectionsCheckingInterval: patienceMs / 4 };
   // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
-  const server: Server = createServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
+  const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
   server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
-  const places = new Places();
-  server.on('connection', (socket) => places.take(socket));
 
   const waiting = new WeakMap<Socket, number>();
   const count = (socket: Socket, change: 1 | -1): number => {
@@ -38,10 +37,10 @@ export function limitedServer(patienceMs: number): Server {
     }
     answer.once('close', () => {
       count(socket, -1);
-      // Node.js would go on parsing the body of a refused request, and nobody would count its pieces.
+      // Node.js would keep parsing the body of a rejected request, and its chunks would not be counted.
       if (!request.complete && 'transfer-encoding' in request.headers) socket.destroy();
     });
-    // A stream may be silent for long, but what was sent must be read.
+    // A streamed response may be idle for a long time, but the client must read what was sent.
     answer.setTimeout(patienceMs, () => {
       if (answer.writableLength > 0) socket.destroy();
     });
@@ -49,17 +48,21 @@ export function limitedServer(patienceMs: number): Server {
   return server;
 }
 
-/** Thousands of requests, or of pieces of a body, fit in one packet. Node.js parses all of it, even when the connection has ended. */
-class LimitedRequest extends IncomingMessage {
-  readonly #isTooLate = this.socket.destroyed;
-  #piecesLeft = freePieces;
+class LimitedServer extends Server {
+  readonly #places = new Places();
 
-  /** Only an upgrade stops the parser. */
-  get upgrade(): boolean {
-    return this.#isTooLate || this.method === 'CONNECT';
+  /** Counts each new connection, and wraps it. The `connection` event of an HTTP server accepts any `Duplex`. */
+  override emit(event: string, ...args: unknown[]): boolean {
+    if (event !== 'connection') return super.emit(event, ...args);
+    const socket = args[0] as Socket;
+    this.#places.take(socket);
+    return super.emit(event, new SlicedSocket(socket));
   }
+}
 
-  set upgrade(_isAsked: boolean) {}
+/** Closes the connection if a body arrives as a flood of tiny chunks. */
+class LimitedRequest extends IncomingMessage {
+  #piecesLeft = freePieces;
 
   override push(piece: Buffer | null): boolean {
     this.#piecesLeft += (piece?.length ?? 0) / pieceBytes - 1;

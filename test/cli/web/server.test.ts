@@ -218,6 +218,21 @@ it.each(['', 'Host: a\r\n', 'Host: a\r\nExpect: x\r\n'])(
   },
 );
 
+it('limits the parsing of a flood that follows many empty lines', async () => {
+  server = await serveWeb({ port: 0, routes });
+  const parsed = vi.fn();
+  subscribe('http.server.request.start', parsed);
+  await closed((await stranger('\r\n'.repeat(100) + 'GET / HTTP/1.1\r\n\r\n'.repeat(1_000))).end());
+  unsubscribe('http.server.request.start', parsed);
+  expect(parsed.mock.calls.length).toBeLessThan(70);
+});
+
+it('passes a large body on unchanged', async () => {
+  server = await serveWeb({ port: 0, maxBodyBytes: 1_000_000, routes });
+  const body = Array.from({ length: 50_000 }, (_, line) => `${line}\r\n\r\n`).join('');
+  expect(await ask({ path: '/echo/', method: 'POST', body })).toBe(`200 /echo/ ${body}`);
+});
+
 it('takes a body in a few pieces, but not in a flood of tiny ones', async () => {
   server = await serveWeb({ port: 0, routes, token: 'secret', patienceMs: 3_600_000 });
   const post = (path: string, pieces: number): string =>
