@@ -180,6 +180,25 @@ describe('the control socket', () => {
     expect(await client.request('doctor')).toContainEqual(expect.objectContaining({ level: 'warn', found }));
   });
 
+  it('warns when it cannot read the tasks and workflow runs', async () => {
+    const warning = (found: RegExp) =>
+      expect.objectContaining({ check: 'work', level: 'warn', found: expect.stringMatching(found) });
+    vi.spyOn(mesh.workflows, 'list').mockRejectedValue(new Error('too slow'));
+    expect(await client.request('doctor')).toContainEqual(warning(/were not checked: too slow/));
+    const status = mesh.coordination.status();
+    vi.spyOn(mesh.coordination, 'status').mockReturnValue({ ...status, present: [] });
+    expect(await client.request('doctor')).toContainEqual(warning(/were not checked: too few validators/));
+  });
+
+  it('does not show a healthy overview when the checks cannot run', async () => {
+    vi.spyOn(mesh.membership, 'checkups').mockRejectedValue(new Error('too slow'));
+    const overview: Record<string, Value> = {};
+    for await (const parts of client.stream('top')) {
+      if (Object.assign(overview, parts)['isLooking'] === false) break;
+    }
+    expect(overview['concerns']).toMatchObject([{ what: 'The health checks could not run: too slow' }]);
+  });
+
   it('checks the node it serves', async () => {
     const checks = (await client.request('doctor')) as unknown as { check: string; level: string }[];
     expect(checks.map(({ check }) => check)).toEqual(

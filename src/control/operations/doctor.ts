@@ -1,4 +1,5 @@
 /** The checks that run inside a node. `quorate doctor` adds those that must run outside it. */
+import { messageOf } from '../../errors.ts';
 import { type Finding, warn } from '../../finding.ts';
 import type { Mesh } from '../../mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
@@ -20,11 +21,19 @@ export const doctor = operation({
 
 /** Reports failed and stuck work, like the dashboard. These are warnings, because the node itself is healthy. */
 async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
-  const { present, quorum } = mesh.coordination.status();
-  // The check of the agreement reports validators that do not answer.
-  const held = present.length >= Math.max(1, quorum) ? await readHeld(mesh, signal).catch(() => undefined) : undefined;
-  const concerns = concernsOfWork({ queues: [], runs: [], ...held, agents: agentsOf(mesh) });
-  return concerns.map(({ what, why, advice = '' }) =>
+  const held = await readWork(mesh, signal).catch(messageOf);
+  const work = typeof held === 'string' ? { queues: [], runs: [] } : held;
+  const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }).map(({ what, why, advice = '' }) =>
     warn('work', why === undefined ? what : `${what}: ${why}`, advice),
   );
+  if (typeof held !== 'string') return findings;
+  const advice = "Check the validators with 'quorate validators', then run this again.";
+  return [...findings, warn('work', `tasks and workflow runs were not checked: ${held}`, advice)];
+}
+
+/** Reads the tasks and workflow runs. Rejects at once if there is no quorum, instead of waiting for a timeout. */
+async function readWork(mesh: Mesh, signal: AbortSignal): ReturnType<typeof readHeld> {
+  const { present, quorum } = mesh.coordination.status();
+  if (present.length < Math.max(1, quorum)) throw new Error('too few validators are reachable');
+  return readHeld(mesh, signal);
 }

@@ -4,7 +4,7 @@
  */
 import { pause, realClock } from '../../clock.ts';
 import { messageOf } from '../../errors.ts';
-import type { Finding } from '../../finding.ts';
+import { type Finding, warn } from '../../finding.ts';
 import type { Mesh } from '../../mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
@@ -168,8 +168,9 @@ class Board {
   }
 
   async #diagnose(signal: AbortSignal): Promise<void> {
-    // A failed diagnosis counts as one without findings, so that watchers are not kept waiting.
-    const findings = await diagnose(this.#mesh, this.#facts, signal).catch(() => []);
+    const findings = await diagnose(this.#mesh, this.#facts, signal).catch((error: unknown) => [
+      warn('doctor', `the health checks could not run: ${messageOf(error)}`, "If this persists, check the node's log."),
+    ]);
     if (signal.aborted) return;
     const latest = findings.filter(({ level }) => level !== 'ok');
     // The first diagnosis is compared with itself, except for the event loop: starting to poll delays it briefly.
