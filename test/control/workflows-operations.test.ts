@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { runCli } from '../../src/cli/program.ts';
+import { readHeld } from '../../src/control/overview/agreed.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
 import { type RuntimeFolder, runtimeFolder } from '../cli/runtime-folder.ts';
 
@@ -38,6 +39,14 @@ async function quorate(...args: string[]): Promise<string> {
   code = await runCli(['workflows', ...args], terminal, new AbortController().signal);
   return told;
 }
+
+it('keeps an old open run in the overview, behind a hundred newer ones', async () => {
+  await mesh.workflows.start('release', 'v1', { id: 'old' });
+  const quick = mesh.workflows.define('quick', async () => null);
+  await Promise.all(Array.from({ length: 100 }, async () => (await quick.start(null)).result()));
+  const { runs } = await readHeld(mesh, new AbortController().signal);
+  expect(runs.map(({ id }) => id)).toContain('old');
+});
 
 it('starts a run, shows what it asks, and answers', async () => {
   await quorate('start', 'release', 'v2', '--id', 'r2');

@@ -49,6 +49,9 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Ov
     coordination.queues(cheaply),
     workflows.list({ limit: maxRuns, ...patience }),
   ]);
+  // Newer runs that have ended must not hide an older one that is stuck or waits for approval.
+  const open = runs.length < maxRuns ? [] : await workflows.list({ open: true, limit: maxRuns, ...patience });
+  const older = open.filter(({ id }) => !runs.some((run) => run.id === id));
   const queues: QueueRow[] = [];
   for (const { queue, tasks } of found.slice(0, maxQueues)) {
     const shown: TaskRow[] = [];
@@ -68,7 +71,7 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Ov
       ...queues.flatMap(holdsOfTasks),
     ],
     queues,
-    runs: runs.map(runRow),
+    runs: [...runs, ...older].map(runRow),
   };
 }
 

@@ -55,7 +55,11 @@ function ofFinding({ level, found, advice, since }: Finding): Concern {
 const capital = (text: string): string => text.replace(/^[a-z]/, (letter) => letter.toUpperCase());
 
 function* ofRuns({ runs }: Work): Generator<Concern> {
-  for (const { id, workflow, state, waitsFor, startedAt } of runs.slice(0, maxEach)) {
+  const notable = runs.filter(
+    ({ state, waitsFor }) =>
+      state === 'stuck' || state === 'waiting' || waitsFor.some(({ kind }) => kind === 'approval'),
+  );
+  for (const { id, workflow, state, waitsFor, startedAt } of notable.slice(0, maxEach)) {
     for (const { kind, name, since, question } of waitsFor) {
       if (kind !== 'approval') continue;
       const acts = [

@@ -54,6 +54,13 @@ it('puts what is broken first, then what waits for a person, with what to do', (
   expect(found[0]?.advice).toBe('Free some room.');
 });
 
+it('reports a stuck run behind many newer ones that are done', () => {
+  const run = { workflow: 'release', node: undefined, steps: 1, startedAt: 1, endedAt: undefined, waitsFor: [] };
+  const done = Array.from({ length: 50 }, (_, at) => ({ ...run, id: `new-${at}`, state: 'done' }));
+  const runs = [...done, { ...run, id: 'old', state: 'stuck' }];
+  expect(concernsOf([], { ...nothing, runs }, now)).toMatchObject([{ what: 'old is stuck' }]);
+});
+
 it('tells of a whole zone that cannot be reached as of one thing', () => {
   const members = [member('a', 'unreachable'), member('b', 'unreachable'), member('c', 'alive', 'west')];
   expect(concernsOf([], { ...nothing, members }, now)).toMatchObject([
