@@ -19,7 +19,7 @@ const operatorNames = {
 } as const;
 const term = /^([\w.$-]+?)(!=|>=|<=|=|>|<|~)(.*)$/s;
 /** Alternative names for fields. */
-const aliases: Readonly<Record<string, string>> = { capability: 'capabilities' };
+const aliases = new Map([['capability', 'capabilities']]);
 
 /** Returns undefined for no terms at all. Throws `INVALID_CRITERIA` for a term that is not valid. */
 export function parseTerms(terms: readonly string[]): Criteria | undefined {
@@ -36,25 +36,30 @@ export function parseTerms(terms: readonly string[]): Criteria | undefined {
       );
     }
     const [first, ...rest] = path.split('.') as [string, ...string[]];
-    addTerm(criteria, [aliases[first] ?? first, ...rest], operatorNames[symbol as keyof typeof operatorNames], typed);
+    addTerm(criteria, [aliases.get(first) ?? first, ...rest], operatorNames[symbol as keyof typeof operatorNames], typed);
   }
   return criteria as Criteria;
 }
 
 function addTerm(criteria: Record<string, unknown>, path: readonly string[], operator: string, typed: string): void {
-  let at = criteria;
-  for (const key of path.slice(0, -1)) {
-    at[key] ??= {};
-    at = at[key] as Record<string, unknown>;
+  const refuse = (why: string): QuorateError => new QuorateError('INVALID_CRITERIA', `${path.join('.')} ${why}.`);
+  if (path.includes('__proto__')) throw refuse('is not a valid field');
+  const inner = (outer: Record<string, unknown>, key: string): Record<string, unknown> => {
+    if (!Object.hasOwn(outer, key)) outer[key] = {};
+    const found = outer[key];
+    if (typeof found === 'object' && found !== null && !Array.isArray(found)) return found as Record<string, unknown>;
+    throw refuse(`cannot be combined with the earlier term ${key}=…; remove one of them`);
+  };
+  if (operator !== 'eq') {
+    path.reduce(inner, criteria)[operator] = parseValue(typed);
+    return;
   }
-  const key = path[path.length - 1] as string;
-  const values = operator === 'eq' ? typed.split(',').map(parseValue) : [parseValue(typed)];
+  const at = path.slice(0, -1).reduce(inner, criteria);
+  const key = path.at(-1) as string;
+  if (Object.hasOwn(at, key)) throw refuse('is asked for twice; join the values with commas');
   // A bare value means `eq`, or `contains` for a list field. A bare list matches any of its values.
-  const bare = operator === 'eq';
-  if (bare && at[key] === undefined) at[key] = values.length === 1 ? values[0] : values;
-  else if (bare)
-    throw new QuorateError('INVALID_CRITERIA', `${path.join('.')} is asked for twice; join the values with commas.`);
-  else at[key] = { ...(at[key] as object | undefined), [operator]: values[0] };
+  const values = typed.split(',').map(parseValue);
+  at[key] = values.length === 1 ? values[0] : values;
 }
 
 function parseValue(typed: string): Value {
