@@ -25,6 +25,8 @@ addEventListener('hashchange', () => {
   token = takeToken();
 });
 
+const codeOfStatus: Readonly<Record<number, string>> = { 401: 'TOKEN', 403: 'REFUSED' };
+
 export class AskError extends Error {
   readonly code: string;
 
@@ -43,7 +45,7 @@ async function* ask<Answer>(operation: string, input: object = {}, signal?: Abor
     ...(signal && { signal }),
   });
   if (!response.ok || response.body === null) {
-    throw new AskError(response.status === 401 ? 'TOKEN' : 'REFUSED', (await response.text()).trim());
+    throw new AskError(codeOfStatus[response.status] ?? 'FAILED', (await response.text()).trim());
   }
   let rest = '';
   for await (const text of chunksOf(response.body)) {

@@ -19,7 +19,7 @@ function useAnswer<Answer>(operation: string, input: object): { readonly answer?
           (answer) => ({ answer }),
           (error: Error) => ({ problem: error.message }),
         );
-        if (!signal.aborted) setState((before) => ({ ...before, ...next }));
+        if (!signal.aborted) setState((before) => ('answer' in next ? next : { ...before, ...next }));
         await new Promise((resolve) => setTimeout(resolve, againMs));
       }
     };
