@@ -1,5 +1,4 @@
 /** Reads the board from a node and formats it. It shows held claims, waiting claims and open questions for the user. */
-import { userInfo } from 'node:os';
 import type { ControlClient } from '../../control/client.ts';
 import { parseJson } from '../../control/field.ts';
 import { plainValue } from '../../control/json.ts';
@@ -121,7 +120,6 @@ export async function answer(client: ControlClient, { operation, input }: Questi
   await client.request(operation, {
     ...input,
     reject: approval === undefined,
-    by: userInfo().username,
     ...(note && { note }),
   });
 }
