@@ -1,5 +1,6 @@
 /** Reads and writes certificate files. Writes JSON, and reads both JSON and the bytes of `encodeCertificate`. */
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { parseMessage } from '../control/json.ts';
 import { messageOf, QuorateError } from '../errors.ts';
 import type { Certificate, Value } from '../index.ts';
 
@@ -36,14 +37,5 @@ export async function readCertificate(file: string): Promise<Certificate> {
     throw new QuorateError('INVALID_ARGUMENT', `${file} cannot be read: ${messageOf(cause)}.`, { file }, { cause });
   }
   if (!/^\s*\{/.test(bytes.subarray(0, 64).toString('latin1'))) return decodeCertificate(bytes);
-  return certificateFromJson(parsed(bytes.toString('utf8')));
-}
-
-/** Returns undefined for text that is not valid JSON, and so not a certificate. */
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return certificateFromJson(parseMessage(bytes.toString('utf8'))?.value);
 }

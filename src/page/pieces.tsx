@@ -147,13 +147,7 @@ export function Acts({ acts }: { readonly acts: readonly Act[] }) {
   const [said, setSaid] = useState<string>();
   const [shown, setShown] = useState<Act>();
   const [answer, setAnswer] = useState('');
-  const [doubted, setDoubted] = useState<Act>();
   const run = async (act: Act): Promise<void> => {
-    if (act.isHarsh && doubted?.label !== act.label) {
-      setDoubted(act);
-      return;
-    }
-    setDoubted(undefined);
     setSaid(undefined);
     setShown(undefined);
     if (act.asks !== undefined && answer === '') {
@@ -176,7 +170,7 @@ export function Acts({ acts }: { readonly acts: readonly Act[] }) {
     <div class="acts">
       {acts.map((act) => (
         <button type="button" key={act.label} onClick={() => void run(act)}>
-          {doubted?.label === act.label ? 'Really?' : act.label}
+          {act.label}
         </button>
       ))}
       {shown?.asks !== undefined && (

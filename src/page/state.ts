@@ -64,13 +64,7 @@ function change(changes: Partial<State>): void {
 
 function record(): void {
   if (state.mesh === undefined || state.link !== 'open') return;
-  const { variables, calls, members } = state.mesh;
-  add('calls', calls.pending);
-  const times = members
-    .flatMap(({ rttMs }) => (rttMs === undefined || rttMs === 0 ? [] : [rttMs]))
-    .sort((a, b) => a - b);
-  const middle = times[times.length >> 1];
-  if (middle !== undefined) add('rtt', middle);
+  const { variables } = state.mesh;
   for (const { name, value } of variables) if (typeof value === 'number') add(`variable ${name}`, value);
 }
 

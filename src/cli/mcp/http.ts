@@ -7,6 +7,7 @@
 import { createMcpHandler, type McpServer } from '@modelcontextprotocol/server';
 import * as v from 'valibot';
 import type { ControlServer } from '../../admin.ts';
+import { parseMessage } from '../../control/json.ts';
 import { Checkout } from '../repo/checkout.ts';
 import { answerHook } from '../repo/hook.ts';
 import { type Answer, type Route, serveWeb, type WebServer } from '../web/server.ts';
@@ -40,7 +41,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     const { agent, root } = doorOf(request);
     if (agent === undefined) return nameless();
     const text = await request.text();
-    const body = parsed(text);
+    const body = parseMessage(text)?.value;
     const session = sessions.of(agent, callerIn(agent, body, sessions))?.session;
     if (session === undefined) return new Response('Too many sessions.', { status: 503 });
     if (root !== undefined) session.checkout ??= new Checkout(root);
@@ -52,7 +53,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
   const answerToHook = async (request: Request): Promise<Response> => {
     const { agent, root, pid } = doorOf(request);
     if (agent === undefined) return nameless();
-    const body = parsed(await request.text());
+    const body = parseMessage(await request.text())?.value;
     const answer = root && (await answerHook({ agent, root, ...(pid && { pid }) }, body, sessions));
     return answer ? Response.json(answer) : new Response('This is not a valid hook request.', { status: 400 });
   };
@@ -114,12 +115,4 @@ function callerIn(agent: string, body: unknown, sessions: Sessions): string | un
   if (!call.success) return undefined;
   const { sessionId, 'claudecode/toolUseId': use = '' } = call.output.params._meta;
   return sessionId ?? sessions.caller(use) ?? sessions.caller(agent);
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }

@@ -15,11 +15,7 @@ export function act(
   label: string,
   operation: string,
   input: Readonly<Record<string, string>>,
-  {
-    asks,
-    flags = {},
-    isHarsh,
-  }: Pick<Act, 'asks' | 'isHarsh'> & { readonly flags?: Readonly<Record<string, string | true>> } = {},
+  { asks, flags = {} }: Pick<Act, 'asks'> & { readonly flags?: Readonly<Record<string, string | true>> } = {},
 ): Act {
   const words = [...Object.values(input), ...(asks === undefined ? [] : [asks.toUpperCase()])].map(quoted);
   const options = Object.entries(flags).flatMap(([name, value]) => [
@@ -34,6 +30,5 @@ export function act(
     input: { ...input, ...flags },
     command: ['quorate', operation, ...options, ...end, ...words].join(' '),
     ...(asks !== undefined && { asks }),
-    ...(isHarsh && { isHarsh }),
   };
 }

@@ -47,8 +47,6 @@ export interface Act {
   readonly command: string;
   /** The input field that the user must fill in. */
   readonly asks?: string;
-  /** Whether the action is destructive and needs confirmation. */
-  readonly isHarsh?: true;
 }
 
 export interface Concern {
