@@ -36,7 +36,12 @@ export function parseTerms(terms: readonly string[]): Criteria | undefined {
       );
     }
     const [first, ...rest] = path.split('.') as [string, ...string[]];
-    addTerm(criteria, [aliases.get(first) ?? first, ...rest], operatorNames[symbol as keyof typeof operatorNames], typed);
+    addTerm(
+      criteria,
+      [aliases.get(first) ?? first, ...rest],
+      operatorNames[symbol as keyof typeof operatorNames],
+      typed,
+    );
   }
   return criteria as Criteria;
 }

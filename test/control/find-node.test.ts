@@ -38,7 +38,9 @@ describe('a node that somebody types', () => {
   });
 
   it('may be several, which are named so that one can be chosen', () => {
-    expect(() => findNode(mesh, 'bob')).toThrow("'bob' could be any of bob…BBBBBBBB, bob…CCCCCCCC. Use a full name or id.");
+    expect(() => findNode(mesh, 'bob')).toThrow(
+      "'bob' could be any of bob…BBBBBBBB, bob…CCCCCCCC. Use a full name or id.",
+    );
   });
 
   it('may be nobody, and then those that exist are named', () => {

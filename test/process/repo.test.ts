@@ -259,7 +259,7 @@ it('leaves alone the server that the user has added under the same name, and say
   writeFileSync(join(folder, 'home/.codex/config.toml'), '[mcp_servers.quorate]\ncommand = "npx"\n');
   const before = everything();
   const said = await repo(root);
-  expect(said).toContain(`Claude Code: ${claude} has 'projects.${root}.mcpServers.quorate' already`);
+  expect(said).toContain(`Claude Code: ${claude} already has a different 'projects.${root}.mcpServers.quorate'`);
   expect(said).toMatch(/Codex: .*config\.toml has a server 'quorate' already/);
   expect(await repo(root, 'remove')).not.toContain('was not set up');
   expect(everything()).toEqual(before);
