@@ -39,7 +39,7 @@ export const storeNames: readonly StoreName[] = ['members', 'registry', 'variabl
 
 export type EnvelopeKind = 'delta' | 'snapshot';
 
-export const headerBytes = 99;
+const headerBytes = 99;
 const signatureBytes = 64;
 export const envelopeOverheadBytes = headerBytes + signatureBytes;
 const hashBytes = 32;

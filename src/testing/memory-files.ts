@@ -45,7 +45,7 @@ export class MemoryFiles implements LogFiles {
 }
 
 /** Returns `bytes`, padded with zeros to `length`. It doubles the buffer, so that an append does not copy the file. */
-function extended(bytes: Uint8Array, length: number): Uint8Array {
+function extended(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<ArrayBuffer> {
   if (length <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, length);
   const longer = new Uint8Array(new ArrayBuffer(2 * length), 0, length);
   longer.set(bytes);
