@@ -1,4 +1,4 @@
-# Three nodes of one mesh. Once: echo "QUORATE_NETWORK_KEY=$(quorate keygen --network)" > deploy/.env
+# Three nodes of one mesh. First run: echo "QUORATE_NETWORK_KEY=$(quorate keygen --network)" > deploy/.env
 name: quorate
 
 x-node: &node
@@ -6,7 +6,7 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/Containerfile
-  # All have the same list. The node with the first address founds the mesh.
+  # All nodes have the same bootstrap list. The node with the first address founds the mesh.
   entrypoint: quorate up --listen 0.0.0.0:4700 --metrics 0.0.0.0:9464 --bootstrap node-1:4700 node-2:4700 node-3:4700
   environment:
     QUORATE_NETWORK_KEY: ${QUORATE_NETWORK_KEY:?Make one with 'quorate keygen --network'}
@@ -15,7 +15,7 @@ x-node: &node
     interval: 10s
     start_period: 30s
   restart: unless-stopped
-  # The node first moves its agents to others.
+  # Gives the node time to move its agents to other nodes.
   stop_grace_period: 1m
 
 services:

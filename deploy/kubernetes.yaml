@@ -1,13 +1,13 @@
-# Three nodes of one mesh. Once: kubectl create secret generic quorate --from-literal=network-key=$(quorate keygen --network)
+# Three nodes of one mesh. First run: kubectl create secret generic quorate --from-literal=network-key=$(quorate keygen --network)
 apiVersion: v1
 kind: Service
 metadata:
   name: quorate
   labels: { app: quorate }
 spec:
-  # Headless: each pod has a name (quorate-0.quorate), and the name of the service leads to all of them.
+  # Headless: each pod has a name (quorate-0.quorate), and the service name resolves to all of them.
   clusterIP: None
-  # Nodes must meet before they are ready.
+  # Nodes must find each other before they can become ready.
   publishNotReadyAddresses: true
   selector: { app: quorate }
   ports:
@@ -22,7 +22,7 @@ metadata:
 spec:
   serviceName: quorate
   replicas: 3
-  # After an outage one pod alone is not ready, and waits for the others. Updates still take one pod after the other.
+  # After an outage, no pod is ready until others have started, so start them in parallel. Updates still go one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: quorate }
@@ -31,13 +31,13 @@ spec:
       labels: { app: quorate }
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "9464" }
     spec:
-      # The node first moves its agents to others.
+      # Gives the node time to move its agents to other nodes.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
         fsGroup: 1000
-        # Otherwise each mount lets the group read the key of the node, and the node refuses to start.
+        # Otherwise each mount makes the node's key group-readable, and the node refuses to start.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:
@@ -50,8 +50,8 @@ spec:
                   matchLabels: { app: quorate }
       containers:
         - name: node
-          image: quorate # As your registry calls it.
-          # The first pod founds the mesh; the others join by it, or by any other.
+          image: quorate # Replace with the name of the image in your registry.
+          # The first pod founds the mesh; the others join through it or through any other pod.
           args:
             - up
             - --name=$(POD)
@@ -102,7 +102,7 @@ spec:
           requests:
             storage: 1Gi
 ---
-# Whoever empties machines takes one node at a time.
+# Draining machines evicts only one pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,10 +1,11 @@
-// Agents that survive `kill -9`: three processes can host readers. The one that runs Ada is killed, and Ada reads on in another process.
+// Agents that survive `kill -9`. Three processes can host readers. The one that runs Ada is killed, and Ada continues
+// reading in another process.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { type AgentContext, createMesh } from 'quorate';
 
-/** Reads a book page by page. Only the number of the page is saved. */
+/** Reads a book page by page. Only the page number is saved. */
 class Reader {
   readonly #context: AgentContext<number>;
   #page: number;

@@ -1,4 +1,4 @@
-// A process that answers is killed: the breaker opens, a fallback answers, and one probe finds the restarted one.
+// An agent's process is killed. The circuit breaker opens and a fallback answers, until a probe finds the agent again.
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -43,7 +43,7 @@ if (agent !== undefined) {
       return `failed: ${error.code}`;
     }
   };
-  /** Says each kind of answer once, until one is as wanted. */
+  /** Calls the agent until an answer matches `wanted`, and prints the answer whenever it changes. */
   const askUntil = async (wanted: RegExp): Promise<void> => {
     const started = performance.now();
     let last = '';

@@ -1,4 +1,5 @@
-// Four scripted coding agents change the same files of one git repository, and one is killed while it edits. No change is lost. Its argument: how many edits (100).
+// Four scripted coding agents edit the same files in one git repository, and one is killed while it edits. No change is
+// lost. The optional argument is the number of edits (default 100).
 import assert from 'node:assert/strict';
 import { execFile, execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +15,7 @@ const files = ['api.ts', 'login.ts', 'menu.ts', 'README.md', 'search.ts', 'users
 if (process.send !== undefined) await work();
 else await lead(Number(process.argv[2] ?? 100));
 
-/** An agent that asks its hooks as Claude Code does: those in the settings that `quorate repo` has written. */
+/** Runs an agent that calls the hooks installed by `quorate repo`, as Claude Code does. */
 async function work(): Promise<void> {
   const { hooks } = JSON.parse(await readFile('.claude/settings.local.json', 'utf8'));
   const session = { session_id: crypto.randomUUID(), cwd: process.cwd() };
@@ -36,7 +37,7 @@ async function work(): Promise<void> {
         process.send?.('refused');
         continue;
       }
-      // What others write from here on would be lost.
+      // Without the claim, anything that others write between this read and the rename would be lost.
       const text = await readFile(file, 'utf8');
       await pause(Math.random() * 20);
       await writeFile(`.git/${process.pid}`, `${text}a line of agent ${process.pid}\n`);
@@ -52,7 +53,7 @@ async function work(): Promise<void> {
 async function lead(edits: number): Promise<void> {
   const folder = await realpath(await mkdtemp(join(tmpdir(), 'coding-agents-')));
   const cwd = join(folder, 'app');
-  // As for a user who has Claude Code.
+  // Simulates a user who has Claude Code installed.
   const env = { ...process.env, HOME: folder, QUORATE_STATE_DIR: join(folder, 'state'), QUORATE_RUNTIME_DIR: folder };
   await mkdir(join(folder, '.claude'));
   await mkdir(cwd);
@@ -71,7 +72,7 @@ async function lead(edits: number): Promise<void> {
     for (const agent of agents) {
       agent.on('message', (what: 'edited' | 'refused') => {
         count[what] += 1;
-        // It holds the file that it has just written.
+        // The agent still holds the file that it has just written.
         if (what === 'edited' && count.edited === Math.floor(edits / 2)) agent.kill('SIGKILL');
         if (count.edited === edits) done();
       });
@@ -83,9 +84,9 @@ async function lead(edits: number): Promise<void> {
   const texts = await Promise.all(files.map((file) => readFile(join(cwd, file), 'utf8')));
   const lines = texts.join('').split('\n').length - 1;
   console.log(`${count.edited} edits, ${lines} lines in the files; ${count.refused} times another agent had the file`);
-  // The killed agent may have written one more than it has told.
+  // The killed agent may have made one more edit than it reported.
   assert.ok(lines === count.edited || lines === count.edited + 1);
-  // What it held is free again, at most some seconds later.
+  // The files that it held are released within a few seconds.
   while (JSON.parse(await quorate('repo', '--json')).work.length > 0);
   console.log(await quorate('repo', 'remove'));
   await rm(folder, { recursive: true });

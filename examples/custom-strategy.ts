@@ -1,4 +1,4 @@
-// A strategy of your own: among the agents that match, take the cheapest that is good enough.
+// A custom strategy: among the agents that match, take the cheapest that is good enough.
 import { type AgentRecord, createMesh } from 'quorate';
 
 await using mesh = await createMesh();
@@ -16,7 +16,7 @@ for (const { id, price, quality } of models) {
   });
 }
 
-// Candidates are healthy, reachable and match the criteria; they come ordered by id, and are never empty.
+// The candidates are healthy, reachable and match the criteria. The list is sorted by id and never empty.
 const price = (agent: AgentRecord): number => Number(agent.custom['price']);
 const cheapest = (candidates: readonly AgentRecord[]): AgentRecord =>
   candidates.reduce((best, agent) => (price(agent) < price(best) ? agent : best));
@@ -24,10 +24,10 @@ const cheapest = (candidates: readonly AgentRecord[]): AgentRecord =>
 const goodEnough = { capabilities: 'summarise', custom: { quality: { gte: 0.8 } } };
 console.log(`chosen: ${mesh.registry.resolve(goodEnough, { strategy: cheapest })?.id}`);
 
-// The same in a call, which then also retries with the next best when the first cannot be reached.
+// Calls accept the same strategy. If the chosen agent is unreachable, the call is retried with the next best.
 console.log(await mesh.call(goodEnough, 'A long story about a mesh.', { resolve: { strategy: cheapest } }));
 
-// Strategies may use what the mesh knows: who is near, who is busy.
+// A strategy can also use what the mesh knows about each agent, such as its distance and load.
 const nearAndCheap = mesh.registry.resolve(
   { kind: 'model' },
   {

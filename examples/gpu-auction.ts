@@ -1,12 +1,13 @@
-// Three agents bid for a GPU slot, sealed, second price; the winner uses it with its fencing token. One process here: with
-// `mode: 'cluster'` and validators the same lines run on many nodes, and no node has to be trusted.
+// Three agents bid for a GPU slot in a sealed-bid, second-price auction. The winner uses the slot with its fencing token.
+// This runs in one process. With `mode: 'cluster'` and validators, the same code runs on many nodes, and no single node
+// has to be trusted.
 import assert from 'node:assert/strict';
 import { createMesh } from 'quorate';
 
 await using mesh = await createMesh();
 
-// Stands in for the scheduler of the GPU: it takes work only from the agent that bought the slot last. The one that had it before is refused, even
-// if it was asleep and does not know yet.
+// Stands in for the GPU scheduler, which accepts work only from the latest buyer of the slot. It refuses the previous
+// buyer, even one that was paused and has not noticed the new sale.
 const gpu = {
   newest: 0,
   run(work: string, token: number): string {
@@ -16,7 +17,7 @@ const gpu = {
   },
 };
 
-// What half an hour of the GPU is worth to each, in cents. At second price it is best to bid just that.
+// What half an hour of GPU time is worth to each agent, in cents. In a second-price auction, that is the best bid.
 const worth = { trainer: 900, renderer: 650, indexer: 300 };
 for (const [agent, cents] of Object.entries(worth)) {
   await mesh.registry.register(agent, () => undefined, { capabilities: ['gpu-work'] });
@@ -51,6 +52,6 @@ console.log(gpu.run('rendering', next.token));
 assert.throws(() => gpu.run('more training', token), /older/);
 console.log('the trainer is refused by now');
 
-// Anybody can be shown later who won: the certificate carries the validators' signatures.
+// The certificate carries the validators' signatures, so it can later prove to anyone who won.
 const certificate = await second.certificate();
 assert.equal(certificate.signatures.length, 1);

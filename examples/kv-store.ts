@@ -1,5 +1,5 @@
 // A replicated key-value store: your own state machine, run by every validator in the same order.
-// Alone here; under validators nothing changes but `mode`, and what it survives.
+// This runs in one process. In a cluster only `mode` changes, and the store then survives crashes.
 import assert from 'node:assert/strict';
 import { createMesh, defineStateMachine } from 'quorate';
 
@@ -14,7 +14,7 @@ const store = defineStateMachine({
   initial: () => new Map<string, string>(),
   apply: (state, command: Command) => {
     const before = state.get(command.key);
-    // What throws refuses the command, so it comes before any change.
+    // Throwing refuses the command, so check before changing anything.
     if (command.op === 'append' && (before?.length ?? 0) !== command.ifLength)
       throw new Error('somebody else was first');
     if (command.op === 'put') state.set(command.key, command.value);
@@ -23,7 +23,7 @@ const store = defineStateMachine({
     return { state, result: before };
   },
   query: (state, key: string) => state.get(key),
-  // With these two the state may be anything, and be changed in place; without, it is plain data.
+  // With `snapshot` and `restore`, the state can be any object and be changed in place. Otherwise it must be plain data.
   snapshot: (state) => [...state],
   restore: (entries) => new Map(entries as [string, string][]),
 });
@@ -38,4 +38,4 @@ await Promise.allSettled(
 assert.equal(await kv.query('greeting'), 'hello, mesh');
 await assert.rejects(kv.submit({ op: 'append', key: 'greeting', value: '!', ifLength: 5 }), { code: 'HANDLER_FAILED' });
 assert.equal(await kv.submit({ op: 'delete', key: 'greeting' }), 'hello, mesh');
-console.log('one writer won, the other was told, and the store agrees');
+console.log('one writer won, the other was refused, and only the first write was applied');

@@ -1,6 +1,6 @@
-// A lock with fencing protects a file. Two meshes' worth of trouble in one process: the first writer is paused past its lease, in the
-// middle of a write, as a garbage collector or a suspended laptop does it; a second one takes over; and when the first one's write
-// arrives at last, the file refuses it. With `mode: 'cluster'` and validators the same lines run in many processes.
+// A lock with a fencing token protects a file. The first writer is paused for longer than its lease, as a garbage
+// collector or a suspended laptop would pause it. A second writer takes over, and the file refuses the first writer's
+// late write. This runs in one process. With `mode: 'cluster'` and validators, the same code runs in many.
 import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createMesh, isQuorateError, TokenGuard } from 'quorate';
 
-/** What is protected. The token is in the file itself, so that a restart forgets nothing. */
+/** The protected resource. It stores the highest token in the file itself, so that the token survives a restart. */
 class FencedFile {
   readonly #path: string;
 
@@ -20,7 +20,7 @@ class FencedFile {
     return JSON.parse(await readFile(this.#path, 'utf8'));
   }
 
-  /** Throws `STALE_TOKEN` for who held the lock once. */
+  /** Appends a line. Throws `STALE_TOKEN` if a later lock holder has already written. */
   async append(line: string, token: number): Promise<void> {
     const { token: highest, lines } = await this.read();
     const guard = new TokenGuard(highest);
@@ -28,7 +28,7 @@ class FencedFile {
     await this.#replace({ token: guard.highest, lines: [...lines, line] });
   }
 
-  /** Both at once, or neither. */
+  /** Replaces the token and the lines atomically. */
   async #replace(content: { token: number; lines: string[] }): Promise<void> {
     await writeFile(`${this.#path}.new`, JSON.stringify(content));
     await rename(`${this.#path}.new`, this.#path);
@@ -54,16 +54,16 @@ async function firstWriter(): Promise<void> {
   await ledger.append('opened by the first', lock.token);
   assert.equal(lock.held, true);
   firstWrote.resolve();
-  await sleep(50); // The second one comes, and waits in line.
+  await sleep(50); // Lets the second writer queue for the lock.
 
-  // The whole process stands still: no timer fires, no renewal is sent.
+  // Blocks the whole process: no timer fires, and no renewal is sent.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2 * leaseMs);
 
-  // Who looks before it acts sees it at once, although no timer has had time to tell:
+  // `held` is false at once, even though no timer has fired yet.
   assert.equal(lock.held, false);
   console.log('first writer was paused for twice its lease, and sees that it lost the lock');
 
-  // Who had looked just before the pause writes nevertheless. That is what the token is for.
+  // A writer that checked `held` just before the pause would still write. The token stops that write.
   await secondWrote.promise;
   try {
     await ledger.append('written late by the first', lock.token);
@@ -86,7 +86,7 @@ try {
   await Promise.all([firstWriter(), secondWriter()]);
   const { lines } = await ledger.read();
   assert.deepEqual(lines, ['opened by the first', 'continued by the second']);
-  console.log('the file has both lines of who held the lock, and none of who did not');
+  console.log('the file has the two lines written under the lock, and not the late one');
 } finally {
   await rm(folder, { recursive: true });
 }

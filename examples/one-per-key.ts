@@ -1,4 +1,5 @@
-// One agent per customer, over five processes. An account starts with its first call, whichever process calls, and there is never a second one.
+// One agent per customer, across five processes. An account starts with its first call, whichever process makes it,
+// and it never runs twice.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -26,7 +27,7 @@ const account = (customer: string) => mesh.agents.get<Account>('account', custom
 const customers = ['acme', 'globex', 'hooli', 'initech', 'stark', 'umbrella'];
 
 mesh.agents.define('account', (context: AgentContext<number>) => new Account(context));
-// Each process has a teller, who pays in 10 for every customer.
+// Each process has a teller, which deposits 10 for every customer.
 const teller = () => async () => void (await Promise.all(customers.map((customer) => account(customer).deposit(10))));
 mesh.agents.define('teller', teller, { onEveryNode: true });
 

@@ -1,4 +1,5 @@
-// A release that waits for a person, and survives `kill -9`: the process that runs it is killed meanwhile, and another one goes on after the step that was done.
+// A release workflow that waits for an approval and survives `kill -9`. Its process is killed during the wait, and
+// another process continues after the last finished step.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +11,7 @@ if (process.send !== undefined) {
   mesh.workflows.define('release', async (flow, tag: string) => {
     const built = await flow.step('build', () => ({ image: `app:${tag}`, pid: process.pid }), { retries: 3 });
     const { by } = await flow.approve('publish', built);
-    // What takes this key twice publishes once.
+    // If this step runs twice, it gets the same key, so the receiver can ignore the duplicate.
     return flow.step('publish', ({ key }) => ({ ...built, by, key, publishedIn: process.pid }), {
       undo: () => console.log(`${tag} is withdrawn`),
     });

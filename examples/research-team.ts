@@ -1,5 +1,5 @@
-// A research team reads the Markdown files of a folder: `node research-team.ts FOLDER 'a question'`. Each reader takes a part of the files. They find sentences by
-// their words; an LLM in their place would need no other lines around it.
+// A research team reads the Markdown files in a folder: `node research-team.ts FOLDER 'a question'`. Each reader takes
+// some of the files and finds sentences by keyword. You could replace that search with an LLM and keep the rest.
 import { glob, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type AgentContext, type Candidate, createMesh, judged, majority } from 'quorate';
@@ -18,7 +18,7 @@ const wordsOf = (text: string): string[] => text.toLowerCase().match(/[a-z]{3,}/
 class Reader {
   readonly #texts = new Map<string, string>();
 
-  /** Reads every fifth file, beginning with that one. */
+  /** Reads every fifth file, beginning at index `first`. */
   async read(first: number): Promise<this> {
     const files = await Array.fromAsync(glob('**/*.md', { cwd: folder, exclude: ['**/node_modules/**'] }));
     for (const [index, file] of files.sort().entries()) {
@@ -31,7 +31,7 @@ class Reader {
     return wordsOf([...this.#texts.values()].join(' ')).length;
   }
 
-  /** The sentence that has the most words of the question, and few others. */
+  /** Returns the sentence that shares the most words with the question and has few other words. */
   ask(asked: string): Found {
     const wanted = new Set(wordsOf(asked));
     let best: Found = { sentence: '', file: '', score: 0 };
@@ -45,7 +45,7 @@ class Reader {
     return best;
   }
 
-  /** The one that its files mention more often. */
+  /** Returns the topic that this reader's files mention most often. */
   prefer(topics: readonly string[]): string | undefined {
     const words = wordsOf([...this.#texts.values()].join(' '));
     const mentions = (topic: string): number => words.filter((word) => word === topic).length;

@@ -1,4 +1,5 @@
-// 1,000 requests per second, shared by five processes that all want more; equal shares, and what one does not need is lent. Live counts.
+// Five processes share a limit of 1,000 requests per second, and together they want more. Each gets an equal share and
+// lends what it does not need. The example prints live counts.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +16,7 @@ const limiter = mesh.infrastructure.rateLimiter({
   distribution: 'equal',
 });
 
-/** Asks `perSecond` times a second, and says every quarter of one how often it was allowed. */
+/** Makes `perSecond` requests a second, and reports the number admitted every 250 ms. */
 async function ask(perSecond: number, until: number, say: (admitted: number) => void): Promise<void> {
   let [due, admitted, last, saidAt] = [0, 0, performance.now(), performance.now()];
   while (Date.now() < until) {
@@ -37,7 +38,7 @@ if (eager !== undefined) {
   await ask(Number(eager), until, (admitted) => void process.send?.(admitted));
   await once(process, 'disconnect');
 } else {
-  // The last asks for little; what it leaves is lent to the others.
+  // The last process asks for little, and lends the rest of its share to the others.
   const demands = [600, 500, 400, 300, 30];
   const counts: number[][] = demands.map(() => []);
   const children = demands

@@ -1,4 +1,5 @@
-// One temperature for a fleet: every agent that can "llm" is told of each change, wherever it runs, and also when it appears later.
+// One temperature for a fleet. Every agent with the capability "llm" is notified of each change, wherever it runs,
+// including agents that register later.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createMesh, type VariableNotice } from 'quorate';
@@ -6,7 +7,7 @@ import { createMesh, type VariableNotice } from 'quorate';
 const bootstrap = process.argv.slice(2);
 await using mesh = await createMesh({ mode: 'cluster', bootstrap });
 
-// The same line on every node that reads or sets it; `value` is as cheap as a field.
+// Define the variable the same way on every node that uses it. Reading `value` is as cheap as reading a field.
 const temperature = mesh.variables.float('temperature', {
   min: 0,
   max: 2,
@@ -33,7 +34,7 @@ if (bootstrap.length > 0) {
   });
   await temperature.set(0.25);
   console.log(`here at once: ${temperature.value}`);
-  for (const notice of await Promise.all(notices)) console.log(`an agent was told: ${notice}`);
+  for (const notice of await Promise.all(notices)) console.log(`an agent was notified: ${notice}`);
   console.log(await mesh.call({ capabilities: 'llm' }, 'Once upon a time', { method: 'complete' }));
   console.log(temperature.explain().summary);
   for (const worker of workers) worker.disconnect();

@@ -1,11 +1,11 @@
-// A scheduler must run once in the whole mesh. What happens when the network cuts off the node that runs it? Five nodes in one process
-// and in virtual time say it within a second: the others take over, and never do two act at a time. Run such a simulation as a test.
+// Exactly one scheduler must run in the mesh. What happens when its node is cut off? This simulation of five nodes in
+// virtual time answers within a second: another node takes over, and two never act at once. Use such simulations as tests.
 import assert from 'node:assert/strict';
 import { isQuorateError, type Mesh, TokenGuard } from 'quorate';
 import { type SimulatedMesh, simulateMesh } from 'quorate/testing';
 
 await using mesh = await simulateMesh({ nodes: 5, seed: 7, latency: { minMs: 1, maxMs: 40 } });
-/** What the schedulers act on. It refuses a leader that has been replaced. */
+/** The resource that the schedulers write to. It refuses a leader that has been replaced. */
 const guard = new TokenGuard();
 const runs: { readonly node: string; readonly at: number }[] = [];
 
@@ -21,7 +21,7 @@ async function schedule(node: Mesh, time: Pick<SimulatedMesh, 'advance' | 'now'>
         await time.advance(1_000);
       }
     } catch (error) {
-      if (!isQuorateError(error)) throw error; // It lost the leadership, or stops: the next round shows which.
+      if (!isQuorateError(error)) throw error; // The node lost the leadership or is stopping.
     }
   }
 }

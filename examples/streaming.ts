@@ -16,7 +16,7 @@ const counter = {
 };
 await worker.registry.register('counter-1', counter, { capabilities: ['words'], health: 'healthy' });
 
-// The other node hears of it within milliseconds; `watch` begins with what is there already.
+// The other node sees the agent within milliseconds. `watch` also reports agents that are already registered.
 for await (const event of client.registry.watch({ capabilities: 'words' })) if (event.type === 'up') break;
 
 async function* lines() {

@@ -1,5 +1,5 @@
-// Three agents decide who does which task, and somebody who was not there checks the decision without asking anybody. One process
-// here: with `mode: 'cluster'` and validators the same lines run on many nodes, and no single node has to be trusted.
+// Three agents decide who does which task, and an outsider verifies the decision offline. This runs in one process.
+// With `mode: 'cluster'` and validators, the same code runs on many nodes, and no single node has to be trusted.
 import assert from 'node:assert/strict';
 import { createMesh } from 'quorate';
 import { decodeCertificate, encodeCertificate, verifyDecision } from 'quorate/certificates';
@@ -14,18 +14,18 @@ const skills: Readonly<Record<string, readonly string[]>> = {
   cy: ['code', 'review'],
 };
 
-// An agent that can do what it is given accepts; one that cannot votes for the allocation it would rather have.
+// An agent accepts if it can do its assigned task. Otherwise it votes for the allocation that it prefers.
 const better: Allocation = { design: 'ada', code: 'bo', review: 'cy' };
 for (const [agent, able] of Object.entries(skills)) {
   await mesh.registry.register(agent, () => undefined, { capabilities: able });
   mesh.coordination.voter<Allocation>(agent, ({ proposal }) => {
     const content = Object.entries(proposal).every(([task, who]) => who !== agent || able.includes(task));
-    console.log(`${agent} ${content ? 'accepts' : 'names a better one'}`);
+    console.log(`${agent} ${content ? 'accepts' : 'proposes a better allocation'}`);
     return content ? true : { accept: true, value: better, reason: 'I cannot do that' };
   });
 }
 
-// More than half must want the same. Agents that are silent until the deadline are named in `missing`, and delay nobody.
+// More than half must vote for the same value. Agents that have not voted are listed in `missing`, and delay nobody.
 const decision = await mesh.coordination.propose<Allocation>({
   participants: Object.keys(skills),
   proposal: { design: 'bo', code: 'ada', review: 'cy' },
@@ -38,8 +38,8 @@ assert.ok(decision.accepted);
 assert.deepEqual(decision.value, better);
 assert.deepEqual(strongest?.agents, ['ada', 'bo']);
 
-// The certificate travels as bytes, in a file or a message. To check it, you only need to know which validators to trust: here this one
-// process; in a cluster the name of the mesh and its founding validators, `{ mesh, validators, f }`.
+// The certificate is sent as bytes, in a file or a message. To verify it, you need to know only which validators to
+// trust. Here that is this process. In a cluster, pass the mesh name and its founders: `{ mesh, validators, f }`.
 const bytes = encodeCertificate(await decision.certificate());
 const trust = { local: mesh.id };
 
@@ -50,7 +50,7 @@ console.log(
   `a certificate of ${bytes.length} bytes proves it: ${proved.value?.code} codes, ${proved.value?.review} reviews`,
 );
 
-// One bit of what it states is changed, and it proves nothing.
+// Changing a single bit of the statement invalidates the certificate.
 const forged = decodeCertificate(bytes);
 const at = Math.floor(forged.statement.length / 2);
 forged.statement[at] = (forged.statement[at] ?? 0) ^ 1;

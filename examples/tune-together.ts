@@ -1,5 +1,6 @@
-// Four workers tune one number together: each tries values near the shared one and contributes the best it has found, with how well that did; the
-// shared value is the average weighted by performance. Nobody knows the optimum, 0.62; together they find it. Draws the way there, and saves it as SVG:
+// Four workers tune one number together. Each tries values near the shared one, and contributes its best value with a
+// score. The shared value is the average, weighted by score. No worker knows the optimum, 0.62, but together they find
+// it. The example plots their progress, and saves the plot as SVG:
 //
 //   node --conditions=quorate-source examples/tune-together.ts [tuning.svg]
 import assert from 'node:assert/strict';
@@ -18,7 +19,7 @@ const [role, ...addresses] = process.argv.slice(2);
 const define = (mesh: Mesh): Variable<number> =>
   mesh.variables.float('temperature', { min: 0, max: 2, default: 1.8, resolve: 'weightedAverageByPerformance' });
 
-/** Stands for a real job: how good the answers are at this temperature, 0 to 1, measured with noise. */
+/** Stands in for a real job. Returns how good the answers are at this temperature, 0 to 1, with noise. */
 function quality(temperature: number): number {
   const noise = (Math.random() - 0.5) * 0.05;
   return Math.min(1, Math.max(0, Math.exp(-(((temperature - optimum) / 0.6) ** 2)) + noise));
@@ -27,7 +28,7 @@ function quality(temperature: number): number {
 if (role === 'worker') {
   await using mesh = await createMesh({ mode: 'cluster', bootstrap: addresses });
   const temperature = define(mesh);
-  await once(process, 'message'); // all are there
+  await once(process, 'message'); // waits until all workers have started
   let best = { value: temperature.value, quality: 0 };
   for (let round = 0; round < rounds; round++) {
     const reach = 0.5 * 0.95 ** round; // explores less and less
@@ -74,7 +75,7 @@ if (role === 'worker') {
 
 type Points = readonly { readonly ms: number; readonly value: number }[];
 
-/** Sixteen lines of text, time from left to right; `-` is the optimum. */
+/** Returns a text plot of sixteen lines. Time runs from left to right, and `-` marks the optimum. */
 function draw(points: Points): string {
   const [width, height] = [72, 16];
   const end = points.at(-1)?.ms ?? 1;

@@ -1,4 +1,4 @@
-// Watch: follow who can do something, as agents come, change and go. Works the same across processes.
+// Watch: follow the agents with a capability as they appear, change and leave. It works the same across processes.
 import { createMesh } from 'quorate';
 
 await using mesh = await createMesh();

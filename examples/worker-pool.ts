@@ -1,4 +1,5 @@
-// A worker pool of four processes. A random one is killed after every 20 tasks, and replaced. All tasks are done, and the effect of each stands once in the ledger.
+// A worker pool of four processes. After every 20 tasks, a random worker is killed and replaced. All tasks finish, and
+// the ledger records each exactly once.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -6,11 +7,11 @@ import { createMesh, TokenGuard } from 'quorate';
 
 const isWorker = process.send !== undefined;
 const over = new AbortController();
-process.once('disconnect', () => over.abort()); // The first process has ended.
+process.once('disconnect', () => over.abort()); // The parent process has exited.
 await using mesh = await createMesh({ mode: 'cluster', mesh: 'example-pool' });
 const orders = mesh.coordination.tasks<{ amount: number }>('orders');
 
-/** What the tasks write to. It remembers the highest token of each order, and refuses a worker that is late. */
+/** The store that tasks write to. It keeps the highest token of each order, and refuses late workers. */
 class Ledger {
   readonly rows = new Map<string, { readonly guard: TokenGuard; amount: number }>();
 
@@ -39,7 +40,7 @@ if (isWorker) {
   const workers = [start(), start(), start(), start()];
   let open = keys.length;
   const finished = keys.map(async (key) => {
-    await orders.result(key); // Throws if the task was given up.
+    await orders.result(key); // Throws if the task failed permanently.
     open -= 1;
     if (open > 0 && open % 20 === 0) workers.splice(Math.floor(Math.random() * 4), 1, start())[0]?.kill('SIGKILL');
   });

@@ -1,7 +1,8 @@
-// A page in which all tabs draw on one canvas. Each is a node of the mesh: it has an agent that others call, a say in the colour of the ink, and a vote.
+// A page in which all tabs draw on one canvas. Each tab is a node of the mesh. It hosts an agent that others call,
+// contributes to the ink colour, and has a vote.
 import { createMesh } from 'quorate';
 
-/** A part of a line: places as shares of the width and the height. */
+/** A segment of a line. Its points are fractions of the canvas width and height. */
 interface Stroke {
   readonly hue: number;
   readonly places: readonly (readonly [x: number, y: number])[];
@@ -12,7 +13,7 @@ const { hostname, search } = location;
 const address =
   new URLSearchParams(search).get('node') ?? `/${/^[\d.]+$/.test(hostname) ? 'ip4' : 'dns4'}/${hostname}/tcp/4701/ws`;
 
-// It starts at once, and goes on looking for the others.
+// The node starts at once, and keeps looking for the others.
 const mesh = await createMesh({ mode: 'cluster', bootstrap: [address], membership: { joinTimeoutMs: 0 } });
 
 // The canvas.
@@ -71,7 +72,7 @@ const showInk = (): void => document.documentElement.style.setProperty('--hue', 
 wish.value = String(ink.value);
 wish.oninput = () => ink.set(wish.valueAsNumber);
 
-// Drawing: what was drawn in the last 40 ms goes to all others together.
+// Drawing: the points of the last 40 ms are sent to all other pages in one message.
 
 let places: [number, number][] = [];
 canvas.onpointerdown = (event) => {
@@ -176,7 +177,7 @@ void (async () => {
   for await (const _ of ink.watch()) showInk();
 })();
 
-/** The first other page that answers tells this one what was drawn before. */
+/** Whether the existing drawing has been fetched from the first other page that answered. */
 let hasDrawing = false;
 for await (const _ of mesh.registry.watch()) {
   showNodes();
