@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * Who may import whom (ARCHITECTURE.md draws it):
+ * The import rules (see the map in ARCHITECTURE.md):
  *
  *   leaves  ←  crdt, p2p  ←  protocols  ←  composition, mesh.ts  ←  control  ←  index.ts  ←  cli
  *
- * Imports of types count like any other: a layer that knows another's types knows the layer.
- * `test/tooling/import-rules.test.ts` plants violations and sees each of these rules fail.
+ * Type imports count like any other import: a layer that uses another's types depends on that layer.
+ * `test/tooling/import-rules.test.ts` plants violations and checks that each of these rules reports them.
  *
  * @type {import('dependency-cruiser').IConfiguration}
  */
@@ -18,10 +18,10 @@ const entry = `(${entries.join('|')})\\.ts$`;
 /** Files directly in src/ are leaves, except for mesh.ts and the entries of the package. */
 const leaf = `^src/(?!mesh\\.ts$|${entry})[^/]+\\.ts$`;
 const layers = (...names) => `^src/(${names.join('|')})/`;
-/** Public faces of the package; nothing below them may know them. */
+/** The public entry points of the package. Lower layers must not import them. */
 const top = `^src/(mesh\\.ts$|${entry})`;
 
-/** Parts of `src/protocols`, in the order of the map in ARCHITECTURE.md: a part uses those of its row and of the rows below. */
+/** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
 const rows = [
   ['agents'],
   ['workflows', 'outbox', 'variables', 'infrastructure'],
@@ -34,7 +34,7 @@ const rows = [
 ];
 const partsOf = (...rows) => `^src/protocols/(${rows.flat().join('|')})/`;
 
-/** Files whose types users get. The options also hold the schema that checks them, which their types do not show. */
+/** Files whose types are public. The options files also hold their schemas, which their types do not expose. */
 const publicTypes = entries
   .map((face) => readFileSync(join(import.meta.dirname, `src/${face}.ts`), 'utf8'))
   .flatMap((text) => [...text.matchAll(/^export type \{[^}]*\} from '\.\/([^']+)';$/gm)].map(([, file]) => file))
@@ -42,7 +42,7 @@ const publicTypes = entries
 
 export default {
   forbidden: [
-    rule('no-cycles', 'Two files that need each other are one file, or hide a third.', {}, { circular: true }),
+    rule('no-cycles', 'Merge files that import each other, or extract what they share.', {}, { circular: true }),
     {
       ...rule(
         'no-cycles-of-folders',
@@ -60,25 +60,25 @@ export default {
     ),
     rule(
       'leaves-know-nobody',
-      'Leaves are what everybody else stands on.',
+      'All other code depends on the leaves, so they may import only other leaves.',
       { path: leaf },
       { path: [layers('crdt', 'p2p', 'protocols', 'composition', 'control', 'cli'), top] },
     ),
     rule(
       'crdt-is-pure',
-      'Feeds and views know neither network nor protocols.',
+      'Feeds and views must not depend on the network or on protocols.',
       { path: layers('crdt') },
       { path: [layers('p2p', 'protocols', 'composition', 'control', 'cli'), top] },
     ),
     rule(
       'p2p-moves-bytes',
-      'The network knows no agent, no feed and no proposal.',
+      'The network layer must not depend on agents, feeds or proposals.',
       { path: layers('p2p') },
       { path: [layers('crdt', 'protocols', 'composition', 'control', 'cli'), top] },
     ),
     rule(
       'protocols-know-no-faces',
-      'Protocols are composed by mesh.ts and shown by the faces, never the other way round.',
+      'mesh.ts and the public entry points import protocols, never the other way round.',
       { path: layers('protocols') },
       { path: [layers('composition', 'control', 'cli'), top] },
     ),
@@ -94,7 +94,7 @@ export default {
       ),
     rule(
       'pbft-core-is-pure',
-      'The agreement protocol is a state machine: no feed, no network, no other protocol.',
+      'The agreement protocol is a pure state machine. It must not import feeds, the network or other protocols.',
       { path: '^src/protocols/pbft/', pathNot: '^src/protocols/pbft/driver/' },
       {
         path: [
@@ -107,7 +107,7 @@ export default {
     ),
     rule(
       'pbft-driver-knows-no-application',
-      'The driver runs the core on disk and network, whatever is agreed on.',
+      'The driver connects the core to the disk and the network. It must not depend on the application.',
       { path: '^src/protocols/pbft/driver/' },
       { path: [layers('crdt', 'composition', 'control', 'cli'), '^src/protocols/(?!pbft/)', top] },
     ),
@@ -119,25 +119,25 @@ export default {
     ),
     rule(
       'faces-use-the-public-api',
-      'What the command line needs, an application may need as well.',
+      'Use the public API: applications may need whatever the command line needs.',
       { path: layers('cli') },
       { path: [layers('crdt', 'p2p', 'protocols', 'composition'), '^src/mesh\\.ts$'] },
     ),
     rule(
       'control-attaches-to-a-mesh',
-      'The control socket serves a finished mesh; it reaches nothing behind it.',
+      'The control socket serves an assembled mesh, and must not import its internals.',
       { path: layers('control') },
       { path: [layers('crdt', 'p2p', 'protocols', 'composition', 'cli'), `^src/${entry}`] },
     ),
     rule(
       'libp2p-only-in-p2p',
-      'Everything above talks to the Network interface.',
+      'Code outside src/p2p must use the Network interface.',
       { path: '^src/', pathNot: '^src/(browser/)?p2p/' },
       { path: 'node_modules/(libp2p|@libp2p|@chainsafe|it-[a-z-]+)/' },
     ),
     rule(
       'yjs-only-in-crdt',
-      'Everything above talks to the Feeds interface.',
+      'Code outside src/crdt must use the Feeds interface.',
       { path: '^src/', pathNot: '^src/crdt/' },
       { path: 'node_modules/(yjs|lib0)/' },
     ),
@@ -155,25 +155,25 @@ export default {
     ),
     rule(
       'browser-takes-places',
-      'What is in src/browser replaces other files in the build for pages (scripts/build.ts). On Node.js nothing uses it.',
+      'Files in src/browser replace others in the browser build (scripts/build.ts). Code for Node.js must not import them.',
       { path: '^src/', pathNot: layers('browser') },
       { path: layers('browser') },
     ),
     rule(
       'page-shows-the-overview',
-      'The page of a node gets all that it shows from operations.',
+      'The dashboard gets all its data from operations.',
       { path: layers('page') },
       { path: '^src/', pathNot: ['^src/(page|control/overview)/', leaf] },
     ),
     rule(
       'sources-ship-alone',
-      'src/ is what is published; nothing beside it is there at run time.',
+      'Only src/ is published, so no other folder exists at run time.',
       { path: '^src/' },
       { path: '^(test|bench|examples|scripts)/' },
     ),
     rule(
       'no-tools-at-run-time',
-      'What src/ imports is bundled and published (decision record 27).',
+      'Everything that src/ imports is bundled and published (decision record 27).',
       { path: '^src/' },
       {
         path: 'node_modules/(@arethetypeswrong|@biomejs|dependency-cruiser|esbuild|fast-check|knip|publint|tinybench|typescript|vitest)/',
@@ -181,7 +181,7 @@ export default {
     ),
     rule(
       'everything-resolves',
-      'An import that leads nowhere. The peers of benchmarks are installed apart (CONTRIBUTING.md), and scripts/docs has packages of its own.',
+      'This import does not resolve. The reference packages of the benchmarks are installed separately (CONTRIBUTING.md), and scripts/docs has packages of its own.',
       {},
       { couldNotResolve: true, pathNot: '^(y-websocket|ws|moleculer|rate-limiter-flexible|typedoc)$' },
     ),

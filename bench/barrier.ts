@@ -1,7 +1,8 @@
 /**
- * A barrier of eight participants in two zones, ordered by four validators (f = 1, durable), each a process of its own. Measured twice: with one node per zone
- * that hosts its four participants, and with four nodes per zone (in one process) that host one each (`…OwnNodes…`). All arrive at one moment of the machine's
- * clock; the time ends when the last of them was released. Messages are those of all participants to the validators, requests only.
+ * Measures a barrier of eight participants in two zones, with four durable validators (f = 1) in separate processes.
+ * It runs twice: with one node per zone that hosts four participants, and with four nodes per zone (in one process)
+ * that host one each (`…OwnNodes…`). All participants arrive at the same time. Timing ends when the last one
+ * is released. The message count covers only requests from the participants to the validators.
  *
  *   npm run bench -- barrier [--json] [-- --generations 100]
  */
@@ -17,7 +18,7 @@ const { json, generations } = benchArguments({ generations: 100 });
 const zones = ['north', 'south'];
 const perZone = 4;
 const warmUp = Math.ceil(generations / 4);
-/** Time for the wish to reach the hosts before the moment it names. */
+/** Time for the instruction to reach the hosts before the arrival time that it names. */
 const leadMs = 3;
 
 const machineNow = (): number => Number(process.hrtime.bigint()) / 1e6;
@@ -31,7 +32,7 @@ function start(config: HostConfig): ChildProcess {
   const child = fork(fileURLToPath(new URL('./barrier/host.ts', import.meta.url)), [JSON.stringify(config)]);
   child.once('exit', (code) => {
     if (code === 0) return;
-    console.error(`The host of ${config.zone} ended with ${code}.`);
+    console.error(`The host of ${config.zone} exited with code ${code}.`);
     process.exit(1);
   });
   return child;
@@ -46,7 +47,8 @@ async function pass(hosts: readonly ChildProcess[], strategy: ToHost['strategy']
   let last = 0;
   let toGroup = 0;
   for (const [answer] of await Promise.all(answers)) {
-    if (answer.type !== 'released' || answer.generation !== generation) throw new Error('no passage');
+    if (answer.type !== 'released' || answer.generation !== generation)
+      throw new Error('The barrier did not release this generation.');
     last = Math.max(last, answer.at);
     toGroup += answer.toGroup;
   }
@@ -65,7 +67,7 @@ class Strategy {
   }
 
   async run(count: number, keep: boolean): Promise<void> {
-    let sent = (await pass(this.#hosts, this.#name)).toGroup; // Counts from what was sent when this one had opened.
+    let sent = (await pass(this.#hosts, this.#name)).toGroup; // Baseline: messages sent so far.
     for (let at = 0; at < count; at++) {
       const { elapsedMs, toGroup } = await pass(this.#hosts, this.#name);
       if (keep) {
@@ -77,7 +79,7 @@ class Strategy {
   }
 }
 
-/** Everything once, with so many nodes for the four participants of a zone. */
+/** Runs the whole measurement once, with the given number of nodes for the four participants of a zone. */
 async function measure(nodes: number): Promise<{ readonly flat: Strategy; readonly hierarchical: Strategy }> {
   const group = await ReplicaGroup.start(tmpdir(), 4, 1);
   const hosts: ChildProcess[] = [];
@@ -92,7 +94,7 @@ async function measure(nodes: number): Promise<{ readonly flat: Strategy; readon
     const flat = new Strategy(hosts, 'flat');
     const hierarchical = new Strategy(hosts, 'hierarchical');
     for (const strategy of [flat, hierarchical]) await strategy.run(warmUp, false);
-    // In turns, so that both see the same machine.
+    // Alternate, so that both variants see the same machine load.
     for (let round = 0; round < 4; round++) {
       for (const strategy of [flat, hierarchical]) await strategy.run(Math.ceil(generations / 4), true);
     }

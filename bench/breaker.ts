@@ -1,6 +1,7 @@
 /**
- * Circuit breakers: what a closed one adds to a call, beside cockatiel's; how fast ten nodes (real connections, one process) refuse once the deciding
- * failure has happened at one of them; and how many calls reach the agent while it is half-open and all of them call.
+ * Measures circuit breakers: the overhead of a closed breaker, compared with cockatiel; how soon after the deciding
+ * failure ten nodes (real connections, one process) refuse calls; and how many calls reach the agent while the breaker
+ * is half-open and all nodes are calling.
  *
  *   npm run bench -- breaker [--json] [-- --nodes 10 --rounds 40]
  */
@@ -11,7 +12,7 @@ import { benchArguments, quantile, report } from './harness.ts';
 
 const { json, nodes, rounds } = benchArguments({ nodes: 10, rounds: 40 });
 
-/** Nanoseconds per awaited call: the best of several turns, taken in turns so that all meet the same machine. */
+/** Returns nanoseconds per awaited call: the best of several rounds, interleaved so that all see the same load. */
 async function awaited(operations: readonly (() => Promise<unknown>)[]): Promise<number[]> {
   const turns = 25;
   const calls = 20_000;
@@ -56,14 +57,14 @@ async function tenNodes(): Promise<Mesh[]> {
 async function until(condition: () => boolean, what: string): Promise<void> {
   const deadline = performance.now() + 30_000;
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`30 s have passed, and not: ${what}`);
+    if (performance.now() > deadline) throw new Error(`Timed out after 30 s while waiting until ${what}`);
     await pause(2);
   }
 }
 
 const agent = 'inference';
 
-/** From the failure that decides it to the last node that refuses. */
+/** Measures the time from the deciding failure until the last node refuses calls. */
 async function openEverywhere(meshes: readonly Mesh[], fail: (fails: boolean) => void): Promise<number> {
   const breakers = meshes.map((mesh) => mesh.infrastructure.circuitBreaker({ agent, id: 'open', method: 'open' }));
   const times: number[] = [];
@@ -72,7 +73,7 @@ async function openEverywhere(meshes: readonly Mesh[], fail: (fails: boolean) =>
     const failAt = async (index: number): Promise<void> => {
       await meshes[index % meshes.length]?.call(agent, '', { method: 'open' }).catch(() => undefined);
     };
-    // Four failures of the five that open it, at three nodes; then the fifth, at a fourth.
+    // Five failures open the breaker. Cause four at three nodes, then the fifth at a fourth node.
     const failuresSeen = (count: number) => (): boolean =>
       breakers.every((breaker) => breaker.status().agents[0]?.counted.failures === count);
     for (const index of [round, round, round + 1, round + 2]) await failAt(index);
@@ -97,7 +98,7 @@ async function openEverywhere(meshes: readonly Mesh[], fail: (fails: boolean) =>
   return quantile(times, 0.5) as number;
 }
 
-/** All nodes call all the time; the probe takes longer than two of the turns in which they may probe. */
+/** Measures a half-open breaker while all nodes call continuously. The probe lasts longer than two probe slots. */
 async function probesDuringHalfOpen(meshes: readonly Mesh[], handled: () => number, fail: (fails: boolean) => void) {
   const options = { agent, id: 'probe', method: 'slow', recoveryTimeMs: 1_000 };
   const breakers = meshes.map((mesh) => mesh.infrastructure.circuitBreaker(options));
@@ -110,7 +111,7 @@ async function probesDuringHalfOpen(meshes: readonly Mesh[], handled: () => numb
     }
   });
   await until(() => breakers.every((breaker) => breaker.state() === 'open'), 'all nodes have opened it');
-  // Calls that were under way have ended by then.
+  // Calls that were in flight have ended by then.
   await pause(300);
   fail(false);
   const before = handled();

@@ -1,5 +1,5 @@
 /**
- * What a page in a browser pays: how much it loads, how soon it is a member, and how long it waits for an agent on Node.js.
+ * Measures a browser page: its download size, its time to join, and the latency of a call to an agent on Node.js.
  *
  *   npm run bench -- browser [--json] [-- --pages 7 --calls 500]
  *

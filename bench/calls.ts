@@ -1,7 +1,7 @@
 /**
- * Calls between two processes, and within one: round trips one after the other, 64 at a time, a stream, a local call.
- * References in the same run, in rounds taken in turns: the same payload echoed over a bare libp2p stream (TLS),
- * and moleculer with its TCP transporter, which encrypts nothing.
+ * Measures calls between two processes (sequential, 64 at a time, and as a stream) and within one process.
+ * Two references run in alternating rounds: the same payload echoed over a bare libp2p stream (TLS), and moleculer
+ * with its unencrypted TCP transporter.
  *
  *   npm run bench -- calls [--json] [-- --rounds 5 --trips 2000 --seconds 2]
  */
@@ -27,14 +27,14 @@ function start(system: string, ...args: string[]): ChildProcess {
   return child;
 }
 
-/** What a side says next; a side that dies instead says so on its own, and the benchmark ends. */
+/** Returns the child's next message. If the child dies instead, its exit handler ends the benchmark. */
 async function next(child: ChildProcess, type: FromSide['type']): Promise<FromSide> {
   const [message] = (await once(child, 'message')) as [FromSide];
   if (message.type !== type) throw new Error(`expected '${type}', got '${message.type}'`);
   return message;
 }
 
-/** The caller of a system whose caller is told the callee's address. */
+/** Starts a system whose caller needs the callee's address, and returns the caller. */
 async function pair(system: string): Promise<ChildProcess> {
   const callee = start(system, 'callee');
   const ready = await next(callee, 'ready');
@@ -43,7 +43,7 @@ async function pair(system: string): Promise<ChildProcess> {
   return caller;
 }
 
-/** Undefined when the reference is not installed. */
+/** Returns undefined if the reference is not installed. */
 async function moleculer(): Promise<ChildProcess | undefined> {
   if (!existsSync(new URL('./node_modules/moleculer', import.meta.url))) {
     console.error('moleculer is not installed (npm install --prefix bench): its figures are left out.');
@@ -54,7 +54,7 @@ async function moleculer(): Promise<ChildProcess | undefined> {
   await next(callee, 'ready');
   const caller = start('moleculer', 'caller', `${second},${first}`);
   await next(caller, 'ready'); // started
-  await next(caller, 'ready'); // sees the service
+  await next(caller, 'ready'); // has discovered the service
   return caller;
 }
 
@@ -93,7 +93,7 @@ try {
   const other = moleculerCaller === undefined ? undefined : new System(moleculerCaller);
   const locals: number[] = [];
   const streams: number[] = [];
-  // The first round warms the compilers up and is not counted.
+  // The first round warms up the JIT compiler and is not counted.
   for (let round = 0; round <= rounds; round++) {
     for (const system of [raw, quorate, other]) await system?.round(round > 0);
     const local = await ask(quorateCaller, { do: 'local', forMs: 300 });

@@ -1,10 +1,11 @@
 /**
- * A device at the edge of a mesh of 100 nodes: what it does without a link, how soon it is back, and what it costs with `replicate: 'zone'` and without.
+ * Measures a device at the edge of a mesh of 100 nodes: its work while offline, its time to catch up, and its cost
+ * with and without `replicate: 'zone'`.
  *
  *   npm run bench -- edge [--json] -- --nodes 100 --agents 1000
  *
- * Processes hold ten nodes each. Three more hold one device each: one works without a link at first, since its way to the mesh is a port on which nobody
- * listens yet; one keeps only its zone, and one everything.
+ * Each process hosts ten nodes. Three more processes host one device each. The first device starts offline, because
+ * nothing listens yet on the port through which it joins. The second replicates only its zone, the third everything.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,7 +17,7 @@ import type { Commands } from './edge/host.ts';
 import { benchArguments, freePort, report } from './harness.ts';
 
 const nodesPerProcess = 10;
-/** Agents of the mesh that change in a second, while traffic is measured. */
+/** How many agents change per second while traffic is measured. */
 const changesPerSecond = 20;
 const measuredMs = 20_000;
 const devices = 3;
@@ -56,12 +57,12 @@ const say = (text: string): void => console.log(text);
 const machineNow = (): number => Number(process.hrtime.bigint()) / 1e6;
 const perNode = Math.floor(agents / nodes);
 
-// The mesh.
+// Start the mesh.
 const hosts = Array.from({ length: Math.ceil((nodes - devices) / nodesPerProcess) }, () => new Host());
 const office = hosts[0] as Host;
 const first = await office.ask('start', { options: { mode: 'cluster' }, index: 0, count: perNode });
 await office.ask('office');
-/** The last node of each process: any member will do to join by, and one for all would be the one that all wait for. */
+/** The last node of each process. Any member can be the bootstrap node, and a single one would be a bottleneck. */
 const last = new Map<Host, string>([[office, first]]);
 const others = Array.from({ length: nodes - devices - 1 }, (_, index) => index + 1);
 const starter = async (): Promise<void> => {
@@ -86,14 +87,14 @@ const device = async (zone: string, replicate: 'zone' | 'all', address: string):
 const light = await device('light', 'zone', first);
 const full = await device('full', 'all', first);
 
-// Without a link.
+// The device is offline.
 const port = await freePort();
 const shop = await device('shop', 'zone', `/ip4/127.0.0.1/tcp/${port}`);
 const offlineRegisterUs = await shop.ask('registerAll', { count: registered });
 const kept = await shop.ask('queue', { count: queued });
 say(`without a link: an agent is registered in ${offlineRegisterUs?.toFixed(0)} µs, and ${kept} messages wait`);
 
-// The link is there.
+// The device comes online.
 const [, , , , target] = first.split('/');
 createServer((socket) => {
   const onward = connect(Number(target), '127.0.0.1');
@@ -108,10 +109,12 @@ const convergedAt = await Promise.all([
 ]);
 const reconnectToConvergedMs = Math.max(...convergedAt) - linkedAt;
 const appliedOnce = await office.ask('applied', { count: queued });
-say(`with a link: all know all after ${reconnectToConvergedMs.toFixed(0)} ms; ${appliedOnce} messages arrived once`);
+say(
+  `with a link: all nodes converged after ${reconnectToConvergedMs.toFixed(0)} ms; ${appliedOnce} messages arrived once`,
+);
 
-// What they cost while others change.
-await delay(30_000); // Links settle.
+// Measure the cost of the devices while other agents change.
+await delay(30_000); // Lets the connections settle.
 const measured = [light, full];
 const before = await Promise.all(measured.map((host) => host.ask('usage')));
 for (let round = 0; round < (measuredMs / 1_000) * changesPerSecond; round++) {

@@ -23,7 +23,7 @@ async function startHost(): Promise<Host> {
   return { process: child, id };
 }
 
-/** Resolves when all agents run on live nodes, by the registry of this process. */
+/** Resolves when this process's registry shows all agents on live nodes. */
 async function allRun(lost?: string): Promise<void> {
   const isSo = (): boolean => {
     const records = mesh.registry.query({ kind: 'counter' });
@@ -60,7 +60,7 @@ for (let kill = 0; kill < kills; kill++) {
   hosts.push(await startHost());
 }
 
-/** One host moves all its agents to the others while a thousand calls a second go to all. */
+/** Moves all agents of one host to the others, under a load of a thousand calls a second across all agents. */
 async function drainUnderLoad(): Promise<{ readonly lost: number; readonly twice: number }> {
   const total = async (): Promise<number> => {
     let sum = 0;
@@ -89,7 +89,7 @@ async function drainUnderLoad(): Promise<{ readonly lost: number; readonly twice
 }
 
 const drained = await drainUnderLoad();
-await delay(10_000); // Runs that are one too many have ended by then, or never will.
+await delay(10_000); // Any duplicate run that is going to stop has stopped by then.
 const running = await Promise.all(
   hosts.map(async ({ process: child }) => {
     child.send('which');

@@ -1,6 +1,6 @@
 /**
- * What every benchmark shares: its arguments, a measurement of operations too short for a timer, and one
- * way to say the result. `npm run bench -- NAME --json` ends with one line that is one JSON object.
+ * Shared by all benchmarks: argument parsing, timing of very short operations, and the output format.
+ * The last line of `npm run bench -- NAME --json` is one JSON object.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -9,7 +9,7 @@ import { Bench } from 'tinybench';
 
 type Figures = Readonly<Record<string, number | null>>;
 
-/** The numbers given as `--name value`, with these defaults, and whether `--json` was. Anything else ends the process. */
+/** Parses `--json` and numeric `--name value` options with these defaults. Exits on any other argument. */
 export function benchArguments<const Defaults extends Readonly<Record<string, number>>>(
   defaults: Defaults,
 ): { readonly json: boolean } & { readonly [K in keyof Defaults]: number } {
@@ -38,8 +38,8 @@ export function benchArguments<const Defaults extends Readonly<Record<string, nu
 }
 
 /**
- * Median time of one call of `operation` in nanoseconds. It is called in batches, since reading a clock costs as much as
- * a short operation does; it gets a running number, and what it returns is kept alive.
+ * Returns the median time of one call of `operation` in nanoseconds. Calls are timed in batches, because reading the
+ * clock costs as much as a short operation. `operation` receives a running number, and its result is kept alive.
  */
 export async function nanosecondsPerCall(
   operation: (call: number) => unknown,
@@ -65,13 +65,13 @@ export async function nanosecondsPerCall(
 
 type Loop = (operation: (call: number) => unknown, from: number, count: number) => unknown;
 
-/** Compiled anew for each measurement: in a loop that all share, V8 would inline the first operation measured and call the rest. */
+/** Compiled separately for each measurement. In a shared loop, V8 would inline only the first operation measured. */
 function loopOfItsOwn(): Loop {
   const body = 'let last; for (let i = 0; i < count; i++) last = operation(from + i); return last;';
   return new Function('operation', 'from', 'count', body) as Loop;
 }
 
-/** Bytes of heap that what `build` makes holds on to. Needs --expose-gc, which `npm run bench` gives. */
+/** Returns the heap bytes retained by the result of `build`. Needs --expose-gc, which `npm run bench` sets. */
 export async function heapBytesOf(build: () => unknown): Promise<number> {
   const collect = globalThis.gc;
   if (collect === undefined) throw new Error('Run node with --expose-gc to measure the heap.');
@@ -80,7 +80,7 @@ export async function heapBytesOf(build: () => unknown): Promise<number> {
   const kept = [await build()];
   collect();
   const after = process.memoryUsage().heapUsed;
-  kept.pop(); // Only here, so that it cannot have been collected before.
+  kept.pop(); // Released only now, so that it cannot be collected before the measurement.
   return after - before;
 }
 
@@ -101,7 +101,7 @@ export function report(name: string, figures: Figures, json: boolean): void {
   if (json) console.log(JSON.stringify(rounded));
 }
 
-/** A port of the loopback interface that nobody listens on, for a peer that must be told one. */
+/** Returns a free loopback port, for a peer that needs its port in advance. */
 export async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -1,10 +1,14 @@
 /**
- * A limit shared by ten nodes (real connections, in a few processes) that all want more than there is: what passes in the best and the worst second. And what one decision costs, beside
- * rate-limiter-flexible in memory.
+ * Measures a limit shared by ten nodes (real connections, in a few processes) whose demand exceeds it: the requests
+ * admitted in the best and the worst second. Also compares the cost of a decision with rate-limiter-flexible in memory.
  *
- * Requests come as a Poisson process at each node, 1.5 times its part of the limit in all. The burst is a twentieth of the limit, so that a pause of a process, after which its bucket is full, stays within 5 %. A second is any second: the admissions of all processes are merged by the machine's monotonic clock.
- * `rebalanceMs`: one node begins to want four times as much while the others want half; until it passes nine tenths of what is then its share. `partitionOverPercent` comes from a
- * simulated cut (virtual time, 30 s, the demand moves on both sides), because a host firewall is not ours to change; the nodes run the same code.
+ * Requests arrive at each node as a Poisson process, at 1.5 times the node's part of the limit. The burst is a
+ * twentieth of the limit, so a process that refills its bucket during a pause stays within 5 %. Seconds are sliding
+ * windows over the admissions of all processes, merged by the machine's monotonic clock.
+ *
+ * For `rebalanceMs`, one node's demand quadruples while the others' halves. The time ends when that node admits nine
+ * tenths of its new share. `partitionOverPercent` comes from a simulated partition (30 s of virtual time, with shifting
+ * demand on both sides), because a benchmark must not change the host's firewall. The nodes run the same code.
  *
  *   npm run bench -- limiter [--json] [-- --nodes 10 --processes 2 --seconds 10]
  */
@@ -31,7 +35,7 @@ const overload = 1.5;
 
 async function decision(): Promise<number> {
   await using mesh = await createMesh();
-  // Far more than can be asked for, so that every decision takes tokens.
+  // The rate far exceeds any possible demand, so that every decision takes tokens.
   const limiter = mesh.infrastructure.rateLimiter({ id, requestsPerSecond: 1e8 });
   return await nanosecondsPerCall(() => limiter.tryAcquire());
 }
@@ -105,7 +109,7 @@ async function shared(): Promise<Shared> {
   }
 }
 
-/** What the eager node is to pass. */
+/** The rate that the high-demand node should admit. */
 function eagerShare(rateOf: (node: number) => number): number {
   const claims = Array.from({ length: nodes }, (_, node) => ({ demand: rateOf(node), capacity: undefined }));
   return Math.min(rateOf(0), divide(target, 'byDemand', claims)[0] as number);
@@ -124,7 +128,7 @@ function ask(hosts: readonly ChildProcess[], rateOf: (node: number) => number): 
   }
 }
 
-/** By node, since the last call. */
+/** Returns the admission times of each node since the last call. */
 async function admissions(hosts: readonly ChildProcess[]): Promise<number[][]> {
   const answers = hosts.map((host) => once(host, 'message') as Promise<[FromHost]>);
   for (const host of hosts) host.send({ type: 'report' } satisfies ToHost);
@@ -139,13 +143,13 @@ function extremes(times: readonly number[], from: number, to: number): { most: n
   for (const [at, time] of within.entries()) {
     while (end < within.length && (within[end] as number) < time + 1_000) end += 1;
     most = Math.max(most, end - at);
-    // A second that begins right after this admission.
+    // The one-second window that begins right after this admission.
     if (time + 1_000 <= to) fewest = Math.min(fewest, end - at - 1);
   }
   return { most, fewest };
 }
 
-/** Milliseconds from `since` until nine tenths of the rate have passed in some 200 ms. */
+/** Returns the milliseconds from `since` until a window of 200 ms reaches nine tenths of the rate. */
 function untilRate(times: readonly number[], since: number, rate: number): number | null {
   const span = 200;
   const enough = (0.9 * rate * span) / 1_000;
@@ -157,7 +161,7 @@ function untilRate(times: readonly number[], since: number, rate: number): numbe
   return null;
 }
 
-/** Most that passed in any second of a cut that lasts 30 s, over three runs. */
+/** Measures the busiest second during a partition of 30 s, over three runs. */
 async function partitionOver(): Promise<number> {
   let worst = 0;
   for (const seed of [1, 2, 3]) {

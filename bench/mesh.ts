@@ -1,11 +1,11 @@
 /**
- * What a whole mesh costs and how fast it knows: joining, an update reaching everybody, a killed and a
- * stopped node being noticed, and what a node costs when nothing happens.
+ * Measures a whole mesh: the time to join, to deliver an update to all nodes, and to detect a killed or a stopped
+ * node. Also measures the cost of an idle node.
  *
  *   npm run bench -- mesh [--json] -- --nodes 100 --agents 1000
  *
- * Processes hold ten nodes each; one more holds the node that is killed, one the node that is stopped. The
- * reference is Serf (Debian's package `serf`), which runs afterwards with as many nodes.
+ * Each process hosts ten nodes. The node that is killed and the node that is stopped each have their own process.
+ * The reference is Serf (Debian's package `serf`), which runs afterwards with the same number of nodes.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -19,7 +19,7 @@ const nodesPerProcess = 10;
 
 type Of<T extends FromHost['type']> = Extract<FromHost, { type: T }>;
 
-/** One child process, its messages kept in the order they came. */
+/** One child process, and its messages in order of arrival. */
 class Host {
   readonly child: ChildProcess;
   readonly inbox: FromHost[] = [];
@@ -45,7 +45,7 @@ class Host {
     return this.inbox.filter((message): message is Of<T> => message.type === type);
   }
 
-  /** The first message of that type that passes, already here or to come. */
+  /** Resolves with the first matching message of that type, whether it has already arrived or arrives later. */
   async next<T extends FromHost['type']>(
     type: T,
     passes: (message: Of<T>) => boolean,
@@ -74,7 +74,7 @@ class Host {
 
 const { json, nodes: nodeCount, agents: agentCount } = benchArguments({ nodes: 100, agents: 1_000 });
 if (!Number.isInteger(nodeCount) || nodeCount < 4 || !Number.isInteger(agentCount) || agentCount < nodeCount) {
-  throw new Error('--nodes must be a whole number from 4 on, --agents at least as many');
+  throw new Error('--nodes must be a whole number of at least 4, and --agents must be at least --nodes');
 }
 
 const say = (text: string): void => console.log(text);
@@ -89,7 +89,7 @@ process.on('exit', () => {
   for (const host of hosts) host.child.kill('SIGKILL');
 });
 
-/** Fills the processes with nodes, the first of all alone. */
+/** Starts the nodes in all processes. The very first node starts alone. */
 async function startAll(): Promise<{ firstStartAt: number; lastStartAt: number }> {
   const agentsOf = (index: number): number =>
     Math.floor(agentCount / nodeCount) + (index < agentCount % nodeCount ? 1 : 0);
@@ -106,11 +106,11 @@ async function startAll(): Promise<{ firstStartAt: number; lastStartAt: number }
   const shares: number[] = hosts.map((host) => (host === victim || host === sleeper ? 1 : 0));
   for (let left = nodeCount - 3, at = 0; left > 0; left--, at = (at + 1) % big.length)
     shares[at] = (shares[at] ?? 0) + 1;
-  // As many at a time as there are cores; more would only measure how long a queue gets. `startAllMs` tells what all took.
+  // Start one node per core at a time: more would only measure queueing. `startAllMs` reports the total time.
   const queue = hosts.flatMap((host, at) => Array.from({ length: shares[at] ?? 0 }, () => host));
   const starter = async (): Promise<void> => {
     for (let host = queue.shift(); host !== undefined; host = queue.shift()) {
-      // Any member will do to join by: the last one of the same process, or the first of all.
+      // Any member can be the bootstrap node: use the previous node of this process, or the very first node.
       await startOne(host, [host.all('started').at(-1)?.address ?? first.address]);
     }
   };
@@ -138,7 +138,7 @@ async function measureUpdates(): Promise<number[]> {
 const verdicts = (from: readonly Host[], passes: (verdict: Of<'verdict'>) => boolean): Of<'verdict'>[] =>
   from.flatMap((host) => host.all('verdict')).filter(passes);
 
-/** When each of `observers` first had a verdict on `accused` after `since`; waits until all have, or gives up. */
+/** Waits for each observer's first verdict on `accused` after `since`, and returns the times. Throws on time-out. */
 async function allKnow(
   observers: readonly Host[],
   accused: string,
@@ -154,7 +154,7 @@ async function allKnow(
     }
     if (first.size >= wanted) return [...first.values()].sort((a, b) => a - b);
     if (Date.now() > until)
-      throw new Error(`only ${first.size} of ${wanted} nodes know of ${accused} after ${withinMs} ms`);
+      throw new Error(`only ${first.size} of ${wanted} nodes have a verdict on ${accused} after ${withinMs} ms`);
     await delay(5);
   }
 }
@@ -197,7 +197,7 @@ say(
   `an update is seen by all nodes: p50 ${quantile(updates, 0.5)?.toFixed(1)} ms, p99 ${quantile(updates, 0.99)?.toFixed(1)} ms`,
 );
 
-await delay(25_000); // Links settle; the surplus of the start is pruned.
+await delay(25_000); // Lets the nodes close the extra connections that they opened while joining.
 const idleMs = 20_000;
 const [usageBefore, bytesBefore, idleFrom] = [await usage(), loopbackBytes(), machineNow()];
 await delay(idleMs);
@@ -228,12 +228,12 @@ const pause8 = await allKnow(others, idOf(sleeper), pause8At, 20_000);
 await resumed;
 await delay(4_000);
 const bystanders = verdicts(hosts, (one) => one.at >= pause8At && one.accused !== idOf(sleeper)).length;
-say(`a node stopped for 8 s: known to all after ${whole(pause8.at(-1))} ms; ${bystanders} verdicts on bystanders`);
+say(`a node stopped for 8 s: detected by all after ${whole(pause8.at(-1))} ms; ${bystanders} verdicts on bystanders`);
 
 const killAt = machineNow();
 victim.child.kill('SIGKILL');
 const kill = await allKnow([...big, sleeper], idOf(victim), killAt, 60_000);
-say(`a killed node: first known after ${whole(kill[0])} ms, to all after ${whole(kill.at(-1))} ms`);
+say(`a killed node: first detected after ${whole(kill[0])} ms, by all after ${whole(kill.at(-1))} ms`);
 
 const figures = {
   nodes: nodeCount,

@@ -1,7 +1,8 @@
 /**
- * Commands ordered by validators: four replicas of which one may lie, and three of which one may crash, each a process with its
- * log on disk; the client is this process, a member that is no validator. Reference in the same run, in rounds taken in turns: three members of etcd
- * (Debian's `etcd-server`), which survive a crash and no lie, and encrypt and sign nothing.
+ * Measures commands ordered by validators: four replicas that tolerate a malicious one, and three that tolerate a
+ * crash. Each replica is a process with its log on disk. The client is this process, which is not a validator.
+ * The reference runs in alternating rounds: three etcd members (Debian's `etcd-server`), which tolerate only a crash,
+ * and neither encrypt nor sign.
  *
  *   npm run bench -- pbft [--json] [-- --rounds 3 --commands 1000 --seconds 2]
  */
@@ -11,7 +12,7 @@ import { type EtcdFigures, measureEtcd } from './pbft/etcd.ts';
 import { Load } from './pbft/load.ts';
 
 const { json, rounds, commands, seconds } = benchArguments({ rounds: 3, commands: 1_000, seconds: 2 });
-/** Ours and etcd's members write to the same file system. */
+/** Our replicas and the etcd members write to the same file system. */
 const directory = tmpdir();
 
 const median = (values: readonly (number | null)[]): number | null => {

@@ -1,5 +1,5 @@
 /**
- * Chooses nodes for 1,000 agents of ten kinds among 100 nodes, of which each hosts seven kinds, and lets each node leave once.
+ * Places 1,000 agents of ten kinds on 100 nodes that each host seven kinds, and lets each node leave once.
  * `npm run bench -- placement [--json]`
  */
 import type { NodeId } from '../src/node-id.ts';
@@ -45,7 +45,7 @@ function planMs(rules: PlacementRules): number | null {
   return quantile(times, 0.5);
 }
 
-/** Starts the agents that run on none of the nodes. */
+/** Places the agents that are not running on any live node. */
 function started({ nodes, agents }: PlacementView): SupervisedAgent[] {
   const alive = new Set<NodeId | undefined>(nodes.map(({ id }) => id));
   const left = agents.filter(({ node }) => alive.has(node));
@@ -60,7 +60,7 @@ function imbalancePercent(agents: readonly SupervisedAgent[]): number {
   return (Math.max(...counts) / (agents.length / nodes.length) - 1) * 100;
 }
 
-/** Cycles until nothing moves any more. */
+/** Repeats rebalancing until no agent moves. */
 function movesUntilRest(view: PlacementView): { readonly moves: number; readonly agents: readonly SupervisedAgent[] } {
   const { moves } = rebalance(view);
   if (moves.length === 0) return { moves: 0, agents: view.agents };

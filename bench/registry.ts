@@ -1,5 +1,5 @@
 /**
- * Reads and writes of the registry in one process, beside a raw `Map` in the same run.
+ * Measures reads and writes of the registry in one process, compared with a raw `Map` in the same run.
  * `npm run bench -- registry [--json]`
  */
 import { realClock, realRng } from '../src/clock.ts';
@@ -26,7 +26,7 @@ function createRegistry(): LocalRegistry {
   });
 }
 
-/** Ids come in no order, and each capability is of ten agents. */
+/** Ids are shuffled, and ten agents share each capability. */
 const idOf = (at: number, total: number): string => `agent-${(at * 7919) % total}`;
 const metadataOf = (at: number, total: number): AgentMetadata => ({
   capabilities: [`skill-${at % (total / 10)}`, 'all'],
@@ -41,7 +41,7 @@ async function populate(total: number): Promise<LocalRegistry> {
   return registry;
 }
 
-/** Two criteria of which neither alone is selective: 100 and 1,000 of 10,000 agents, 10 in common. */
+/** Two criteria that are selective only together: they match 100 and 1,000 of 10,000 agents, and 10 match both. */
 async function populateForTwoCriteria(): Promise<LocalRegistry> {
   const registry = createRegistry();
   for (let at = 0; at < 10_000; at++) {
@@ -77,7 +77,7 @@ const queryTuplesNs = await nanosecondsPerCall((call) =>
 );
 const resolveNs = await nanosecondsPerCall((call) => small.resolve({ capabilities: skills[call % 100] as string }));
 
-/** The whole way of one registration, one after the other, into a registry that grows to 10,000. */
+/** Measures sequential registrations end to end, while the registry grows to 10,000 agents. */
 async function registerMicroseconds(): Promise<number> {
   const total = 10_000;
   const registry = createRegistry();
@@ -98,7 +98,7 @@ const heapRounds: number[] = [];
 for (let round = 0; round < 3; round++) heapRounds.push(await heapBytesOf(() => populate(10_000)));
 
 report(
-  'registry: 1,000 agents unless said, one process',
+  'registry: 1,000 agents unless noted, one process',
   {
     mapGetNs,
     lookupNs,

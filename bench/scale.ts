@@ -3,8 +3,8 @@
  *
  *   npm run bench -- scale [--json] --nodes 100 --members 10000
  *
- * `--nodes` is the size of a mesh in which all nodes run. `--members` is the size of a mesh that one node joins, while the others only exist as
- * signed feeds. 0 skips that part.
+ * `--nodes` is the size of a mesh in which all nodes run. `--members` is the size of a mesh that one node joins, while
+ * the others exist only as signed feeds. 0 skips that part.
  */
 import { benchArguments, report } from './harness.ts';
 import { measureOneNode } from './scale/one.ts';
@@ -14,4 +14,4 @@ const { json, nodes, members } = benchArguments({ nodes: 100, members: 1_000 });
 const one = members > 0 ? await measureOneNode(members) : {};
 const whole = nodes > 0 ? await measureWholeMesh(nodes) : {};
 report('scale', { members, ...one, nodes, ...whole }, json);
-process.exit(); // The nodes still run, and to stop them would take as long as to start them.
+process.exit(); // Stopping the nodes would take as long as starting them.

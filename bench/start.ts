@@ -1,9 +1,9 @@
 /**
- * What it costs to begin: processor time of the shortest programs, and of all members while one more joins a mesh of 100.
+ * Measures start-up cost: the processor time of minimal programs, and of all members while a node joins a mesh of 100.
  *
  *   npm run bench -- start [--json] -- --runs 15 --members 100 --joins 20
  *
- * Measured is the bundle as it is published, in processes of their own. The reference is a Node.js that does nothing.
+ * It measures the published bundle, in separate processes. The reference is an empty Node.js program.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ const write = (name: string, text: string): string => {
 write('package.json', '{ "type": "module" }');
 await buildPrograms(join(folder, 'dist'));
 
-/** Each tells on a pipe of its own what it has used until its end, and how many files it has loaded by then. */
+/** On exit, each program reports its resource usage and its number of loaded files on a separate pipe. */
 const meter = write(
   'meter.cjs',
   `process.on('exit', () => {
@@ -33,7 +33,7 @@ const meter = write(
 );
 const counter = write(
   'counter.cjs',
-  `let modules = -1; // But for the program itself.
+  `let modules = -1; // Does not count the program itself.
 require('node:module').registerHooks({ load: (url, context, next) => (modules += url.startsWith('file:'), next(url, context)) });
 process.on('exit', () => require('node:fs').writeSync(3, JSON.stringify({ modules })));`,
 );
@@ -67,7 +67,8 @@ const programs = {
 } as const;
 const names = Object.keys(programs) as (keyof typeof programs)[];
 const samples = Object.fromEntries(names.map((name) => [name, [] as number[]]));
-// By turns, so that what else the machine does hits all alike. The first round fills the compile cache of the command line, and founds the mesh.
+// Alternate the programs, so that background load affects all equally. The first round fills the compile cache of
+// the command line, and founds the mesh.
 for (let run = -1; run < runs; run++) {
   for (const name of names) {
     const { cpuMs } = measure<{ cpuMs: number }>(['--require', meter, ...programs[name]]);

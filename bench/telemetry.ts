@@ -1,6 +1,7 @@
 /**
- * What it costs to be watched: a call between two processes without and with an SDK of OpenTelemetry on both sides, and one reading of `/metrics` by Prometheus at a
- * node of a large mesh. Then what the page about the mesh costs that node, while nobody looks at it and while somebody does.
+ * Measures the cost of telemetry: a call between two processes with and without an OpenTelemetry SDK on both sides,
+ * and one Prometheus scrape of `/metrics` on a node of a large mesh. Also measures what the dashboard costs that node,
+ * with and without a viewer.
  *
  *   npm run bench -- telemetry [--json] [-- --nodes 100 --agents 1000 --rounds 5 --trips 2000]
  */
@@ -17,7 +18,7 @@ import type { FromHost, ToHost } from './mesh/host.ts';
 
 const nodesPerProcess = 10;
 const scrapes = 50;
-/** Of processor time. Milliseconds. */
+/** The window over which processor time is measured, in milliseconds. */
 const windowMs = 5_000;
 const { json, nodes, agents, rounds, trips } = benchArguments({ nodes: 100, agents: 1_000, rounds: 5, trips: 2_000 });
 
@@ -38,7 +39,7 @@ function start(file: string, args: readonly string[] = [], flags: readonly strin
   return child;
 }
 
-/** Two processes, of which one calls the other. */
+/** Two processes: a caller and a callee. */
 class Pair {
   readonly samples: number[] = [];
   readonly #caller: ChildProcess;
@@ -65,13 +66,13 @@ class Pair {
 async function measureCalls(): Promise<readonly (number | null)[]> {
   const plain = await Pair.start([]);
   const traced = await Pair.start(['--import', new URL('./telemetry/sdk.ts', import.meta.url).href]);
-  // The first round warms the compilers up and is not counted.
+  // The first round warms up the JIT compiler and is not counted.
   for (let round = 0; round <= rounds; round++) for (const pair of [plain, traced]) await pair.round(round > 0);
   for (const child of children.splice(0)) child.disconnect();
   return [plain, traced].map(({ samples }) => quantile(samples, 0.5));
 }
 
-/** Starts the other nodes of a mesh around this one, and resolves when it knows them all. */
+/** Starts the other nodes of the mesh, and resolves when this node sees them all. */
 async function surround(mesh: Mesh): Promise<void> {
   const { addresses: bootstrap } = mesh.status();
   const hosts = Array.from({ length: Math.ceil((nodes - 1) / nodesPerProcess) }, () => start('./mesh/host.ts'));
@@ -88,7 +89,7 @@ async function surround(mesh: Mesh): Promise<void> {
     host.send({ type: 'start', bootstrap, agents: Math.round(agents / nodes), index } satisfies ToHost);
     await started;
   }
-  // On a busy machine one or the other is always suspected.
+  // On a busy machine, some node is always suspect.
   const known = ({ alive, suspect } = mesh.status().members): number => alive + suspect;
   while (known() < nodes) await new Promise((resolve) => mesh.on('member', resolve));
 }
@@ -107,7 +108,7 @@ async function measureWatching() {
   return { scrapeMs: quantile(samples, 0.5), ...(await measurePage(mesh)) };
 }
 
-/** What this process uses of one core while it does nothing but to be in the mesh, in percent. */
+/** Returns the CPU usage of this process as an idle member, in percent of one core. */
 async function cpuPercent(): Promise<number> {
   const [before, began] = [process.cpuUsage(), performance.now()];
   await sleep(windowMs);
@@ -115,14 +116,17 @@ async function cpuPercent(): Promise<number> {
   return (user + system) / (performance.now() - began) / 10;
 }
 
-/** Reads what the page reads, in a process of its own. */
+/** Makes the dashboard's requests from a separate process. */
 const reader = `
   const [address, token] = process.argv[1].split('/#token=');
   const headers = { authorization: 'Bearer ' + token };
   const { body } = await fetch(address + '/ask', { method: 'POST', headers, body: '{"operation":"top"}' });
   for await (const _ of body) process.stdout.write('.');`;
 
-/** How much more the process uses when it serves the page, and when somebody looks at it. In turns, since the mesh itself needs more now and less then. */
+/**
+ * Measures the extra CPU usage when the process serves the dashboard, and when it has a viewer. The cases alternate,
+ * because the load of the mesh itself varies.
+ */
 async function measurePage(mesh: Mesh) {
   const unwatched: number[] = [];
   const watched: number[] = [];

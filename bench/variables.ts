@@ -1,6 +1,7 @@
 /**
- * Shared variables: reading one, setting one, how soon another process shows it, working out a value from 100 contributions, and agreeing on one with four
- * validators (a process each, f = 1, synced to disk) from a node that is none.
+ * Measures shared variables: reading, setting, the delay until another process sees a change, and computing a value
+ * from 100 contributions. Also measures an agreement by four validators (one process each, f = 1, synced to disk),
+ * proposed by a node that is not a validator.
  *
  *   npm run bench -- variables [--json] [-- --changes 150 --rounds 3 --sets 400]
  */
@@ -22,7 +23,7 @@ import type { FromSide, Side } from './visibility/side.ts';
 
 const { json, changes, rounds, sets } = benchArguments({ changes: 150, rounds: 3, sets: 400 });
 const options = { min: 0, max: 1e6, default: 0 } as const;
-/** A power of two, to pick one by a mask. */
+/** A power of two, so that a bit mask can pick a variable. */
 const known = 512;
 
 async function reads(): Promise<{ readonly readNs: number; readonly mapGetNs: number; readonly setLocalUs: number }> {
@@ -33,7 +34,7 @@ async function reads(): Promise<{ readonly readNs: number; readonly mapGetNs: nu
   const mask = known - 1;
   const readNs = await nanosecondsPerCall((call) => (variables[call & mask] as Variable<number>).value);
   const mapGetNs = await nanosecondsPerCall((call) => map.get(names[call & mask] as string));
-  // Each variable is set fewer times than go out as they come, so that every set is written.
+  // Stay below the number of sets at which writes are coalesced, so that every set is written.
   const samples: number[] = [];
   for (const variable of variables.slice(0, 100)) {
     const begin = performance.now();
@@ -44,7 +45,7 @@ async function reads(): Promise<{ readonly readNs: number; readonly mapGetNs: nu
   return { readNs, mapGetNs, setLocalUs: (quantile(samples, 0.5) as number) * 1e3 };
 }
 
-/** One of 100 contributions has changed: it is read, and the value worked out by performance. */
+/** Measures reading one changed contribution of 100, and recomputing the value weighted by performance. */
 async function resolve100(): Promise<number> {
   const definition = defineVariable('x', numbers('float'), options, (error) => {
     throw error;
@@ -77,11 +78,11 @@ async function startSide(
 ): Promise<{ readonly child: ChildProcess; readonly address: string }> {
   const child = fork(new URL('./variables/side.ts', import.meta.url), address === '' ? [side] : [side, address]);
   const [ready] = (await once(child, 'message')) as [FromSide];
-  if (ready.type !== 'ready') throw new Error(`${side} said '${ready.type}' before it was ready`);
+  if (ready.type !== 'ready') throw new Error(`${side} sent '${ready.type}' before it was ready`);
   return { child, address: ready.address };
 }
 
-/** Changes may be seen together, so fewer may be seen than were made; none is waited for longer than a second after the last. */
+/** Changes may be coalesced, so the reader may see fewer than were made. Waits at most 1 s after the last change. */
 async function visible(): Promise<number[]> {
   const reader = await startSide('reader', '');
   const writer = await startSide('writer', reader.address);

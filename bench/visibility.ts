@@ -27,11 +27,11 @@ async function startSide(
   const file = new URL(`./visibility/${system}.ts`, import.meta.url);
   const child = fork(file, address === '' ? [side] : [side, address]);
   const [ready] = (await once(child, 'message')) as [FromSide];
-  if (ready.type !== 'ready') throw new Error(`${system} ${side} said '${ready.type}' before it was ready`);
+  if (ready.type !== 'ready') throw new Error(`${system} ${side} sent '${ready.type}' before it was ready`);
   return { child, address: ready.address };
 }
 
-/** Lets the writer make its changes, and collects what the reader saw until it saw them all. */
+/** Starts the writer, and collects the reader's measurements until it has seen all changes. */
 async function measure(writer: ChildProcess, reader: ChildProcess): Promise<Outcome> {
   const latencies: number[] = [];
   const done = new Promise<void>((resolve, reject) => {

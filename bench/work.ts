@@ -6,7 +6,7 @@ import { toolFigures } from './work/tools.ts';
 import { workflowFigures } from './work/workflows.ts';
 
 const { json, tasks } = benchArguments({ tasks: 1_000 });
-/** One after the other: each has the machine for itself. */
+/** The parts run in sequence, so that each has the machine to itself. */
 const parts = [toolFigures, hookFigures, workflowFigures, () => taskFigures(tasks)];
 
 const figures: Record<string, number | null> = { tasks };

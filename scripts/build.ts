@@ -1,6 +1,6 @@
 /**
- * `npm run build`: dist/ as it is published. The JavaScript is bundled with all that it needs from npm, in parts that are loaded when
- * they are wanted (decision record 27 says why); the types are those of the compiler, a file for each source.
+ * `npm run build` writes dist/ for publishing. The JavaScript is bundled with its npm dependencies, in chunks that are
+ * loaded on demand (see decision record 27). The compiler emits the types, one file for each source file.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ import { billOfMaterials } from './supply-chain.ts';
 
 const root = join(import.meta.dirname, '..');
 
-/** Commander and ws are no ES modules: they ask for modules of Node.js by `require`, which ES modules have not. */
+/** Commander and ws are CommonJS modules. They load Node.js modules with `require`, which ES modules lack. */
 const builtinsOfCommonJs: Plugin = {
   name: 'builtins-of-commonjs',
   setup({ onResolve, onLoad }) {
@@ -27,8 +27,8 @@ const builtinsOfCommonJs: Plugin = {
 };
 
 /**
- * Yjs complains when a process loads it twice, since documents of one copy mean nothing to the other. Nobody but Quorate sees those of this copy,
- * so it answers to another name, and an application may have a Yjs of its own.
+ * Yjs warns when a process loads it twice, because the documents of two copies are incompatible. Only Quorate sees
+ * the documents of the bundled copy. So this plugin renames its marker, and an application can load its own Yjs.
  */
 const ownYjs: Plugin = {
   name: 'own-yjs',
@@ -36,13 +36,16 @@ const ownYjs: Plugin = {
     onLoad({ filter: /\/yjs\/dist\/yjs\.mjs$/ }, ({ path }) => {
       const source = readFileSync(path, 'utf8');
       const contents = source.replace("'__ $YJS$ __'", "'__ $YJS$ of quorate __'");
-      if (contents === source) throw new Error('Yjs notices a second copy in another way now: look for it.');
+      if (contents === source) throw new Error('Yjs has changed how it detects a second copy. Update this plugin.');
       return { contents };
     });
   },
 };
 
-/** What a mesh loads must be the application's copy (`src/composition/telemetry/load-api.ts`). `quorate up --metrics` brings its own. */
+/**
+ * A mesh must load the application's copy of the OpenTelemetry API (`src/composition/telemetry/load-api.ts`).
+ * `quorate up --metrics` uses a bundled copy.
+ */
 const apiOfApplication: Plugin = {
   name: 'api-of-application',
   setup({ onResolve }) {
@@ -55,7 +58,7 @@ const apiOfApplication: Plugin = {
 const source = join(root, 'src');
 const forBrowsers = join(source, 'browser');
 
-/** In a page a file of src/browser takes the place of the one with the same path in src, and src/browser/node/os.ts that of `node:os`. */
+/** Replaces files of src with those at the same path in src/browser, and `node:os` with src/browser/node/os.ts. */
 const filesForBrowsers: Plugin = {
   name: 'files-for-browsers',
   setup({ onResolve }) {
@@ -65,7 +68,7 @@ const filesForBrowsers: Plugin = {
       return {
         errors: [
           {
-            text: `A page has no ${path}. Write ${relative(root, file)}, or a file for browsers in the place of this one.`,
+            text: `${path} is not available in browsers. Write ${relative(root, file)}, or replace the importing file in src/browser.`,
           },
         ],
       };
@@ -77,20 +80,20 @@ const filesForBrowsers: Plugin = {
   },
 };
 
-/** What libp2p loads and Quorate never uses: metrics for Prometheus, and keys of another kind than its own. */
+/** Leaves out code that libp2p loads and Quorate never uses: Prometheus metrics and secp256k1 keys. */
 const withoutUnused: Plugin = {
   name: 'without-unused',
   setup({ onLoad }) {
     onLoad({ filter: /gossipsub\/dist\/src\/metrics\.js$/ }, ({ path }) => {
       const [names, metrics] = readFileSync(path, 'utf8').split('export function getMetrics(');
-      if (metrics === undefined) throw new Error('Gossipsub makes its metrics in another way now: look for it.');
+      if (metrics === undefined) throw new Error('Gossipsub has changed how it creates metrics. Update this plugin.');
       return { contents: `${names}export const getMetrics = undefined;` };
     });
     onLoad({ filter: /@noble\/curves\/secp256k1\.js$/ }, () => ({ contents: 'export const secp256k1 = undefined;' }));
   },
 };
 
-/** Writes what pages load to `folder`. Returns how many bytes that is, compressed as servers do it. */
+/** Writes the browser bundle to `folder`. Returns its size in bytes, compressed as a web server would send it. */
 export async function buildForBrowsers(folder: string): Promise<number> {
   const { metafile } = await build({
     absWorkingDir: root,
@@ -103,7 +106,7 @@ export async function buildForBrowsers(folder: string): Promise<number> {
     platform: 'browser',
     target: 'es2024',
     inject: ['src/browser/node/globals.ts'],
-    // Not all browsers have what `using` looks for. Each file is a module that may be the first to run.
+    // Some browsers lack the symbols that `using` needs. Any file may be the first to run, so each defines them.
     banner: {
       js: `Symbol.dispose??=Symbol.for('Symbol.dispose');Symbol.asyncDispose??=Symbol.for('Symbol.asyncDispose');`,
     },
@@ -117,7 +120,7 @@ export async function buildForBrowsers(folder: string): Promise<number> {
   return files.reduce((sum, file) => sum + gzipSync(readFileSync(join(root, file))).length, 0);
 }
 
-/** Writes the JavaScript and the licences of what is in it to `folder`, which then needs no node_modules. */
+/** Writes the bundle and the licences of its packages to `folder`, which then needs no node_modules. */
 export async function buildPrograms(folder: string): Promise<void> {
   const { metafile } = await build({
     absWorkingDir: root,
@@ -128,7 +131,7 @@ export async function buildPrograms(folder: string): Promise<void> {
       conformance: 'src/conformance.ts',
       testing: 'src/testing.ts',
       'cli/main': 'src/cli/main.ts',
-      indexer: 'src/cli/demo/indexer.ts', // A process of its own; who starts it looks beside itself.
+      indexer: 'src/cli/demo/indexer.ts', // A separate process. Its parent expects it in the same folder.
     },
     outdir: folder,
     bundle: true,
@@ -143,7 +146,7 @@ export async function buildPrograms(folder: string): Promise<void> {
     metafile: true,
     logLevel: 'warning',
   });
-  // One letter beyond ASCII, in a comment say, and V8 keeps the whole file in two bytes a letter: it takes a fifth longer to load.
+  // With a single non-ASCII character, even in a comment, V8 stores the file as UTF-16 and loads it a fifth slower.
   for (const file of Object.keys(metafile.outputs).filter((name) => name.endsWith('.js'))) {
     const source = readFileSync(join(root, file), 'utf8');
     const escaped = (letter: string): string => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -152,7 +155,7 @@ export async function buildPrograms(folder: string): Promise<void> {
   writeFileSync(join(folder, 'LICENSES.txt'), licences(metafile));
 }
 
-/** The page that a node serves about its mesh (`--dashboard`), by the names of its files. */
+/** Builds the dashboard (`--dashboard`), and returns its files by name. */
 export async function buildPage(): Promise<Readonly<Record<string, string>>> {
   const { metafile, outputFiles } = await build({
     absWorkingDir: root,
@@ -179,10 +182,10 @@ export async function buildPage(): Promise<Readonly<Record<string, string>>> {
   };
 }
 
-/** The folders of the packages in all that this process has built. */
+/** The folders of all packages that this process has bundled. */
 const bundled = new Set<string>();
 
-/** What the licences of all bundled packages ask for: their text, with the names of the authors. */
+/** Returns the licence texts of all bundled packages with their authors, as the licences require. */
 function licences({ outputs }: Metafile): string {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.keys(inputs));
   const folders = new Set(files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []));
@@ -193,7 +196,7 @@ function licences({ outputs }: Metafile): string {
       .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
       .map((file) => readFileSync(join(root, folder, file), 'utf8').trim());
     // Some packages name their licence and leave its text out.
-    if (texts.length === 0 && !license.includes('Apache-2.0')) throw new Error(`Where is the licence of ${name}?`);
+    if (texts.length === 0 && !license.includes('Apache-2.0')) throw new Error(`${name} has no licence file.`);
     return [`${name} ${version} (${license})`, ...(texts.length === 0 ? ['See ../LICENSE.'] : texts)].join('\n\n');
   });
   return `The files in this folder contain these packages:\n\n${entries.join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;

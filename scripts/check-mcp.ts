@@ -1,6 +1,6 @@
 /**
- * `npm run check:mcp` tries `quorate mcp` with programs of others that are too large for a development dependency: the client of the SDK before version 2, and the official
- * conformance tests. npm fetches them the first time.
+ * `npm run check:mcp` tests `quorate mcp` against the client of SDK version 1 and the official conformance tests.
+ * Both are too large to be development dependencies, so npm fetches them on the first run.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,14 +21,15 @@ import { fixtureServer } from '../test/cli/mcp/fixture-server.ts';
 
 const peers = ['@modelcontextprotocol/sdk@1.32.3', '@modelcontextprotocol/conformance@0.1.16'];
 /**
- * What needs a server that keeps state for each client of 2025: questions of a tool to its client, and answers that go on after a cut. Our tools ask their clients nothing, and a
- * server without such state can start again unnoticed.
+ * Scenarios that are expected to fail. They need a server that keeps state for each client of the 2025 protocol, for
+ * requests from a tool to its client and for responses that resume after a disconnect. Our tools send no such requests,
+ * and a stateless server can restart without its clients noticing.
  */
 const expected = [
   ...['tools-call-sampling', 'tools-call-elicitation', 'server-sse-polling'],
   ...['elicitation-sep1034-defaults', 'elicitation-sep1330-enums'],
 ];
-/** The others call fixtures. */
+/** Scenarios that run against our real tools. The other scenarios call fixture tools. */
 const scenariosOfOurs = [
   ...['server-initialize', 'ping', 'tools-list', 'resources-list', 'prompts-list'],
   'dns-rebinding-protection',
@@ -114,5 +115,5 @@ async function conform({ port }: WebServer, options: readonly string[]): Promise
   const [code] = await once(spawn(process.execPath, args, { stdio: 'inherit' }), 'close');
   proxy.close();
   proxy.closeAllConnections();
-  if (code !== 0) throw new Error(`Not as expected: conformance ${options.join(' ')}`);
+  if (code !== 0) throw new Error(`Unexpected result of: conformance ${options.join(' ')}`);
 }

@@ -1,6 +1,7 @@
 /**
- * `npm run check:upgrade -- OLD NEW`: installs one version in an empty project, fills a data directory, installs the other version, and checks that it
- * continues with the data. Both are anything that `npm install` accepts: `quorate@latest`, or the path of a tarball.
+ * `npm run check:upgrade -- OLD NEW`: installs OLD in an empty project and fills a data directory. Then it installs NEW
+ * and checks that it continues with that data. A version is anything that `npm install` accepts, such as
+ * `quorate@latest` or the path of a tarball.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

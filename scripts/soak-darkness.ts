@@ -1,6 +1,6 @@
 /**
- * `npm run soak -- darkness --rounds 10 [--nodes 3] [--agents 20]`: kills all processes of a mesh at once with SIGKILL, under load, and starts them again. Each agent must go on with the
- * state that it saved last, and those that were stopped must stay so.
+ * `npm run soak -- darkness --rounds 10 [--nodes 3] [--agents 20]`: kills all processes of a mesh at once with SIGKILL,
+ * under load, and restarts them. Each agent must resume from its last saved state. Stopped agents must stay stopped.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -15,7 +15,7 @@ const { values } = parseArgs({
 });
 const [rounds = 0, nodes = 0, agents = 0] = [values.rounds, values.nodes, values.agents].map(Number);
 if (![rounds, nodes, agents].every((count) => Number.isSafeInteger(count) && count > 0)) {
-  console.error('--rounds, --nodes and --agents want whole numbers from 1 on.');
+  console.error('--rounds, --nodes and --agents must be positive integers.');
   process.exit(2);
 }
 await using mesh = new DarkMesh(nodes, agents);
@@ -24,7 +24,7 @@ for (let round = 1; round <= rounds; round++) {
   await mesh.start();
   await mesh.answered(1);
   const upMs = performance.now() - began;
-  // Some darknesses come while agents still find their places.
+  // Some outages happen while agents are still being placed.
   const workMs = Math.random() < 0.3 ? 0 : Math.random() * 5_000;
   await pause(workMs);
   await mesh.killAll();
@@ -34,5 +34,7 @@ for (let round = 1; round <= rounds; round++) {
   if (mesh.problems.length > 0) break;
 }
 for (const problem of mesh.problems) console.error(problem);
-console.log(mesh.problems.length === 0 ? `${rounds} times dark, and nothing was missing.` : 'Something was missing.');
+console.log(
+  mesh.problems.length === 0 ? `${rounds} full outages, and nothing was lost.` : 'Failed: see the problems above.',
+);
 process.exitCode = mesh.problems.length === 0 ? 0 : 1;

@@ -1,9 +1,9 @@
 /**
- * `npm run soak -- endurance --minutes 60 [--seed 1]`: six processes use all parts of a mesh while they are killed, paused and cut off,
- * and their clocks jump. One validator and one other member are never killed, so that a leak shows.
+ * `npm run soak -- endurance --minutes 60 [--seed 1]`: six processes use all parts of a mesh while they are killed,
+ * paused and cut off, and their clocks jump. One validator and one other member are never killed, so that leaks show.
  *
- * The run fails if the mesh does not recover from a fault, if an operation stops working, or if these two processes use clearly
- * more memory, handles, disk or log in the last quarter than in the one before.
+ * The run fails if the mesh does not recover from a fault, or if an operation stops working. It also fails if these two
+ * processes use clearly more memory, handles, disk or log in the last quarter than in the third.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,7 +36,7 @@ async function answerOf<Do extends 'load' | 'usage'>(worker: WorkerProcess, what
   throw new Error(`${worker.name} answered '${what}' with ${JSON.stringify(reply)}`);
 }
 
-/** Each begins a fault, and returns the function that ends it. */
+/** Each function starts a fault, and returns a function that ends it. */
 const faults: Readonly<Record<string, (victim: WorkerProcess) => Promise<() => unknown>>> = {
   async 'kill a validator'() {
     const index = 1 + rng.below(validatorCount - 1);
@@ -64,11 +64,14 @@ const faults: Readonly<Record<string, (victim: WorkerProcess) => Promise<() => u
 
 const sizeOf = (...path: string[]): number => statSync(join(directory, ...path), { throwIfNoEntry: false })?.size ?? 0;
 
-/** How much a figure may grow from the third quarter to the last. Finished tasks and runs are kept for an hour or more, and faults are random. */
+/**
+ * How much a figure may grow from the third quarter to the last. Some growth is normal: finished tasks and runs are
+ * kept for an hour or more, and faults are random.
+ */
 const allowedGrowth = { heapMB: 1.1, rssMB: 1.15, handles: 1.1, diskMB: 1.25, logKB: 1.5 };
 type Figure = keyof typeof allowedGrowth;
 
-/** What a process that is never killed has used, by quarter of the run. */
+/** The resource usage of a process that is never killed, for each quarter of the run. */
 class Survivor {
   readonly #worker: WorkerProcess;
   readonly #quarters: (Results['usage'] & Record<Figure, number>)[][] = [[], [], [], []];

@@ -1,11 +1,12 @@
 /**
- * `npm run soak -- linearizability --minutes 5 [--seed 1] [--clients 3] [--keep]`: four validators and some clients, each a
- * process, over libp2p on loopback; killed, stopped and cut off from each other while the clients work on registers, locks and exclusive names. What they
- * asked and heard is then checked for linearizability, and whether everything acknowledged is still there. On a violation prints
- * the few operations that contradict each other and keeps the history, the logs and the data directories; exit code 1.
+ * `npm run soak -- linearizability --minutes 5 [--seed 1] [--clients 3] [--keep]`: runs four validators and some
+ * clients as processes, over libp2p on loopback. They are killed, stopped and partitioned while the clients use
+ * registers, locks and exclusive names. The history is then checked for linearizability and for lost acknowledged
+ * writes. On a violation, the script prints the few operations that contradict each other, and exits with code 1.
+ * It keeps the history, the logs and the data directories.
  *
- * With `--hosts` (`npm run soak -- network`) each process has a host with an address of its own, made of a Linux network namespace. Then links
- * also fail in one direction only, lose and delay packets, and forget connections, and validators get new addresses.
+ * With `--hosts` (`npm run soak -- network`), each process runs in a Linux network namespace with its own address.
+ * Links then also fail in one direction, lose and delay packets, and forget connections. Validators change addresses.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -38,7 +39,7 @@ for (const option of ['minutes', 'seed', 'clients'] as const) {
 
 const obstacle = values.hosts ? await whyNoHosts() : undefined;
 if (obstacle !== undefined) {
-  console.log(`Skipped: this machine cannot make hosts of network namespaces, ${obstacle}.`);
+  console.log(`Skipped: this machine cannot create network namespaces, ${obstacle}.`);
   process.exit(0);
 }
 const directory = await mkdtemp(join(tmpdir(), 'quorate-linearizability-'));
@@ -85,7 +86,7 @@ function print({
     const worst =
       recoveries.length === 0
         ? ''
-        : `; at most ${(Math.max(...silent) / 1_000).toFixed(1)} s without an answer meanwhile, ${most('decidedMs')} later decided again, ${most('allMs')} later all keep up, ${most('agreedMs')} later all see the same mesh`;
+        : `; at most ${(Math.max(...silent) / 1_000).toFixed(1)} s without an answer; after the fault: first decision in ${most('decidedMs')}, all caught up in ${most('allMs')}, all saw the same mesh in ${most('agreedMs')}`;
     console.log(`  ${kind}: ${all.length}${worst}`);
   }
   for (const { model, verdict, operations, unknown, objects, explanations } of verdicts) {

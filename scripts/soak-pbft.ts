@@ -1,7 +1,7 @@
 /**
  * `node scripts/soak-pbft.ts --seeds 20000 [--from 1] [--only silent,twins] [--seconds 60] [--brief]`: runs the
- * simulation of the agreement protocol, seed by seed. Stops at the first violation, with the seed, the fewest
- * faults that still cause it, and the end of its trace; exit code 1.
+ * simulation of the agreement protocol, seed by seed. At the first violation, prints the seed, the smallest set of
+ * faults that still causes it, and the end of the trace. Then it exits with code 1.
  */
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
@@ -14,14 +14,14 @@ const { values } = parseArgs({
     only: { type: 'string' },
     seconds: { type: 'string' },
     json: { type: 'boolean', default: false },
-    /** Names a violation only, without looking for the smallest plan. */
+    /** Only reports a violation, without searching for the smallest set of faults. */
     brief: { type: 'boolean', default: false },
   },
 });
 for (const option of ['seeds', 'from', 'seconds'] as const) {
   const given = values[option];
   if (given !== undefined && !/^[1-9]\d{0,8}$/.test(given)) {
-    console.error(`--${option} wants a whole number from 1 on, not '${given}'.`);
+    console.error(`--${option} must be a positive integer, not '${given}'.`);
     process.exit(2);
   }
 }

@@ -1,7 +1,8 @@
 /**
- * `npm run soak -- terminals --rounds 50`: types `quorate up` in two and in five terminals: all at once, one after the other, at odd moments. Takes a lock through
- * each node, and counts from a program. Then all are killed with SIGKILL, or leave one after the other while those that are left take the lock. The next round
- * types the same lines, and must find what the last one left: tokens that rise, the map, the counter, the name.
+ * `npm run soak -- terminals --rounds 50`: runs `quorate up` in two and in five terminals: all at once, in sequence, or
+ * at random times. Takes a lock through each node, and increments a counter from a program. Then all nodes are killed
+ * with SIGKILL, or leave one by one while the rest take the lock. The next round runs the same commands, and must find
+ * the state of the previous one: increasing tokens, the map, the counter and the name.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +15,7 @@ import { QuorateProcess } from '../test/process/quorate-process.ts';
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '50' } } });
 const rounds = Number(values.rounds);
 if (!Number.isSafeInteger(rounds) || rounds < 1) {
-  console.error(`--rounds wants a whole number from 1 on, not '${values.rounds}'.`);
+  console.error(`--rounds must be a positive integer, not '${values.rounds}'.`);
   process.exit(2);
 }
 
@@ -22,7 +23,7 @@ const folder = mkdtempSync(join(tmpdir(), 'quorate-terminals-'));
 const env = { QUORATE_STATE_DIR: join(folder, 'state') };
 const type = (...words: string[]): QuorateProcess => new QuorateProcess(words, join(folder, 'run'), env);
 
-/** What a user's program does; prints what it found and what it left. */
+/** A typical user program. It prints the state that it found and the state that it left. */
 const program = join(folder, 'program.ts');
 writeFileSync(
   program,
@@ -88,5 +89,5 @@ async function play(round: number): Promise<string> {
 }
 
 for (let round = 0; round < rounds; round++) console.log(`${round + 1}. ${await play(round)}`);
-rmSync(folder, { recursive: true, force: true }); // Stays when something failed.
+rmSync(folder, { recursive: true, force: true }); // The folder is kept if a round failed.
 console.log(`${rounds} rounds without a failure; the last token was ${lastToken}.`);

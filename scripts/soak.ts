@@ -3,14 +3,13 @@
  * instead of the few of `npm test`. The suites read QUORATE_SEEDS and QUORATE_FIRST_SEED; a failure
  * names its seed, and `--first THAT --seeds 1` repeats it.
  *
- * `npm run soak -- pbft --seeds 20000 [--from 1]` runs the simulation of the agreement protocol by itself, which needs no test
- * runner and has options of its own (soak-pbft.ts).
- *
- * `npm run soak -- linearizability --minutes 5` runs real processes that are killed, stopped and cut off (soak-linearizability.ts).
- * `npm run soak -- network --minutes 10` does the same on hosts with addresses of their own, whose network fails in more ways.
- * `npm run soak -- terminals --rounds 50` types `quorate up` in several terminals, kills all, and types it again (soak-terminals.ts).
- * `npm run soak -- darkness --rounds 10` kills all processes of a mesh at once, again and again (soak-darkness.ts).
- * `npm run soak -- endurance --minutes 60` looks for leaks under load and faults (soak-endurance.ts).
+ * Other soak tests:
+ * - `pbft --seeds 20000 [--from 1]` simulates the agreement protocol without a test runner (soak-pbft.ts).
+ * - `linearizability --minutes 5` kills, stops and partitions real processes (soak-linearizability.ts).
+ * - `network --minutes 10` does the same on hosts with their own addresses, and with more kinds of network fault.
+ * - `terminals --rounds 50` runs `quorate up` in several terminals, kills all, and repeats (soak-terminals.ts).
+ * - `darkness --rounds 10` repeatedly kills all processes of a mesh at once (soak-darkness.ts).
+ * - `endurance --minutes 60` looks for leaks under load and faults (soak-endurance.ts).
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -18,7 +17,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 
 const root = join(import.meta.dirname, '..');
-// Meshes of tests find only whom they are told of.
+// Test meshes connect only to the addresses that they are given.
 process.env['QUORATE_STATE_DIR'] = '';
 const own = process.argv[2];
 const scripts: Readonly<Record<string, readonly string[]>> = {
@@ -41,14 +40,14 @@ const { values, positionals } = parseArgs({
 });
 for (const option of ['seeds', 'first'] as const) {
   if (!/^[1-9]\d{0,8}$/.test(values[option])) {
-    console.error(`--${option} wants a whole number from 1 on, not '${values[option]}'.`);
+    console.error(`--${option} must be a positive integer, not '${values[option]}'.`);
     process.exit(2);
   }
 }
 const suites = positionals.length > 0 ? positionals : ['test/simulation'];
 const missing = suites.filter((suite) => !existsSync(join(root, suite)));
 if (missing.length > 0) {
-  console.error(`There is no ${missing.join(', ')}.`);
+  console.error(`Not found: ${missing.join(', ')}.`);
   process.exit(2);
 }
 const vitest = join(root, 'node_modules/vitest/vitest.mjs');

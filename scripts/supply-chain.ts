@@ -1,4 +1,4 @@
-/** Checks the packages that a build has bundled against docs/dependencies.md, and lists them for vulnerability scanners. */
+/** Checks the bundled packages against docs/dependencies.md, and lists them for vulnerability scanners. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import manifest from '../package.json' with { type: 'json' };

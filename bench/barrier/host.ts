@@ -11,12 +11,12 @@ export interface HostConfig {
 }
 
 export type ToHost =
-  /** All nodes here come to the barrier at once, at this moment of the machine's clock. */
+  /** All nodes of this process arrive at the barrier at this time, on the machine's clock. */
   { readonly strategy: 'flat' | 'hierarchical'; readonly generation: number; readonly at: number };
 
 export type FromHost =
   | { readonly type: 'ready' }
-  /** When the last one here was released, and what all nodes here have sent to the validators since their start. */
+  /** When the last local participant was released, and the total of messages sent to the validators. */
   | { readonly type: 'released'; readonly generation: number; readonly at: number; readonly toGroup: number };
 
 /** Milliseconds on CLOCK_MONOTONIC, which all processes of a machine share. */

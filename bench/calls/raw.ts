@@ -14,7 +14,7 @@ import { payload, serveParent, tell } from './side.ts';
 const [side, address] = process.argv.slice(2);
 const protocol = '/bench/raw/1';
 
-/** libp2p's own logger formats a line for each frame even when nobody reads it; a fair reference does without. */
+/** libp2p's logger formats a line for each frame even when logging is off. A fair reference avoids that cost. */
 const silent: Logger = Object.assign(() => undefined, {
   error: () => undefined,
   trace: () => undefined,
@@ -31,7 +31,7 @@ const node = await createLibp2p({
   connectionMonitor: { enabled: false },
 });
 
-/** Length-prefixed frames both ways; those of one tick leave in one write, as Quorate's do. */
+/** Length-prefixed frames in both directions. The frames of one tick are sent in one write, as in Quorate. */
 function framed(stream: Stream, onFrame: (frame: Uint8Array) => void): (frame: Uint8Array) => void {
   asMuxed(stream).muxer.letIn(new Allowance(realClock, 1, 1));
   const parser = new FrameParser(1_000_000, onFrame);

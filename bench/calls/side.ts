@@ -1,4 +1,4 @@
-/** What the sides of all systems share: the payload, the loops that measure, and the words to the parent. */
+/** Shared by all measured systems: the payload, the measuring loops, and the messages to the parent process. */
 
 /** What the parent asks of a caller. */
 export type ToCaller =
@@ -23,16 +23,16 @@ export const payload = {
   note: 'queue 12, model small',
 };
 
-/** One system's way to do what is measured; what it has no notion of is left out. */
+/** One system's implementation of the measured operations. Unsupported operations are omitted. */
 export interface Caller {
   call(): Promise<unknown>;
-  /** Reads a stream of items and resolves with the bytes that came. */
+  /** Reads a stream of items and resolves with the number of bytes received. */
   stream?(items: number, itemBytes: number): Promise<number>;
   /** A call to an agent in this process. */
   local?(): Promise<unknown>;
 }
 
-/** Answers the parent's wishes until it hangs up. */
+/** Serves the parent's requests until it disconnects. */
 export function serveParent(caller: Caller): void {
   process.on('message', (wish: ToCaller) => {
     grant(caller, wish).then(tell, (error: unknown) => {
@@ -65,7 +65,7 @@ async function grant(caller: Caller, wish: ToCaller): Promise<FromSide> {
   }
 }
 
-/** Microseconds of each call, one after the other. */
+/** Makes sequential calls, and returns the duration of each in microseconds. */
 async function roundTrips(caller: Caller, count: number): Promise<number[]> {
   const samples: number[] = [];
   for (let call = 0; call < count; call++) {
@@ -79,7 +79,7 @@ async function roundTrips(caller: Caller, count: number): Promise<number[]> {
 async function perSecond(lanes: number, forMs: number, act: () => Promise<unknown>): Promise<number> {
   const begin = performance.now();
   let done = 0;
-  // Reading the clock for each call would be a good part of the shortest ones.
+  // Reading the clock for each call would distort the shortest calls.
   const lane = async (): Promise<void> => {
     do {
       for (let call = 0; call < 32; call++) await act();

@@ -1,11 +1,11 @@
-/** A process of the `edge` benchmark: holds some nodes, and does what it is told. */
+/** A process of the `edge` benchmark: hosts some nodes, and runs the parent's commands. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { createMesh, type Mesh, type MeshOptions, type Registration } from '../../src/index.ts';
 import { quantile } from '../harness.ts';
 
 const meshes: Mesh[] = [];
 const agents: Registration[] = [];
-/** What the agent `office` was told, and how often. */
+/** The messages that the agent `office` has received, and how often. */
 const heard = new Map<number, number>();
 
 /** Milliseconds on CLOCK_MONOTONIC, which all processes of a machine share. */
@@ -32,7 +32,7 @@ const commands = {
   async office() {
     await node().registry.register('office', (number: number) => void heard.set(number, (heard.get(number) ?? 0) + 1));
   },
-  /** Registers agents while nobody can be reached. Resolves with the median, in microseconds. */
+  /** Registers agents while offline. Resolves with the median duration, in microseconds. */
   async registerAll({ count }: { count: number }) {
     const took: number[] = [];
     for (let agent = 0; agent < count; agent++) {
@@ -46,7 +46,7 @@ const commands = {
     for (let number = 0; number < count; number++) await node().outbox.cast('office', number);
     return (await Array.fromAsync(node().outbox.list())).filter(({ state }) => state === 'kept').length;
   },
-  /** Resolves when all nodes of this process know so many members, and those agents. */
+  /** Resolves when all nodes of this process see the given number of members and the given agents. */
   converged({ members, known }: { members: number; known: readonly string[] }) {
     const isSo = ({ membership, registry }: Mesh): boolean =>
       known.every((id) => registry.lookup(id) !== undefined) &&
@@ -55,10 +55,10 @@ const commands = {
   },
   async applied({ count }: { count: number }) {
     await until(() => heard.size === count);
-    await delay(2_000); // A second time would come soon.
+    await delay(2_000); // A duplicate would arrive within this time.
     return [...heard.values()].filter((times) => times === 1).length;
   },
-  /** One agent of this process changes. */
+  /** Changes one agent of this process. */
   async change({ round }: { round: number }) {
     await agents[round % agents.length]?.update({ capacity: { round } });
   },

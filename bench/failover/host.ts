@@ -1,4 +1,4 @@
-/** A process that hosts counters, and tells its parent which ones run here. */
+/** A process that hosts counters, and reports to its parent which ones it runs. */
 import { type AgentContext, createMesh } from '../../src/index.ts';
 
 const mesh = await createMesh({ mode: 'cluster', mesh: 'failover', discover: false, bootstrap: process.argv.slice(2) });

@@ -1,11 +1,11 @@
-/** A process of the benchmark `limiter`: some of the nodes, each asked as a Poisson process. */
+/** A process of the benchmark `limiter`: hosts some of the nodes. Requests arrive at each as a Poisson process. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { seededRng } from '../../src/clock.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
 
 export interface HostConfig {
   readonly bootstrap: readonly string[];
-  /** Here, and in all processes. */
+  /** The number of nodes in this process. `total` counts those of all processes. */
   readonly nodes: number;
   readonly total: number;
   readonly id: string;
@@ -20,7 +20,7 @@ export type ToHost =
 
 export type FromHost =
   | { readonly type: 'ready' }
-  /** By node: when requests passed since the last report, on CLOCK_MONOTONIC. */
+  /** For each node, the times of its admissions since the last report, on CLOCK_MONOTONIC. */
   | { readonly type: 'admitted'; readonly times: number[][] };
 
 const machineNow = (): number => Number(process.hrtime.bigint()) / 1e6;
@@ -44,7 +44,7 @@ let rates: readonly number[] = [];
 const due = meshes.map(() => 0);
 const gap = (rate: number): number => (-Math.log(1 - rng.float()) * 1_000) / rate;
 
-/** Every millisecond: those that came meanwhile. */
+/** Makes the requests that have become due. Runs every millisecond. */
 function arrive(): void {
   const now = machineNow();
   for (const [node, rate] of rates.entries()) {

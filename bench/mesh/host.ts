@@ -1,4 +1,4 @@
-/** A process of the `mesh` benchmark: holds several nodes and reports what they see, with the machine's monotonic clock. */
+/** A process of the `mesh` benchmark: hosts several nodes, and reports what they see with monotonic timestamps. */
 import { createMesh, type Mesh } from '../../src/index.ts';
 
 export type ToHost =
@@ -39,7 +39,7 @@ const seen = new Map<number, number[]>();
 const machineNow = (): number => Number(process.hrtime.bigint()) / 1e6;
 const send = (message: FromHost): void => void process.send?.(message);
 
-/** Looks at most every 5 ms: asking on each of thousands of events would be the load that it measures. */
+/** Checks at most every 5 ms. Checking on each of thousands of events would dominate the measured load. */
 function checkConverged(): void {
   if (checkPending || convergedSent) return;
   checkPending = true;
@@ -85,7 +85,7 @@ async function start(message: Extract<ToHost, { type: 'start' }>): Promise<void>
   checkConverged();
 }
 
-/** Notes when each node sees each round of the one agent that the benchmark changes. */
+/** Records when each node sees each update of the agent that the benchmark changes. */
 async function watchUpdates(mesh: Mesh): Promise<void> {
   for await (const event of mesh.registry.watch({ capabilities: 'bench' })) {
     const now = machineNow();

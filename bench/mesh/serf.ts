@@ -1,4 +1,4 @@
-/** The reference of `mesh`: Serf as Debian ships it, one process for each node, with its profile for local networks and without encryption. */
+/** The reference for `mesh`: Debian's Serf, one process per node, with the LAN profile and without encryption. */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { quantile } from '../harness.ts';
 
-/** Below the ports that the system hands out, which the connections of other agents may take at any moment. */
+/** Below the ephemeral port range, where connections of other Serf agents could take a port at any moment. */
 const firstPort = 21_000;
 const addressOf = (index: number, purpose: 'gossip' | 'rpc'): string =>
   `127.0.0.1:${firstPort + 2 * index + (purpose === 'rpc' ? 1 : 0)}`;

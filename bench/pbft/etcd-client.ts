@@ -1,8 +1,9 @@
 /**
- * The least a Node process can do to put a value into etcd: gRPC over one HTTP/2 connection, the request encoded by hand.
- * The client stands between etcd and its figures, so it is the fastest of what was tried: with 64 puts in flight, taken
- * in turns on two cores, 5,800 to 7,900 per second, where the package `etcd3` had 3,700 to 4,300 and the JSON gateway over
- * `node:http` 3,200 to 3,400. Two connections, or one to a follower or to each member, were slower than one to the leader.
+ * A minimal etcd client: gRPC over one HTTP/2 connection, with the request encoded by hand.
+ * A slow client would understate etcd, so this is the fastest one that was tried. With 64 puts in flight on two cores,
+ * it made 5,800 to 7,900 puts per second. In alternating runs, the package `etcd3` made 3,700 to 4,300, and the JSON
+ * gateway over `node:http` 3,200 to 3,400. One connection to the leader was faster than two, than one to a follower,
+ * and than one to each member.
  */
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 
@@ -29,7 +30,7 @@ export class EtcdClient {
       let failure: Error | undefined;
       const timer =
         timeoutMs === undefined ? undefined : setTimeout(() => stream.close(constants.NGHTTP2_CANCEL), timeoutMs);
-      // The status is in the trailers, or, where there is no answer beside it, in the only headers.
+      // The status is in the trailers, or in the headers if the response has no body.
       const onHeaders = (headers: Readonly<Record<string, unknown>>): void => {
         if (headers['grpc-status'] === '0') resolve();
         else if (headers['grpc-status'] !== undefined) failure = new Error(`etcd says: ${headers['grpc-message']}`);
@@ -41,9 +42,9 @@ export class EtcdClient {
       });
       stream.on('close', () => {
         clearTimeout(timer);
-        reject(failure ?? new Error('etcd did not answer the put.')); // Without effect on one that was accepted.
+        reject(failure ?? new Error('etcd did not answer the put.')); // No effect if the put was accepted.
       });
-      stream.resume(); // The body says the revision, which nobody reads.
+      stream.resume(); // The body holds the revision, which is not needed.
       stream.end(encodePut(key, value));
     });
   }
@@ -55,13 +56,13 @@ export class EtcdClient {
   #connected(): ClientHttp2Session {
     if (this.#session === undefined || this.#session.closed || this.#session.destroyed) {
       this.#session = connect(this.#url);
-      this.#session.on('error', () => undefined); // Each put on it is told by its own stream.
+      this.#session.on('error', () => undefined); // Each put gets the error from its own stream.
     }
     return this.#session;
   }
 }
 
-/** `PutRequest { bytes key = 1; bytes value = 2; }` behind gRPC's five bytes: not compressed, length. */
+/** Encodes `PutRequest { bytes key = 1; bytes value = 2; }` after gRPC's five-byte prefix (uncompressed, length). */
 function encodePut(key: Uint8Array, value: Uint8Array): Buffer {
   const message = Buffer.concat([...field(1, key), ...field(2, value)]);
   const frame = Buffer.alloc(5 + message.length);

@@ -13,7 +13,7 @@ import { EtcdClient } from './etcd-client.ts';
 
 const healthyWithinMs = 60_000;
 
-/** What etcd is installed, as it says; undefined where none is. */
+/** Returns the version of the installed etcd, or undefined if there is none. */
 export function etcdVersion(): string | undefined {
   const { status, stdout } = spawnSync('etcd', ['--version'], { encoding: 'utf8', env: environment() });
   return status === 0 ? /etcd Version: (\S+)/.exec(stdout)?.[1] : undefined;
@@ -51,7 +51,7 @@ class Member {
     closeSync(log);
   }
 
-  /** Sends the signal and does not wait for the end. */
+  /** Sends the signal without waiting for the process to exit. */
   kill(): void {
     this.#process?.kill('SIGKILL');
   }
@@ -60,9 +60,10 @@ class Member {
     if (this.#process !== undefined && !this.#hasEnded()) await once(this.#process, 'exit');
   }
 
-  /** The ids of this member and of whom it takes for the leader; undefined while it is not healthy. */
+  /** Returns the ids of this member and of its leader, or undefined while the member is not healthy. */
   async leader(): Promise<{ readonly self: string; readonly leader: string } | undefined> {
-    if (this.#hasEnded()) throw new Error(`etcd ended by itself:\n${readFileSync(this.#log, 'utf8').slice(-2_000)}`);
+    if (this.#hasEnded())
+      throw new Error(`etcd exited unexpectedly:\n${readFileSync(this.#log, 'utf8').slice(-2_000)}`);
     const health = (await this.#ask('/health')) as { health?: string } | undefined;
     if (health?.health !== 'true') return undefined;
     const status = (await this.#ask('/v3/maintenance/status', { method: 'POST', body: '{}' })) as
@@ -98,7 +99,7 @@ export class EtcdCluster {
     for (const signal of endingSignals) process.once(signal, exitBecauseOf);
   }
 
-  /** Starts three members in a new directory under `parent`, whose file system is what they write to. */
+  /** Starts three members in a new directory under `parent`, which determines the file system that they write to. */
   static async start(parent: string): Promise<EtcdCluster> {
     const ports = new Set<number>();
     while (ports.size < 6) ports.add(await freePort());
@@ -152,12 +153,12 @@ export class EtcdCluster {
 
 const endingSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Lets the 'exit' handlers above run, which a signal alone does not. */
+/** Runs the 'exit' handlers above, which a signal would otherwise skip. */
 function exitBecauseOf(signal: NodeJS.Signals): void {
   process.exit(128 + constants.signals[signal]);
 }
 
-/** Without etcd's own variables, which could turn the syncing off. */
+/** The environment without etcd's own variables, which could turn off syncing. */
 function environment(): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(
     ([name]) => !name.startsWith('ETCD_') || name === 'ETCD_UNSUPPORTED_ARCH',

@@ -1,7 +1,7 @@
 /**
  * The reference of the benchmark `pbft`: an etcd cluster of three members on this machine (Debian's `etcd-server`),
- * measured from one Node process. It survives one crash, as four of our replicas do, and no lie; it encrypts and signs nothing.
- * By itself:
+ * measured from one Node process. Like four of our replicas, it tolerates one crash. It does not tolerate a malicious
+ * member, and neither encrypts nor signs. To run it alone:
  *
  *   node bench/pbft/etcd.ts [--json] [--puts 1000 --rounds 3 --seconds 2 --kills 3]
  */
@@ -22,13 +22,13 @@ export interface EtcdFigures extends Readonly<Record<string, number | null>> {
 }
 
 export interface EtcdMeasurement {
-  /** Where the members' directories are made: on the file system that ours write to as well. Default: the system's temporary directory. */
+  /** Parent of the members' directories. Use the file system of our replicas. Default: the temporary directory. */
   readonly directory?: string;
   /** Bytes of each value; keys have 12. Default 100. */
   readonly valueBytes?: number;
-  /** Lone puts, after a fifth as many that are not counted. Default 1000. */
+  /** Sequential puts, after a warm-up of a fifth as many. Default 1000. */
   readonly puts?: number;
-  /** Rounds of 64 writers, after one that is not counted; the median counts. Default 3. */
+  /** Rounds of 64 writers, after one warm-up round. The median is reported. Default 3. */
   readonly rounds?: number;
   /** Length of such a round. Default 2. */
   readonly seconds?: number;
@@ -36,7 +36,7 @@ export interface EtcdMeasurement {
   readonly kills?: number;
 }
 
-/** Nulls, and a line on standard error, where etcd is not installed. Leaves neither process nor directory behind. */
+/** Measures etcd, and cleans up afterwards. If etcd is not installed, prints a warning and returns nulls. */
 export async function measureEtcd(options: EtcdMeasurement = {}): Promise<EtcdFigures> {
   if (etcdVersion() === undefined) {
     console.error("etcd is not installed (Debian's etcd-server): its figures are left out.");
@@ -66,7 +66,7 @@ export async function measureEtcd(options: EtcdMeasurement = {}): Promise<EtcdFi
 const keys = Array.from({ length: 1_000 }, (_, at) => Buffer.from(`bench/${String(at).padStart(6, '0')}`));
 const keyOf = (put: number): Uint8Array => keys[put % keys.length] ?? Buffer.from('bench');
 
-/** Milliseconds of each put, one after the other. */
+/** Makes sequential puts, and returns the duration of each in milliseconds. */
 async function lonePuts(cluster: EtcdCluster, value: Uint8Array, count: number): Promise<number[]> {
   const { client } = await cluster.leader();
   const samples: number[] = [];
@@ -98,8 +98,8 @@ async function putsPerSecond(
 }
 
 /**
- * Kills the leader while one writer writes to it; resolves with the milliseconds until a survivor has accepted a put,
- * once the killed member is back.
+ * Kills the leader while one writer writes to it, and measures the milliseconds until a survivor accepts a put.
+ * Resolves with that time once the killed member is back.
  */
 async function killLeader(cluster: EtcdCluster, value: Uint8Array): Promise<number> {
   const leader = await cluster.leader();
@@ -131,7 +131,7 @@ async function untilRefused(client: EtcdClient, value: Uint8Array): Promise<unkn
   }
 }
 
-/** In turns and with short patience: a survivor may hold a put back, or have sent it on to the dead leader. */
+/** Tries the survivors in turn with a short time-out. A survivor may delay a put, or forward it to the dead leader. */
 async function untilAccepted(clients: readonly EtcdClient[], value: Uint8Array): Promise<void> {
   const deadline = performance.now() + 30_000;
   for (let attempt = 0; ; attempt++) {
@@ -139,7 +139,7 @@ async function untilAccepted(clients: readonly EtcdClient[], value: Uint8Array):
       return await clients[attempt % clients.length]?.put(keyOf(attempt), value, 100);
     } catch (error) {
       if (performance.now() > deadline) throw error;
-      await delay(5); // A refusal can come at once.
+      await delay(5); // Avoids a busy loop when puts are refused immediately.
     }
   }
 }

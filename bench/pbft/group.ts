@@ -1,4 +1,4 @@
-/** A group of validators, each a process of its own on a directory of its own, for the benchmarks `pbft` and `barrier`. */
+/** A group of validators, each with its own process and directory, for the benchmarks `pbft` and `barrier`. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -36,7 +36,7 @@ export class ReplicaGroup {
     for (const signal of endingSignals) process.once(signal, exitBecauseOf);
   }
 
-  /** Starts `count` validators in a new directory under `parent`. With `profileTo`, each writes a CPU profile there at its end. */
+  /** Starts `count` validators in a new directory under `parent`. On exit, each writes a CPU profile to `profileTo`. */
   static async start(parent: string, count: number, f: number, profileTo?: string): Promise<ReplicaGroup> {
     const directory = mkdtempSync(join(parent, 'quorate-bench-'));
     const directories = Array.from({ length: count }, (_, at) => join(directory, String(at)));
@@ -58,12 +58,12 @@ export class ReplicaGroup {
     return this.#replicas.map(({ id }) => id);
   }
 
-  /** Of the replicas that run. */
+  /** The addresses of the running replicas. */
   get addresses(): readonly string[] {
     return this.#replicas.filter(({ process }) => process !== undefined).map(({ address }) => address);
   }
 
-  /** SIGKILL; gives the moment at which it was sent. */
+  /** Sends SIGKILL, and returns the time at which it was sent. */
   kill(id: string): number {
     const replica = this.#replica(id);
     const { process } = replica;
@@ -73,12 +73,12 @@ export class ReplicaGroup {
     return at;
   }
 
-  /** On the directory of the one that was killed. */
+  /** Restarts a killed replica on its data directory. */
   async restart(id: string): Promise<void> {
     await this.#launch(this.#replica(id));
   }
 
-  /** Resolves with the primary once all answer, are in one active view, and none lacks anything. */
+  /** Resolves with the primary once all replicas answer, are in the same active view, and have caught up. */
   async settled(client: Mesh): Promise<string> {
     const deadline = performance.now() + healthyWithinMs;
     for (;;) {
@@ -112,7 +112,7 @@ export class ReplicaGroup {
 
   #replica(id: string): Replica {
     const found = this.#replicas.find((replica) => replica.id === id);
-    if (found === undefined) throw new Error(`${id} is no replica of this group.`);
+    if (found === undefined) throw new Error(`${id} is not a replica of this group.`);
     return found;
   }
 
@@ -128,9 +128,9 @@ export class ReplicaGroup {
     const died = once(child, 'exit').then(([code, signal]) => {
       if (replica.process !== child) return;
       replica.process = undefined;
-      throw new Error(`A replica ended by itself (${code ?? signal}).`);
+      throw new Error(`A replica exited unexpectedly (${code ?? signal}).`);
     });
-    died.catch(() => undefined); // Callers that wait for it now hear of it. Later commands fail.
+    died.catch(() => undefined); // Current waiters still get the error. Later commands fail.
     const [message] = (await Promise.race([once(child, 'message'), died])) as [FromReplica];
     replica.address = message.address;
   }
@@ -144,7 +144,7 @@ export class ReplicaGroup {
 
 const endingSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Lets the 'exit' handlers above run, which a signal alone does not. */
+/** Runs the 'exit' handlers above, which a signal would otherwise skip. */
 function exitBecauseOf(signal: NodeJS.Signals): void {
   process.exit(128 + constants.signals[signal]);
 }

@@ -1,4 +1,4 @@
-/** What the benchmark `pbft` asks of a group of ours, from a node that is no validator. */
+/** The load that the benchmark `pbft` puts on our validators, from a node that is not a validator. */
 import { createMesh, type Mesh } from '../../src/index.ts';
 import { ReplicaGroup } from './group.ts';
 
@@ -24,7 +24,7 @@ export class Load {
     }
   }
 
-  /** Milliseconds of each command, one after the other. */
+  /** Runs sequential commands, and returns the duration of each in milliseconds. */
   async lone(count: number): Promise<number[]> {
     const counter = this.#client.coordination.counter('bench');
     const samples: number[] = [];
@@ -36,7 +36,7 @@ export class Load {
     return samples;
   }
 
-  /** Commands per second of so many callers in this process, each with one under way. */
+  /** Returns the commands per second of several callers in this process, each with one command in flight. */
   async perSecond(callers: number, seconds: number): Promise<number> {
     const counter = this.#client.coordination.counter('bench');
     const begin = performance.now();
@@ -52,8 +52,8 @@ export class Load {
   }
 
   /**
-   * Kills the primary while one writer writes; gives the milliseconds until the first command that began after that was
-   * acknowledged, once the killed replica is back and lacks nothing.
+   * Kills the primary while one writer writes, and measures the milliseconds until a command that began afterwards is
+   * acknowledged. Resolves with that time once the killed replica is back and has caught up.
    */
   async killPrimary(): Promise<number> {
     const primary = await this.#group.settled(this.#client);

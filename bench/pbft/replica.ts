@@ -1,4 +1,4 @@
-/** A process of the benchmarks `pbft` and `barrier`: one validator on its own data directory, until the parent hangs up or kills it. */
+/** A process of the benchmarks `pbft` and `barrier`: runs one validator until the parent disconnects or kills it. */
 import { createMesh, type NodeId } from '../../src/index.ts';
 
 export interface ReplicaConfig {
@@ -25,6 +25,6 @@ mesh.on('validatorFailed', ({ error }) => {
   console.error(error);
   process.exit(1);
 });
-// A profile is written at an orderly end only.
+// A profile is written only on a clean exit.
 process.on('disconnect', () => void mesh.stop().finally(() => process.exit(0)));
 process.send?.({ address: mesh.status().addresses[0] ?? '' } satisfies FromReplica);

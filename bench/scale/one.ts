@@ -1,4 +1,4 @@
-/** One whole node joins a mesh whose members do not run: a peer serves the signed feeds that they would have written. */
+/** One real node joins a mesh whose members do not run: a peer serves the feeds that they would have written. */
 import { FeedStore } from '../../src/crdt/feed-store.ts';
 import { entryOfRecord } from '../../src/crdt/registry-record.ts';
 import type { Identity } from '../../src/identity.ts';

@@ -1,4 +1,4 @@
-/** Whole nodes without disks in a simulated network. Unlike with `simulateMesh`, time passes only when the benchmark lets it. */
+/** Complete nodes without disks in a simulated network. Unlike in `simulateMesh`, the benchmark advances the time. */
 import { assemble } from '../../src/composition/assemble.ts';
 import { ClusterPlatform } from '../../src/composition/cluster.ts';
 import { validatorFiles } from '../../src/composition/validator-files.ts';

@@ -1,6 +1,6 @@
 /**
- * A mesh on loopback, all of it in this process, so that its processor time is that of all members. Prints what one more member costs them and itself,
- * from its start until everybody knows it and the links have settled.
+ * Runs a whole mesh on loopback in this process, so that the process's CPU time is that of all members. Prints the
+ * cost of one more member, to itself and the others, from its start until all see it and the connections have settled.
  *
  *   node bench/start/join.ts INDEX.JS MEMBERS JOINS
  */
@@ -11,7 +11,7 @@ import type { Mesh } from '../../src/index.ts';
 
 const [file = '', members, joins] = process.argv.slice(2);
 const { createMesh } = (await import(pathToFileURL(file).href)) as typeof import('../../src/index.ts');
-/** New neighbours are looked for and linked with after a newcomer is known. */
+/** Time for the members to connect to their new neighbours after a node has joined. */
 const settleMs = 3_000;
 const nodes: Mesh[] = [];
 
@@ -36,7 +36,7 @@ async function allKnowAll(): Promise<void> {
   );
 }
 
-/** Processor time of `act`, beyond what the mesh uses anyway. */
+/** Returns the processor time of `act`, minus what the idle mesh uses. */
 async function usedBy(act: () => Promise<void>, idleShare: number): Promise<number> {
   const startedAt = performance.now();
   const before = process.cpuUsage();

@@ -1,4 +1,4 @@
-/** What an application starts by `node --import`: an SDK of OpenTelemetry that takes all traces and metrics, and sends them nowhere. */
+/** An OpenTelemetry SDK that collects all traces and metrics, and discards them. Loaded with `node --import`. */
 import { context, metrics, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';

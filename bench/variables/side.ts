@@ -1,4 +1,4 @@
-/** One side of the visibility part of the benchmark of variables: `writer` sets a variable to the time it is, `reader` notes how late it shows it. */
+/** One side of the visibility measurement: `writer` sets a variable to the time, and `reader` records the delay. */
 import { createMesh } from '../../src/index.ts';
 import { changeEvery, machineNow, type Side, tell } from '../visibility/side.ts';
 

@@ -1,4 +1,4 @@
-/** One side of the visibility benchmark on Quorate: `writer` changes one of 100 entries each 10 ms, `reader` notes when it sees it. */
+/** One side on Quorate: `writer` changes one of 100 entries every 10 ms, `reader` records the delay. */
 import { createMesh, type Registration } from '../../src/index.ts';
 import { changeEvery, entry, machineNow, type Side, tell } from './side.ts';
 

@@ -1,4 +1,4 @@
-/** What both sides of both systems share: the entry, the clock, the pace and the words to the parent. */
+/** Shared by both sides of both systems: the entry, the clock, the pace, and the messages to the parent process. */
 export type Side = 'writer' | 'reader';
 
 export type FromSide =

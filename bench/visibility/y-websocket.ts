@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { changeEvery, entry, machineNow, type Side, tell } from './side.ts';
 
-/** The few members used of the packages in bench/node_modules, which the project itself does not depend on. */
+/** Types for the parts used from the packages in bench/node_modules, which the project itself does not depend on. */
 interface SharedMap {
   set(key: string, value: unknown): void;
   get(key: string): unknown;

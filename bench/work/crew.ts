@@ -1,4 +1,4 @@
-/** The mesh of one part of `bench/work.ts`: this process, which orders everything on its disk and has the sink, and processes that work. */
+/** The mesh of one part of `bench/work.ts`: worker processes, and this process with the validator and the sink. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -30,7 +30,7 @@ export class Crew implements AsyncDisposable {
     return new Crew(mesh, dataDir);
   }
 
-  /** Starts a process of this folder, and resolves when it works. */
+  /** Starts a script of this folder as a process, and resolves when it is ready. */
   async start(script: string): Promise<Worker> {
     const child = fork(join(import.meta.dirname, script), this.mesh.status().addresses);
     this.#processes.push(child);

@@ -1,4 +1,7 @@
-/** How long a coding agent waits for its hook before it edits a file that nobody has. The node runs in the background, as `quorate repo` starts it. */
+/**
+ * Measures how long a coding agent waits for its hook before it edits an unclaimed file. The node runs in the
+ * background, as `quorate repo` starts it.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-/** Figures of task queues: adding, taking and finishing, eight workers, and eight workers of which one is killed every second. */
+/** Measures task queues: adding, taking and finishing, and eight workers with and without a kill every second. */
 import assert from 'node:assert/strict';
 import type { TaskInfo } from '../../src/index.ts';
 import { quantile } from '../harness.ts';
@@ -25,7 +25,7 @@ export async function taskFigures(count: number): Promise<Record<string, number 
     times.push(performance.now() - began);
   }
 
-  /** Those that work already. */
+  /** The workers that have finished starting. */
   const ready: Worker[] = [];
   const start = async (): Promise<void> => void ready.push(await crew.start('worker.ts'));
   await Promise.all(Array.from({ length: workers }, start));
@@ -46,13 +46,13 @@ export async function taskFigures(count: number): Promise<Record<string, number 
   await runAll(() => 0);
   const tasksPerSec8Workers = (count * 1_000) / (performance.now() - beganWorking);
 
-  /** By task: who worked on it last. */
+  /** For each task, the worker that had it last. */
   const workersOf = new Map<string, string>();
   /** By node. */
   const killedAt = new Map<string, number>();
   let longestStuckMs = 0;
   const killer = setInterval(() => {
-    // On a slow machine, new ones take longer to start than a second.
+    // On a slow machine, new workers take more than a second to start.
     const victim = ready.length > workers / 2 ? ready.shift() : undefined;
     if (victim === undefined) return;
     victim.process.kill('SIGKILL');

@@ -1,4 +1,4 @@
-/** What the processes of `bench/work` agree on. */
+/** Definitions shared by the processes of `bench/work`. */
 import { once } from 'node:events';
 import { flushCompileCache } from 'node:module';
 import { createMesh, type Mesh, TokenGuard } from '../../src/index.ts';
@@ -16,10 +16,10 @@ export interface Effect {
   readonly node: string;
 }
 
-/** Keeps one effect for each key, and refuses a worker that is late. */
+/** Keeps one effect for each key, and rejects a write with a stale token. */
 export class Sink {
   readonly #guards = new Map<string, TokenGuard>();
-  /** What was written again, in place of what a dead worker had written. */
+  /** How many writes replaced the write of a dead worker. */
   replaced = 0;
 
   write({ key, token }: Effect): void {
@@ -36,7 +36,7 @@ export class Sink {
   }
 }
 
-/** Joins the mesh whose addresses this process was given, has it work, and ends with the process that started it. */
+/** Joins the mesh at the addresses given to this process, starts the work, and exits when the parent does. */
 export async function workFor(begin: (mesh: Mesh) => void): Promise<never> {
   const mesh = await createMesh({ mode: 'cluster', mesh: 'work', discover: false, bootstrap: process.argv.slice(2) });
   for await (const _found of mesh.registry.watch({ capabilities: 'sink' })) break;
@@ -50,6 +50,6 @@ export async function workFor(begin: (mesh: Mesh) => void): Promise<never> {
 /** Medians. */
 export interface StepTimes {
   readonly commitP50Ms: number | null;
-  /** What a step adds to its function. */
+  /** The overhead of a step, beyond its function. */
   readonly stepOverheadMs: number | null;
 }

@@ -1,4 +1,4 @@
-/** What the tools of `quorate mcp` take of a model's context: it reads their names, descriptions and schemas in each session. */
+/** Measures how much of a model's context the names, descriptions and schemas of the `quorate mcp` tools take. */
 import { Client, InMemoryTransport } from '@modelcontextprotocol/client';
 import { mcpServer } from '../../src/cli/mcp/server.ts';
 import { Session } from '../../src/cli/mcp/session.ts';
@@ -8,7 +8,7 @@ const charactersPerToken = 4;
 
 export async function toolFigures(): Promise<Record<string, number>> {
   const session = new Session({ agent: 'bench', owner: 'bench' }, async () => {
-    throw new Error('Listing tools asks no node.');
+    throw new Error('Listing the tools must not contact a node.');
   });
   const [ours, theirs] = InMemoryTransport.createLinkedPair();
   await mcpServer(session).connect(theirs);

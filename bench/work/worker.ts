@@ -1,4 +1,4 @@
-/** A worker of `bench/work/tasks.ts`: takes its time for each task, then writes to the sink. */
+/** A worker of `bench/work/tasks.ts`: spends some time on each task, then writes to the sink. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { leaseMs, type Sink, type Work, workFor } from './terms.ts';
 

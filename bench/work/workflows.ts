@@ -6,13 +6,13 @@ import { type Effect, Sink, type StepTimes } from './terms.ts';
 
 const measuredSteps = 500;
 const steps = 200;
-/** When so many effects are there, the process that wrote the last one is killed, before it hears that it has. */
+/** At these effect counts, the process that wrote the last effect is killed before it gets the acknowledgement. */
 const killsAfter: readonly number[] = [50, 100, 150];
 
 class DeadlySink extends Sink {
   readonly owners: Worker[] = [];
   readonly killed: string[] = [];
-  /** How long each run stood still. */
+  /** How long each run was stalled. */
   readonly pauses: number[] = [];
   #effects = 0;
   #killedAt: number | undefined;

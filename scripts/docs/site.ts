@@ -1,4 +1,7 @@
-/** `npm run docs [FOLDER]`: a site with search, of the documents and of the comments of the public interface. docs/README.md has the order of its pages. */
+/**
+ * `npm run docs [FOLDER]` builds a searchable site from the documents and the comments of the public API.
+ * docs/README.md defines the order of the pages.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { Application, Converter, DocumentReflection, IndexEvent } from 'typedoc';
@@ -23,7 +26,7 @@ interface Parser {
   readonly core: { readonly ruler: { push(name: string, rule: (state: { readonly tokens: Token[] }) => void): void } };
 }
 
-/** TypeDoc leaves out what is code when it makes an anchor of a heading. GitHub does not, and links must be right in both. */
+/** TypeDoc omits inline code from the anchor of a heading. GitHub keeps it, and links must work in both. */
 function keepCodeInHeadings(parser: Parser): void {
   parser.core.ruler.push('code-in-headings', ({ tokens }) => {
     const headings = tokens.filter((_, at) => tokens[at - 1]?.type === 'heading_open');
@@ -33,7 +36,7 @@ function keepCodeInHeadings(parser: Parser): void {
   });
 }
 
-/** Gives each section of the third level a page below this one, so that a search for an error code finds it. */
+/** Gives each third-level section its own child page, so that a search for an error code finds it. */
 function addSections(page: DocumentReflection): void {
   let section: DocumentReflection | undefined;
   for (const part of page.content) {
@@ -63,7 +66,7 @@ const app = await Application.bootstrap({
   disableSources: true, // Links to the sources would depend on the remote of the checkout.
   logLevel: 'Warn',
   groupOrder: [...new Set(kinds.values())],
-  // A page says more than a field that has the same word in its name.
+  // Rank a page above a field whose name contains the same word.
   searchGroupBoosts: Object.fromEntries([...kinds.values()].map((kind) => [kind, 5])),
   sort: ['documents-first'],
   navigation: { includeGroups: true },
