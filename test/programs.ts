@@ -14,3 +14,5 @@ export const execArgv: string[] = isBuilt ? [] : ['--conditions=quorate-source']
 export const cliSource = join(root, 'src/cli/main.ts');
 /** The program `quorate`. */
 export const cli = isBuilt ? join(root, 'dist/cli/main.js') : cliSource;
+/** How that program names itself in the commands that it suggests. */
+export const invocation = isBuilt ? 'quorate' : 'npm run -s quorate --';

@@ -120,7 +120,7 @@ export interface Network {
   disconnect(peer: NodeId): Promise<void>;
   /** Aborts all connections to an unresponsive peer immediately, without sending `bye`. */
   hangUp(peer: NodeId): void;
-  /** Closes all connections to a peer and refuses new ones for `forMs`. */
+  /** Closes all connections to a peer and refuses new ones for `forMs`. A longer ban stays in force. */
   ban(peer: NodeId, forMs: number, reason: string): void;
   isConnected(peer: NodeId): boolean;
   peers(): readonly NodeId[];

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
-import { cli } from '../programs.ts';
+import { cli, invocation } from '../programs.ts';
 import { QuorateProcess, quorate } from './quorate-process.ts';
 
 let folder: string;
@@ -30,7 +30,7 @@ beforeAll(async () => {
   first = new QuorateProcess(['up', '--json', '--mesh', name, '--zone', 'east', '--data-dir', dataDir], runtime);
   ready = (await first.json({ event: 'ready' })) as unknown as typeof ready;
   // What the first one printed is taken at its word; only the way to start it and what to print are added.
-  const words = ready.join.replace('npm run -s quorate -- ', '').split(' ');
+  const words = ready.join.replace(`${invocation} `, '').split(' ');
   const tuner = join(folder, 'tuner.mjs');
   writeFileSync(
     tuner,
@@ -50,7 +50,7 @@ afterAll(async () => {
 describe('a node in the foreground', () => {
   it('prints who it is and the line with which another joins', () => {
     expect(ready.node).toMatch(/^12D3KooW/);
-    expect(ready.join).toBe(`npm run -s quorate -- up --mesh ${name} --zone east --bootstrap ${ready.addresses[0]}`);
+    expect(ready.join).toBe(`${invocation} up --mesh ${name} --zone east --bootstrap ${ready.addresses[0]}`);
     expect(ready.pid).toBe(first.pid);
   });
 

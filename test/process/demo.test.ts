@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { DemoSummary } from '../../src/cli/demo/summary.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { invocation } from '../programs.ts';
 import { QuorateProcess, quorate } from './quorate-process.ts';
 
 let folder: string;
@@ -44,7 +45,7 @@ describe('the main job', () => {
 
   it('tells its story in plain lines; --stay keeps the mesh up until Ctrl-C, to be joined and asked', async () => {
     const run = new QuorateProcess(['demo', texts, '--no-kill', '--stay'], runtime);
-    const join = await run.line((line) => /npm run -s quorate -- (up .*)$/.exec(line)?.[1]);
+    const join = await run.line((line) => new RegExp(`${invocation} (up .*)$`).exec(line)?.[1]);
     const joined = new QuorateProcess([...join.split(' '), '--json'], `${runtime}-2`);
     await joined.json({ event: 'agent-up' });
     const reply = await quorate(runtime, 'query', 'capabilities=index-text', '--json');

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { lockDataDir } from '../../src/p2p/data-dir.ts';
+import { invocation } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 
 let folder: string;
@@ -83,7 +84,7 @@ describe('quorate up, typed in several terminals', () => {
     const first = start('up', '--json', '--hybrid', '--zone', 'till-1');
     processes.push(first);
     const { join: line } = await first.json({ event: 'ready' });
-    const twin = start(...String(line).split('quorate -- ')[1]!.split(' '), '--json');
+    const twin = start(...String(line).split(`${invocation} `)[1]!.split(' '), '--json');
     const other = start('up', '--json', '--hybrid', '--zone', 'till-2');
     processes.push(twin, other);
     await Promise.all([twin, other].map((one) => one.json({ event: 'ready' })));

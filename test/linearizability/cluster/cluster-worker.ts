@@ -8,6 +8,7 @@
 import { createMesh, type Mesh } from '../../../src/mesh.ts';
 import type { NodeId } from '../../../src/node-id.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
+import { Bans } from '../../../src/p2p/reputation.ts';
 import { CommandClient } from '../../../src/protocols/coordination/client.ts';
 import type { Lock } from '../../../src/protocols/coordination/grants/grants.ts';
 import { NameClaims } from '../../../src/protocols/coordination/names/name-claims.ts';
@@ -26,6 +27,13 @@ const startNetwork = Libp2pNetwork.prototype.start;
 Libp2pNetwork.prototype.start = function start(this: Libp2pNetwork): Promise<void> {
   network = this;
   return startNetwork.call(this);
+};
+
+/** These peers count as banned. A real ban cannot be lifted. */
+const cutOff = new Set<string>();
+const isBanned = Bans.prototype.has;
+Bans.prototype.has = function has(this: Bans, peer: NodeId): boolean {
+  return cutOff.has(peer) || isBanned.call(this, peer);
 };
 
 let client: CommandClient | undefined;
@@ -87,10 +95,13 @@ class Worker {
         return [...members, ...task.agents.filter((agent) => registry.lookup(agent) === undefined)];
       }
       case 'cut':
-        for (const peer of task.peers) network?.ban(peer as NodeId, Number.POSITIVE_INFINITY, 'cut by a test');
+        for (const peer of task.peers) {
+          cutOff.add(peer);
+          network?.ban(peer as NodeId, 0, 'cut by a test'); // Ends the connections.
+        }
         return null;
       case 'mend':
-        for (const peer of task.peers) network?.ban(peer as NodeId, 0, 'mended by a test');
+        for (const peer of task.peers) cutOff.delete(peer);
         return null;
       case 'clock':
         offsetMs = task.offsetMs;
