@@ -38,8 +38,8 @@ export function parsePatterns(texts: readonly string[], most = maxPatterns): rea
     const pattern = alternatives.length === 0 ? parsePattern(text) : undefined;
     if (pattern !== undefined) patterns.push(pattern);
     else if (alternatives.length === 0) return undefined;
+    if (open.length + alternatives.length + patterns.length > most) return undefined;
     open.push(...alternatives);
-    if (open.length + patterns.length > most) return undefined;
   }
   return patterns;
 }

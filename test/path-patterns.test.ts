@@ -150,3 +150,7 @@ it('knows what is no pattern', () => {
   expect(parsePatterns(Array(maxPatterns + 1).fill('a'))).toBeUndefined();
   expect(parsePatterns(['{'.repeat(256), ',}{'.repeat(80), '{,}'.repeat(6)])).toBeUndefined();
 });
+
+it('refuses more alternatives than a call can take as arguments', () => {
+  expect(parsePatterns([`{${','.repeat(200_000)}}`])).toBeUndefined();
+});

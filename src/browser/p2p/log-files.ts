@@ -57,7 +57,8 @@ function logFile(path: string, log: string): LogFile {
 }
 
 function joined(pieces: readonly Piece[]): Uint8Array {
-  const content = new Uint8Array(Math.max(0, ...pieces.map(({ offset, bytes }) => offset + bytes.length)));
+  const length = pieces.reduce((end, { offset, bytes }) => Math.max(end, offset + bytes.length), 0);
+  const content = new Uint8Array(length);
   for (const { offset, bytes } of pieces) content.set(bytes, offset);
   return content;
 }

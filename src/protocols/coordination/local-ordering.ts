@@ -86,7 +86,7 @@ export class LocalOrdering implements Ordering {
     const time = Math.floor(this.#readTime());
     const context = { seq: this.#seq, time, client: this.self, validators: this.#validators };
     const result = this.#parts.machine.apply(command, context);
-    this.#events.push(...this.#parts.machine.takeEvents());
+    for (const event of this.#parts.machine.takeEvents()) this.#events.push(event);
     this.#deliver();
     this.#wakeForDeadline();
     return result;

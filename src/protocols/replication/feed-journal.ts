@@ -222,7 +222,7 @@ export class FeedJournal {
     for (const [key, { author, store: name }] of this.#news) {
       const head = store.head(author, name);
       if (head === undefined) continue;
-      envelopes.push(...store.envelopesAfter(author, name, this.#written.get(key)));
+      for (const envelope of store.envelopesAfter(author, name, this.#written.get(key))) envelopes.push(envelope);
       this.#written.set(key, head);
     }
     this.#news.clear();

@@ -24,7 +24,7 @@ export class EventfulApplication implements Application {
     if (events.length > 0) {
       const kept = this.#events.get(context.seq);
       if (kept === undefined) this.#events.set(context.seq, [...events]);
-      else kept.push(...events);
+      else for (const event of events) kept.push(event);
     }
     return result;
   }

@@ -525,7 +525,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
       byNumber.set(number, run);
       if (parent !== undefined) adopt(byNumber.get(parent), run);
       for (const entry of entries) add(run, entry);
-      run.signals.push(...signals);
+      for (const signal of signals) run.signals.push(signal);
       if (run.ended !== undefined) {
         run.waits.clear();
         this.#room.keep(run, starter, costOfAll(run));

@@ -270,8 +270,10 @@ class FileLog implements WriteAheadLog {
 
   #settle(batch: readonly LogRecord[]): void {
     this.durable += batch.length;
-    this.#compaction?.missing.push(...batch);
-    this.#live.push(...batch);
+    for (const record of batch) {
+      this.#compaction?.missing.push(record);
+      this.#live.push(record);
+    }
     if (!batch.some(({ kind }) => kind === 'checkpoint')) return;
     this.#live = recordsToKeep(this.#live);
     const due = Math.max((this.#parts.reserveBytes * 3) / 4, sizeOf(this.#live));
