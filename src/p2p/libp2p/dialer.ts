@@ -134,7 +134,8 @@ export class Dialer {
     const giveUp = (): void => {
       if (!session.admission.settled) session.abort('the dial took too long');
     };
-    signal.addEventListener('abort', giveUp, { once: true });
+    if (signal.aborted) giveUp();
+    else signal.addEventListener('abort', giveUp, { once: true });
     const outcome = await session.outcome;
     signal.removeEventListener('abort', giveUp);
     switch (outcome.type) {
@@ -154,6 +155,7 @@ export class Dialer {
   /** Resolves when the peer is connected, by any connection; rejects when the signal aborts. */
   #whenConnected(peer: NodeId, signal: AbortSignal): Promise<void> {
     if (this.#port.sessions.isConnected(peer)) return Promise.resolve();
+    if (signal.aborted) return Promise.reject(signal.reason);
     return new Promise((resolve, reject) => {
       const onAbort = (): void => {
         unsubscribe();
