@@ -33,6 +33,7 @@ export interface AttendanceParts {
 export class Attendance {
   readonly #parts: AttendanceParts;
   readonly #over = new AbortController();
+  readonly #persistence = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
   readonly #place: { at: GenerationRef; attempt: number };
   /** The validators may have recorded an arrival of this participant. */
   #mayBeRecorded = false;
@@ -79,7 +80,7 @@ export class Attendance {
    * Arrives through the zone's aggregator. Returns undefined if the participant must contact the validators directly.
    */
   async #throughZone(): Promise<Outcome | undefined> {
-    const { zone, barrier, as } = this.#parts;
+    const { zone, barrier, as, tools } = this.#parts;
     if (zone === undefined) return undefined;
     this.#mayBeRecorded = true;
     const relayed = await zone.arrive({ ...this.#place, as }, barrier, this.#over.signal);
@@ -92,7 +93,11 @@ export class Attendance {
         const standing = await this.#renew();
         // By now the aggregator should have relayed the arrival, or forwarded the outcome.
         if (standing?.state === 'absent') zone.distrust(relayed.by);
-        if (standing?.state === 'over') zone.doubt(relayed.by);
+        if (standing?.state === 'over') {
+          zone.doubt(relayed.by);
+          // It may never have relayed the arrival. The participant then belongs to a later generation.
+          if (!(await tools.client.retry((within) => this.#wasCounted(within), this.#persistence))) return undefined;
+        }
         const outcome = this.#outcomeOf(standing);
         if (outcome !== undefined) return outcome;
         if (standing?.state !== 'gathering' || !zone.isAggregator(relayed.by, barrier.id)) return undefined;
@@ -133,10 +138,9 @@ export class Attendance {
   /** Submits the arrival, and retries until the validators answer. */
   async #submit(): Promise<Standing> {
     const { barrier, tools, counters } = this.#parts;
-    const persistence = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
     counters.arrivedDirectly += 1;
     for (;;) {
-      const answer = await tools.client.retry((within) => this.#arrive(within), persistence);
+      const answer = await tools.client.retry((within) => this.#arrive(within), this.#persistence);
       if (answer.state === 'other-generation') {
         barrier.begin(answer.generation);
         this.#place.at = barrier.at;
@@ -160,6 +164,11 @@ export class Attendance {
       if (!mayHaveRun) this.#mayBeRecorded = before;
       throw error;
     }
+  }
+
+  /** Returns whether the ended generation counted this attempt. An arrival at an ended generation changes nothing. */
+  async #wasCounted(options: OrderingOptions): Promise<boolean> {
+    return (await this.#arrive(options)).state === 'over';
   }
 
   /** Renews the arrival. Resolves with undefined if there was no reply; the next renewal tries again. */
@@ -189,11 +198,11 @@ export class Attendance {
 
   /**
    * Withdraws the arrival and throws `reason`. After a timeout, returns the outcome instead if the generation had
-   * already ended.
+   * already ended and counted this participant.
    */
   async #giveUp(reason: unknown, timedOut: QuorateError | undefined): Promise<Outcome> {
     if (!this.#mayBeRecorded) throw reason;
-    const withdrawal = this.#withdraw();
+    const withdrawal = this.#withdraw(timedOut !== undefined);
     // A caller that aborts does not wait. The withdrawal continues in the background.
     if (timedOut === undefined) throw reason;
     const standing = await withdrawal;
@@ -207,10 +216,14 @@ export class Attendance {
     });
   }
 
-  async #withdraw(): Promise<Standing | undefined> {
+  /** Withdraws the arrival. With `confirm`, returns an outcome only if its generation counted this participant. */
+  async #withdraw(confirm: boolean): Promise<Standing | undefined> {
     const { group, as, tools } = this.#parts;
+    const options = { timeoutMs: Math.min(withdrawMs, tools.timeoutMs) };
     try {
-      return await group.withdraw({ ...this.#place, as }, { timeoutMs: Math.min(withdrawMs, tools.timeoutMs) });
+      const standing = await group.withdraw({ ...this.#place, as }, options);
+      const isUncounted = confirm && standing.state === 'over' && !(await this.#wasCounted(options));
+      return isUncounted ? { state: 'withdrawn' } : standing;
     } catch (error) {
       // The arrival is no longer renewed, so its lease will expire.
       if (!(error instanceof QuorateError)) tools.onError(error, 'withdrawing from a barrier');

@@ -25,7 +25,8 @@ export interface BarrierOptions {
   /**
    * - `flat` (default): each participant contacts the validators.
    * - `hierarchical`: one node per zone batches the zone's arrivals and forwards the outcome. This reduces the load on
-   *   the validators, and adds one hop.
+   *   the validators, and adds one hop. If that node is malicious, a participant can pass with a generation that did
+   *   not count it.
    */
   readonly strategy?: 'flat' | 'hierarchical';
   /** Default `wait`. */

@@ -169,6 +169,16 @@ describe('giving up', () => {
     expect(await waiting).toEqual({ value: passage });
   });
 
+  test('a generation that ended without the participant does not count', async () => {
+    const { order, clock, all } = await meet({ participants: 1 });
+    const [first, second] = all as [Person, Person];
+    await second.barrier.arrive();
+    order.fail(first.tools.self, 'later');
+    const waiting = caught(first.barrier.arrive({ timeoutMs: 20 }));
+    await clock.advance(20);
+    expect(await waiting).toEqual(error('TIMED_OUT', { withdrawn: true }));
+  });
+
   test('a withdrawal that nobody confirms is said to be so, and a late arrival does not count', async () => {
     const { order, clock, all } = await meet({ participants: 2 });
     const [first, second] = all as [Person, Person];

@@ -261,6 +261,22 @@ describe('when the aggregator lies', () => {
     expect(again).toHaveLength(3);
   });
 
+  test('takes an arrival for an ended generation and falls silent: the participant joins the next one', async () => {
+    const { zones, arrive } = await withLiar((frame, _from, say) => {
+      const answer = taken(frame);
+      if (answer !== undefined) say(answer);
+    });
+    const come = (generation: number, as: string, zone: string): void => {
+      const arrival = { kind: 'barrier.arrive', at: { id: 'b', epoch: 1, generation }, as, zone, attempt: 1 };
+      zones.order.apply(encodePayload(arrival, 1_024), (zones.nodes[0] as ZoneNode).id);
+    };
+    for (const as of ['a', 'b', 'c']) come(1, as, 'north');
+    come(1, 'd', 'south');
+    come(2, 'a', 'north');
+    const passages = await zones.world.settled(Promise.all(arrive()));
+    expect(passages.map((passage) => passage?.generation)).toEqual([2, 2, 2]);
+  });
+
   test('tells the group and not its zone: twice may be chance, then it is passed by', async () => {
     const { zones, arrive, liar } = await withLiar((frame, from, say) => {
       if (frame.t !== 'arrive') return;
