@@ -1,7 +1,7 @@
 /** The worker's handle for a task. It renews the lease, signals the loss of the task, and ends the task once. */
 import * as v from 'valibot';
 import { checked } from '../../../arguments.ts';
-import { ignorePromise, neverUnhandled } from '../../../emitter.ts';
+import { ignorePromise, isThenable, neverUnhandled } from '../../../emitter.ts';
 import { isQuorateError, limitedForMs, messageOf } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import { encodePayload } from '../../../payload.ts';
@@ -63,6 +63,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly #parts: HeldTaskParts;
   readonly #lease: KeptLease;
   readonly #lost = new AbortController();
+  /** Resolves with a function that builds the command that ends the task. The first decision wins. */
+  readonly #decision = Promise.withResolvers<() => Sent>();
   #ending: Promise<void> | undefined;
   /** Serializes questions: settles when the previous one has been answered. */
   #asked: Promise<unknown> = Promise.resolve();
@@ -107,12 +109,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   });
 
   finish(result?: Result | PromiseLike<Result>): Promise<void> {
-    const pending = Promise.resolve(result);
-    ignorePromise(pending); // It is never awaited if the task has already ended.
     let unfit: unknown;
-    const ending = this.#end(async () => {
-      try {
-        const value = await pending;
+    const succeed = (value: Result | undefined): void =>
+      this.#decision.resolve(() => {
         try {
           const bytes = encodedWithin(maxValueBytes, 'The result of a task', value, encodePayload);
           return this.#command('finish', { result: bytes });
@@ -120,10 +119,12 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
           unfit = error;
           return this.#failure(error, false); // A retry would produce an equally invalid result.
         }
-      } catch (error) {
-        return this.#failure(error);
-      }
-    });
+      });
+    if (this.#ending !== undefined) ignorePromise(result);
+    else if (!isThenable(result)) succeed(result);
+    // Until the promise settles, `fail` and `giveBack` can still decide. The promise may be waiting for them.
+    else Promise.resolve(result).then(succeed, (error: unknown) => this.#decision.resolve(() => this.#failure(error)));
+    const ending = this.#end();
     const finished = ending.then(() => {
       if (unfit !== undefined) throw unfit;
     });
@@ -132,12 +133,14 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   fail(error: unknown, { retry = true }: { readonly retry?: boolean } = {}): Promise<void> {
-    return this.#end(async () => this.#failure(error, retry));
+    this.#decision.resolve(() => this.#failure(error, retry));
+    return this.#end();
   }
 
   readonly giveBack = neverUnhandled(async (note?: Value): Promise<void> => {
     const command = this.#command('giveBack', note === undefined ? {} : { note: encodedNote(note) });
-    await this.#end(async () => command);
+    this.#decision.resolve(() => command);
+    await this.#end();
   });
 
   async askHuman(question: string, { signal }: Parameters<Task['askHuman']>[1] = {}): Promise<Value> {
@@ -163,9 +166,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     return decodeStored(answer);
   }
 
-  /** Fails the task unless it has already ended. */
+  /** Fails the task unless it has already ended, or `finish` is waiting for its result. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.allSettled([this.fail('Its worker abandoned it before it was finished.')]);
+    await Promise.allSettled([this.#ending ?? this.fail('Its worker abandoned it before it was finished.')]);
   }
 
   /** Releases the task at shutdown, so that another node can take it immediately. */
@@ -179,10 +182,10 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     }
   }
 
-  /** Ends the task. Only the first call has an effect. Callers need not await the result. */
-  #end(makeCommand: () => Promise<Sent>): Promise<void> {
+  /** Ends the task as soon as it is decided how. Only the first call has an effect. Callers need not await the result. */
+  #end(): Promise<void> {
     this.#ending ??= (async () => {
-      const command = await makeCommand();
+      const command = (await this.#decision.promise)();
       try {
         await this.#submit(command, { withinMs: this.#parts.leaseMs, isPatient: true });
       } finally {

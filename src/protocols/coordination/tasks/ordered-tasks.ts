@@ -186,7 +186,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       const what = `The work on task '${task.key}'`;
       return () => {
         const result = underLease(work, what, leaseMs, this.#tools, (error) => this.#onError(error));
-        // Not `task.finish(result)`: a handler that ends its own task would then wait for itself.
+        // Not `task.finish(result)`: a handler that finishes its own task would then wait for itself.
         const finished = result.then(
           (value) => task.finish(value),
           (error: unknown) => task.fail(error),

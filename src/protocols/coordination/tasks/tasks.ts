@@ -154,6 +154,8 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
    * Completes the task with a result, or with the value of a promise. If the promise rejects, the attempt fails. A
    * result above 32 KiB, encoded, fails the task and rejects with `PAYLOAD_TOO_LARGE`. Rejects with `GRANT_LOST` if
    * another worker has the task, or with the errors of any command. Need not be awaited.
+   *
+   * While the promise is pending, `fail` and `giveBack` still end the task. The promise's value is then ignored.
    */
   finish(result?: Result | PromiseLike<Result>): Promise<void>;
   /**
@@ -196,8 +198,7 @@ export interface Tasks<Input = Value, Result = Value> {
    * Yields tasks to a `for await` loop. The end of the loop body finishes the task, unless the body has already ended
    * it. Leaving the loop by an error or `break` fails an unfinished task. Ends like `work`.
    *
-   * To process several tasks at once, pass a promise to `finish` and do not await it. That promise must not wait for
-   * `fail` or `giveBack` of the same task, because those would in turn wait for the promise.
+   * To process several tasks at once, pass a promise to `finish` and do not await it.
    *
    * @example
    * for await (const task of builds.worker({ concurrency: 4, signal })) {

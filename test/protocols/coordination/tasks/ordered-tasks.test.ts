@@ -171,3 +171,29 @@ it('a result that rejects after its task has ended is not an unhandled rejection
   await task.finish(Promise.reject(new Error('too late')));
   expect(await queue.get('a')).toMatchObject({ state: 'done', result: 'first' });
 });
+
+it.each([
+  ['fail', 'failed', (task: Task) => task.fail('no', { retry: false })],
+  ['giveBack', 'waiting', (task: Task) => task.giveBack()],
+] as const)('the promise given to finish may await %s of its own task', async (_, state, end) => {
+  const { queue, until } = worker();
+  await queue.add({ key: 'a', input: 1 });
+  const task = (await queue.take()) as Task;
+  let isOver = false;
+  void task.finish(Promise.resolve(task).then(end) as Promise<undefined>).then(() => {
+    isOver = true;
+  });
+  await until(() => isOver);
+  expect(await queue.get('a')).toMatchObject({ state });
+});
+
+it('a pending result is not replaced by a second finish, or by disposal', async () => {
+  const { queue } = worker();
+  await queue.add({ key: 'a', input: 1 });
+  const task = (await queue.take()) as Task;
+  const result = Promise.withResolvers<number>();
+  const ends = [task.finish(result.promise), task.finish(1), task[Symbol.asyncDispose]()];
+  result.resolve(2);
+  await Promise.all(ends);
+  expect(await queue.get('a')).toMatchObject({ state: 'done', result: 2 });
+});
