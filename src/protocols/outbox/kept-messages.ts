@@ -46,8 +46,6 @@ export interface KeptMessagesParts<Item> {
   readonly onKept: (message: KeptMessage<Item>, isOver: boolean) => void;
   /** Resolves when the record of ended messages is on disk. */
   readonly settled: () => Promise<void>;
-  /** Called when the zone has removed a message. */
-  readonly onRemoved: (key: string) => void;
 }
 
 interface Addition<Item> extends PromiseWithResolvers<void> {
@@ -73,7 +71,8 @@ export class KeptMessages<Item> {
   #isRead = false;
   /** Messages waiting to be stored, in the order of their numbers. */
   #additions: Addition<Item>[] = [];
-  readonly #ended = new Set<string>();
+  /** Ended messages by key, in the order of their removal, each with the function to call afterwards. */
+  readonly #ended = new Map<string, (() => void) | undefined>();
   #reading: Promise<void> | undefined;
   #adding: Promise<void> | undefined;
   #removing: Promise<void> | undefined;
@@ -123,9 +122,9 @@ export class KeptMessages<Item> {
     });
   }
 
-  /** Removes an ended message from the zone, in the background. */
-  remove(key: string): void {
-    this.#ended.add(key);
+  /** Removes an ended message from the zone, in the background, and then calls `onRemoved`. */
+  remove(key: string, onRemoved?: () => void): void {
+    this.#ended.set(key, onRemoved);
     this.#startRemoving();
   }
 
@@ -218,17 +217,17 @@ export class KeptMessages<Item> {
   }
 
   async #remove(): Promise<void> {
-    const { tasks, tools, settled, onRemoved } = this.#parts;
+    const { tasks, tools, settled } = this.#parts;
     const { signal } = this.#stopping;
     const backoff = this.#newBackoff();
     while (this.#ended.size > 0 && !signal.aborted) {
-      const some = [...this.#ended.values().take(maxTogether)];
+      const some = [...this.#ended.entries().take(maxTogether)];
       try {
         await settled().catch(() => undefined); // The health check reports a full disk.
-        await Promise.all(some.map((key) => tasks.cancel(key, { signal })));
-        for (const key of some) {
+        await Promise.all(some.map(([key]) => tasks.cancel(key, { signal })));
+        for (const [key, onRemoved] of some) {
           this.#ended.delete(key);
-          onRemoved(key);
+          onRemoved?.();
         }
         backoff.reset();
       } catch {

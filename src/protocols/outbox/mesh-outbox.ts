@@ -149,6 +149,8 @@ export class MeshOutbox implements Outbox {
   readonly #open = new Map<string, Sending>();
   /** Ended messages by key, newest last. */
   readonly #ended = new Map<string, Sending>();
+  /** The key of each receiver's last ended message, until the zone has removed it. */
+  readonly #lastEnded = new Map<string, string>();
   /** Pending messages by receiver, in sending order. */
   readonly #lines = new Map<string, Sending[]>();
   /** One sending loop per receiver with pending messages. */
@@ -172,10 +174,6 @@ export class MeshOutbox implements Outbox {
       tools,
       onKept: (message, isOver) => this.#enqueue(message, isOver),
       settled,
-      onRemoved: (key) => {
-        const receiver = this.#ended.get(key)?.receiver;
-        if (receiver !== undefined && !this.#lines.has(receiver)) this.#notes.forget(receiver);
-      },
     });
   }
 
@@ -263,7 +261,7 @@ export class MeshOutbox implements Outbox {
     const receiver = `${item.kind === 'cast' ? 'agent' : 'queue'}${this.#owner === undefined ? '' : ` of ${this.#owner}`} ${item.to}`;
     if (isOver && (this.#owner !== undefined || !this.#notes.isOpen(receiver, number))) return;
     if (this.#notes.hasEnded(receiver, number)) {
-      this.#kept.remove(key);
+      this.#remove(receiver, key);
       return;
     }
     this.#notes.expect(receiver, number);
@@ -320,7 +318,17 @@ export class MeshOutbox implements Outbox {
       if (!isTakenOver(failure.error)) this.#parts.onUndelivered({ key, to: item.to, error, value: item.value });
     }
     this.#notes.ended(receiver, number);
-    this.#kept.remove(key);
+    this.#remove(receiver, key);
+  }
+
+  /** Removes an ended message from the zone. The receiver's note is needed until its last message is removed. */
+  #remove(receiver: string, key: string): void {
+    this.#lastEnded.set(receiver, key);
+    this.#kept.remove(key, () => {
+      if (this.#lastEnded.get(receiver) !== key) return;
+      this.#lastEnded.delete(receiver);
+      if (!this.#lines.has(receiver)) this.#notes.forget(receiver);
+    });
   }
 
   /** Resolves when the message has been applied, or is left to another node. Rejects if it is refused or expires. */

@@ -1,5 +1,8 @@
 import { expect, it } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
+import { MeshOutbox } from '../../../src/protocols/outbox/mesh-outbox.ts';
+import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
+import { SharedOrder, settle } from '../coordination/local-tools.ts';
 
 it('sends a message that is added at the moment at which the outbox is listed', async () => {
   await using mesh = await createMesh();
@@ -19,4 +22,31 @@ it('refuses wrong arguments at once, and does not keep what it could never send'
   expect(await Array.fromAsync(outbox.list())).toEqual([]);
   const kept = await outbox.addTask('orders', { input: 1 });
   await expect(kept.applied({ timeoutMs: 1 } as never)).rejects.toThrow("no option 'timeoutMs'");
+});
+
+it("keeps a receiver's note exactly until the zone has removed its last message, however many end meanwhile", async () => {
+  const tools = new SharedOrder([]).node();
+  const { self } = tools;
+  const entries = new LocalEntries({ self, zone: 'z', nameOf: String, onError: () => undefined });
+  const [zone, last] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const tasks = {
+    list: () => [],
+    add: async () => undefined,
+    cancel: (key: string) => (key.includes('.1002.') ? last : zone).promise,
+  };
+  const outbox = new MeshOutbox({
+    ...{ tools, entries, former: [], settled: async () => undefined, onUndelivered: () => undefined },
+    coordination: { tasks: () => tasks },
+    registry: { find: async () => ({ node: self }), lookup: () => ({ node: self }) },
+    messaging: { call: async () => undefined },
+  } as never);
+  await (await outbox.cast('rare', 0)).applied();
+  const kept = await Promise.all(Array.from({ length: 1_001 }, () => outbox.cast('busy', 0)));
+  await kept.at(-1)?.applied();
+  zone.resolve();
+  await settle();
+  expect([...entries.keys()]).toEqual(['sent agent busy']);
+  last.resolve();
+  await settle();
+  expect([...entries.keys()]).toEqual([]);
 });
