@@ -158,7 +158,7 @@ function describeStarted(
 
 function describeEvent({ at, what, node, name, tries = 1, value }: Event, since: number, { nameOf }: Reader): string {
   const facts = [
-    name ?? (['taken', 'lost', 'left', 'signal'].includes(what) ? nameOf(node) : ''),
+    name ?? (['taken', 'lost', 'left'].includes(what) ? nameOf(node) : ''),
     tries > 1 ? `(try ${tries})` : '',
     value === undefined ? '' : paint.dim(toJson(value).slice(0, 120)),
   ].filter((fact) => fact !== '');

@@ -190,7 +190,7 @@ export interface WorkflowEvent {
   readonly at: number;
   /**
    * - `taken`, `lost`, `left`: `node` took the run, lost it, or released it at shutdown.
-   * - `done`, `failed`: a step, wait or child run ended.
+   * - `done`, `failed`: a step, wait or child run ended. An event or approval appears as the `done` of its wait.
    * - `waits`: the run waits for an event or an approval.
    * - `failing`: the workflow threw an error, so its steps are being undone.
    * - `refused`: the run is stuck.
@@ -203,7 +203,6 @@ export interface WorkflowEvent {
     | 'done'
     | 'failed'
     | 'waits'
-    | 'signal'
     | 'cancel'
     | 'pause'
     | 'resume'

@@ -100,7 +100,6 @@ const kinds = [
   'done',
   'failed',
   'waits',
-  'signal',
   'cancel',
   'pause',
   'resume',
