@@ -92,6 +92,7 @@ export interface RateLimiterStatus {
   readonly demand: number;
   /** The share that each participating node has published. Empty with `strict`. */
   readonly shares: Readonly<Record<NodeId, number>>;
+  /** The tokens used on this node. It never decreases: a reservation counts when it is settled. */
   readonly admitted: number;
   readonly refused: number;
   readonly waiting: number;

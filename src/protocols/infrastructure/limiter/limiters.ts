@@ -99,7 +99,7 @@ export class Limiters {
         const { limiter, key } = token;
         if (limiter.terms.whenExceeded === 'wait' || limiter.terms.total !== undefined)
           return this.#admitInTurn(attempt, wanted, taken);
-        const decision = limiter.tryAcquire({ key });
+        const decision = limiter.tryReserve(1, key);
         if (!decision.allowed) {
           const { retryAfterMs } = decision;
           throw rejected(attempt.agent, 'rate-limited', { limit: limiter.id, retryAfterMs });
@@ -110,6 +110,7 @@ export class Limiters {
       giveBack(taken);
       throw error;
     }
+    keep(taken);
     return undefined;
   }
 
@@ -131,6 +132,7 @@ export class Limiters {
         reserved.push(await limiter.reserve({ key, ...(wait && { timeoutMs: left }), wait, signal: attempt.signal }));
       }
       for (const one of reserved) one.settle(one.tokens);
+      keep(taken);
     } catch (error) {
       for (const one of reserved) one[Symbol.dispose]();
       giveBack(taken);
@@ -171,6 +173,10 @@ function keyOf({ terms, id }: MeshLimiter, { agent, method }: AttemptInfo): stri
   throw new QuorateError('INVALID_ARGUMENT', `The function 'key' of the rate limiter '${id}' must return a string.`, {
     limit: id,
   });
+}
+
+function keep(taken: readonly Token[]): void {
+  for (const { limiter } of taken) limiter.keep(1);
 }
 
 function giveBack(taken: readonly Token[]): void {

@@ -97,11 +97,22 @@ export class MeshLimiter implements RateLimiter {
   tryAcquire(options?: { readonly tokens?: number | undefined; readonly key?: string | undefined }): RateDecision {
     refuseUnknown('tryAcquire', options, takeNames);
     const { tokens = 1, key = '' } = options ?? {};
+    const decision = this.tryReserve(tokens, key);
+    if (decision.allowed) this.keep(tokens);
+    return decision;
+  }
+
+  /** Takes tokens without counting them as admitted. If they are granted, the caller must call `keep` or `refund`. */
+  tryReserve(tokens: number, key: string): RateDecision {
     this.#check(tokens, key);
     const decision = this.#totals === undefined ? this.#lanes.of(key).tryTake(tokens) : this.#tryBoth(tokens, key);
-    if (decision.allowed) this.#admitted += tokens;
-    else this.#refused += tokens;
+    if (!decision.allowed) this.#refused += tokens;
     return decision;
+  }
+
+  /** Counts tokens from `tryReserve` as admitted. */
+  keep(tokens: number): void {
+    this.#admitted += tokens;
   }
 
   #tryBoth(tokens: number, key: string): RateDecision {
@@ -179,7 +190,6 @@ export class MeshLimiter implements RateLimiter {
       this.#refused += tokens;
       throw error;
     }
-    this.#admitted += tokens;
     return { tokens, key };
   }
 
@@ -194,7 +204,7 @@ export class MeshLimiter implements RateLimiter {
 
   #settle(key: string, reserved: number, used: number): void {
     if (this.#stopped) return;
-    this.#admitted += used - reserved;
+    this.#admitted += used;
     if (used !== reserved) this.#lanes.of(key).settle(reserved, used);
     this.#totals?.of(key).settle(reserved, used);
   }
@@ -211,10 +221,9 @@ export class MeshLimiter implements RateLimiter {
     this.#lanes.pause(this.#clock.now() + until - this.#clock.wallNow());
   }
 
-  /** Returns tokens just taken for a call that another limit then rejected. */
+  /** Returns tokens from `tryReserve`, for a call that another limit then rejected. */
   refund(tokens: number, key: string): void {
     if (this.#stopped) return;
-    this.#admitted -= tokens;
     this.#lanes.of(key).refund(tokens);
   }
 

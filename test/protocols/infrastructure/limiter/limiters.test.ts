@@ -183,6 +183,26 @@ describe('calls', () => {
     expect(limiters.admit(attempt('b'))).toBeUndefined();
   });
 
+  test('the count of admitted tokens never falls, because it is exported as a counter', async () => {
+    const { limiters } = local();
+    const slow = { requestsPerSecond: 0.001, agent: 'a' };
+    const wide = limiters.rateLimiter(limit({ ...slow, id: 'wide', burst: 10 }));
+    limiters.rateLimiter(limit({ ...slow, id: 'narrow', burst: 1, whenExceeded: 'wait' }));
+    const counts: number[] = [];
+    const look = (): void => void counts.push(wide.status().admitted);
+    await limiters.admit(attempt('a'));
+    look();
+    const refused = limiters.admit(attempt('a'));
+    look();
+    await expect(refused).rejects.toMatchObject({ code: 'REJECTED' });
+    look();
+    const reservation = await wide.reserve({ tokens: 5 });
+    look();
+    reservation.settle(2);
+    look();
+    expect(counts).toEqual([1, 1, 1, 1, 3]);
+  });
+
   test('refused by one limit, they use up nothing of another', () => {
     const { limiters } = local();
     const wide = limiters.rateLimiter(limit({ id: 'wide', burst: 10, requestsPerSecond: 0.001, agent: 'a' }));
