@@ -8,7 +8,6 @@
  * Invariants:
  * - `of(key)` holds exactly the entries of visible authors, and no undefined value;
  * - each call that changes `of(key)` or `hiddenOf(key)` notifies the listener once, after all its changes are applied.
- *   The exception is `forget`, which does not report that hidden entries are removed.
  */
 import type { NodeId } from '../node-id.ts';
 import type { Value } from '../value.ts';
@@ -103,8 +102,10 @@ export class EntriesView {
 
   /** Removes all of an author's entries, and its hidden status. */
   forget(author: NodeId): void {
-    this.hide(author);
+    const keys = new Set((this.#hidden.get(author) ?? this.#keysOf.get(author))?.keys());
     this.#hidden.delete(author);
+    for (const key of keys) this.#write(author, key, undefined);
+    if (keys.size > 0) this.#onKeys(keys);
   }
 
   #write(author: NodeId, key: string, value: Value): boolean {

@@ -74,18 +74,28 @@ describe('EntriesView', () => {
       fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
         let told: string[][] = [];
         const view = new EntriesView((keys) => told.push([...keys]));
+        const shown = (name: string) => [[...view.of(name)].sort(), [...view.hiddenOf(name)].sort()];
         for (const one of actions) {
-          const before = ['x', 'y', 'z'].map((name) => JSON.stringify([...view.of(name)].sort()));
+          const before = ['x', 'y', 'z'].map((name) => JSON.stringify(shown(name)));
           told = [];
           perform(view, one);
           expect(told.length).toBeLessThanOrEqual(1);
           for (const [at, name] of ['x', 'y', 'z'].entries()) {
-            const changed = JSON.stringify([...view.of(name)].sort()) !== before[at];
+            const changed = JSON.stringify(shown(name)) !== before[at];
             if (changed) expect(told.flat()).toContain(name);
           }
         }
       }),
     );
+  });
+
+  it('reports the keys of a hidden author that is forgotten', () => {
+    const reported: string[][] = [];
+    const view = new EntriesView((keys) => reported.push([...keys]));
+    view.hide('a' as NodeId);
+    view.apply([{ author: 'a' as NodeId, key: 'x', value: 1 }]);
+    view.forget('a' as NodeId);
+    expect(reported).toEqual([['x'], ['x']]);
   });
 
   it('does not depend on the order in which authors are heard', () => {
