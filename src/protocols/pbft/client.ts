@@ -280,12 +280,17 @@ function expire(turn: ClientTurn): void {
     if (entry.deadline === Number.POSITIVE_INFINITY) state.outstanding.delete(number);
     else if (now >= entry.retryAt) retry(turn, entry);
   }
-  if (state.opening !== undefined && now >= state.opening.retryAt) retry(turn, state.opening);
+  const opening = awaitedOpening(state);
+  if (opening !== undefined && now >= opening.retryAt) retry(turn, opening);
   const late = state.queue.filter(({ deadline }) => now >= deadline);
   if (late.length === 0) return;
   state.queue = state.queue.filter(({ deadline }) => now < deadline);
   for (const { id, since } of late) settle(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
 }
+
+/** Returns the request that opens a session, if a command waits for it. Otherwise that request is not repeated. */
+const awaitedOpening = ({ opening, queue }: ClientState): Outstanding | undefined =>
+  queue.length > 0 ? opening : undefined;
 
 /** Reports an unknown outcome for the commands that timed out. Other commands of the request keep waiting. */
 function giveUp(turn: ClientTurn, entry: Outstanding): void {
@@ -309,7 +314,7 @@ function retry(turn: ClientTurn, entry: Outstanding): void {
 
 function setAlarm(turn: ClientTurn): void {
   const { state } = turn;
-  let at = state.opening?.retryAt ?? Number.POSITIVE_INFINITY;
+  let at = awaitedOpening(state)?.retryAt ?? Number.POSITIVE_INFINITY;
   for (const entry of state.outstanding.values()) at = Math.min(at, entry.retryAt, entry.deadline);
   for (const read of state.reads.values()) at = Math.min(at, read.orderAt);
   for (const queued of state.queue) at = Math.min(at, queued.deadline);

@@ -88,6 +88,19 @@ describe('a client', () => {
     expect(desk.table.executed().slice(0, 4)).toEqual([2, 2, 2, 2]);
   });
 
+  it('repeats the request for a session only while a command waits for it', () => {
+    const desk = new Desk();
+    desk.submit(1, 'a');
+    desk.wait(1_000);
+    expect(desk.settled.get(1)).toMatchObject({ kind: 'unsent' });
+    expect(stepClient(desk.client, { type: 'wake' }, { monotonicMs: 5_000, wallMs: 0 })).toEqual([]);
+    desk.now = 5_000;
+    desk.sent.length = 0;
+    desk.submit(2, 'b');
+    desk.exchange();
+    expect(desk.settled.get(2)).toMatchObject({ kind: 'result' });
+  });
+
   it('believes f + 1 validators that agree, no fewer, and each once', () => {
     const desk = new Desk();
     desk.submit(1, 'a');
