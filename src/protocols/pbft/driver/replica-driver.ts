@@ -93,6 +93,7 @@ export class ReplicaDriver {
   constructor(parts: ReplicaDriverParts) {
     this.#parts = parts;
     this.#state = restore(parts.setup, parts.log.recovered);
+    parts.log.releaseRecovered();
     this.#written = parts.log.durable;
     this.#alarm = new Alarm(parts.clock, () => {
       if (this.#running) this.#feed({ type: 'wake' });

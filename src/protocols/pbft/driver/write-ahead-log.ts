@@ -34,6 +34,8 @@ export interface LogListener {
 export interface WriteAheadLog {
   /** The records found at opening, in order, for `restore`. */
   readonly recovered: readonly LogRecord[];
+  /** Empties `recovered`, to free its memory. */
+  releaseRecovered(): void;
   /**
    * Queues a record and returns its position, counting from 1. Never blocks and never throws. After a failure or
    * `close`, the record is dropped and its position never becomes durable. Do not modify the record afterwards.
@@ -118,12 +120,13 @@ export async function openLog(
     await discard();
     throw error;
   }
-  return new FileLog({ recovered, kept, writer, begin, discard, install, file, maxQueuedBytes, reserveBytes });
+  return new FileLog({ writer, begin, discard, install, file, maxQueuedBytes, reserveBytes }, recovered, kept);
 }
 
 function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogRecord[] {
   const found = readLog(content, groupId);
-  if (found.ok) return found.records;
+  // Copy the records. Some are needed indefinitely, and a view would keep the whole file in memory.
+  if (found.ok) return found.records.map((record) => ({ ...record, bytes: new Uint8Array(record.bytes) }));
   const { offset, why } = found;
   throw new QuorateError(
     'DATA_DIR_UNUSABLE',
@@ -160,9 +163,6 @@ function failure(file: string, error: unknown): QuorateError {
 }
 
 interface FileLogParts {
-  readonly recovered: readonly LogRecord[];
-  /** The recovered records that are in the rewritten file. */
-  readonly kept: readonly LogRecord[];
   readonly writer: LogWriter;
   /** Writes the records to a second file. */
   readonly begin: (records: readonly LogRecord[]) => Promise<LogWriter>;
@@ -184,7 +184,7 @@ interface Compaction {
 }
 
 class FileLog implements WriteAheadLog {
-  readonly recovered: readonly LogRecord[];
+  recovered: readonly LogRecord[];
   durable = 0;
   readonly #parts: FileLogParts;
   readonly #listeners: LogListener[] = [];
@@ -200,11 +200,16 @@ class FileLog implements WriteAheadLog {
   #failure: QuorateError | undefined;
   #closed: Promise<void> | undefined;
 
-  constructor(parts: FileLogParts) {
+  /** `kept` holds the recovered records that are in the rewritten file. */
+  constructor(parts: FileLogParts, recovered: readonly LogRecord[], kept: readonly LogRecord[]) {
     this.#parts = parts;
-    this.recovered = parts.recovered;
+    this.recovered = recovered;
     this.#writer = parts.writer;
-    this.#live = [...parts.kept];
+    this.#live = [...kept];
+  }
+
+  releaseRecovered(): void {
+    this.recovered = [];
   }
 
   get bytes(): number {
@@ -374,6 +379,7 @@ export function createMemoryLog(): WriteAheadLog {
   let closed = false;
   return {
     recovered: [],
+    releaseRecovered: () => undefined,
     bytes: 0,
     get durable() {
       return durable;

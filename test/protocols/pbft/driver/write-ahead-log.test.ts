@@ -58,6 +58,17 @@ describe('the log on disk', () => {
   });
   afterEach(() => rm(directory, { recursive: true, force: true }));
 
+  it('keeps neither the recovered records nor the content of the file once they are restored', async () => {
+    const log = await openFileLog(directory, groupId, small);
+    log.append(proposal(1));
+    await log.close();
+    const again = await openFileLog(directory, groupId, small);
+    await again.close();
+    expect(again.recovered.map(({ bytes }) => bytes.buffer.byteLength)).toEqual([100]);
+    again.releaseRecovered();
+    expect(again.recovered).toEqual([]);
+  });
+
   it('gives back what was appended, in files nobody else can read', async () => {
     const inner = join(directory, 'a', 'b');
     const log = await openFileLog(inner, groupId);
