@@ -201,7 +201,7 @@ export interface CoordinationOptions {
    * chosen automatically.
    * - `'vote'`: the operator of each validator votes for the change (`coordination.validators.add`).
    * - `'trust'`: this validator approves every change that another validator has voted for. Use it only if one owner
-   *   runs all validators.
+   *   runs all validators. Of different changes that are asked for within five seconds, it may approve only one.
    */
   readonly changes?: 'vote' | 'trust';
   /**

@@ -45,6 +45,8 @@ export interface SeatParts {
 const fullDisk: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
 /** The interval between restarts while the disk is full, in milliseconds. */
 const retryMs = 5_000;
+/** Votes for different validators within this time count as simultaneous. Milliseconds; a guess. */
+const contestMs = 5_000;
 
 export class ValidatorSeat {
   readonly #parts: SeatParts;
@@ -54,6 +56,10 @@ export class ValidatorSeat {
   #failure: QuorateError | undefined;
   #retry: Timer | undefined;
   #isStopped = false;
+  /** The change that wins among the recent votes, and the monotonic time until which it prevails. */
+  #leading: { readonly change: string; readonly until: number } | undefined;
+  /** The change that this node seconded last. That vote may still be in flight, and then replaces its current one. */
+  #seconded: string | undefined;
 
   constructor(parts: SeatParts) {
     this.#parts = parts;
@@ -131,6 +137,8 @@ export class ValidatorSeat {
   }
 
   #onValidators(definition: GroupDefinition): void {
+    this.#leading = undefined;
+    this.#seconded = undefined;
     const succession = this.#validator?.catchUp();
     if (succession !== undefined) this.#parts.onSuccession(succession);
     void this.#claim(definition);
@@ -155,16 +163,30 @@ export class ValidatorSeat {
     if (!trustChanges) return;
     for (const { request, result } of results) {
       const { operation, client } = request;
-      if (operation.kind !== 'reconfigure' || client === self) continue;
+      if (operation.kind !== 'reconfigure') continue;
       const group = this.#validator?.group;
       const isOpen = group !== undefined && this.#validator?.nextGroup === undefined;
       if (!isOpen || !isValidator(group, client) || !isValidator(group, self)) continue;
       // The others second this node's votes in turn. Seconding a refused or an equal vote would never end.
-      if (decodeOutcome(result)?.kind !== 'voted' || this.#validator?.votesLike(client)) continue;
+      const change = `${operation.f} ${operation.validators.join(' ')}`;
+      if (decodeOutcome(result)?.kind !== 'voted' || !this.#takesLead(change)) continue;
+      if (this.#validator?.votesLike(client) && (this.#seconded ?? change) === change) continue;
+      this.#seconded = change;
       reconfigure(operation.validators, operation.f).catch((error: unknown) => {
         tools.onError(error, 'seconding a change of validators');
       });
     }
+  }
+
+  /**
+   * Records a vote, and returns false if a recent vote for another change prevails. All validators rank changes alike,
+   * by their text. Otherwise two validators that vote at once would keep swapping their votes.
+   */
+  #takesLead(change: string): boolean {
+    const now = this.#parts.tools.clock.now();
+    if (this.#leading !== undefined && now < this.#leading.until && change < this.#leading.change) return false;
+    this.#leading = { change, until: now + contestMs };
+    return true;
   }
 }
 

@@ -187,6 +187,36 @@ describe('a group of validators', () => {
     expect(failure).toMatchObject({ code: 'INVALID_ARGUMENT', data: { minimum: 4 } });
   });
 
+  test.each([
+    [1, 2],
+    [2, 1],
+  ])('simultaneous votes of nodes %i and %i for different validators do not alternate', async (a, b) => {
+    const group = new GroupWorld({ seed: 10, reducers });
+    for (let n = 1; n <= 4; n++) {
+      const identity = createIdentity(new Uint8Array(32).fill(n));
+      await group.start(identity, { founder: true, options: { trustChanges: n === a + 1 || n === b + 1 } });
+    }
+    const voters = [group.nodes[a], group.nodes[b]] as [GroupNode, GroupNode];
+    await group.world.settled(Promise.all(voters.map((voter) => add(voter, 1))));
+    // Under load, both votes land in one batch, and so do the votes that second them.
+    let isBusy = true;
+    const load = async (node: GroupNode): Promise<void> => {
+      while (isBusy) await add(node, 1);
+    };
+    const loads = group.nodes.flatMap((node) => [1, 2, 3, 4].map(() => load(node)));
+    await group.world.run(5);
+    const sets = [group.founders.slice(1), group.founders.slice(2)];
+    await group.world.settled(Promise.all(voters.map(({ ordering }, n) => ordering.reconfigure(sets[n] ?? [], 0))));
+    for (let n = 0; n < 10; n++) await group.world.settled(add(voters[0], 1));
+    isBusy = false;
+    await group.world.settled(Promise.all(loads));
+    const votes = voters[0].events
+      .flatMap((one) => (one.kind === 'replica' && one.event.kind === 'executed' ? one.event.results : []))
+      .filter(({ request }) => request.operation.kind === 'reconfigure');
+    expect(votes.length).toBeLessThanOrEqual(5);
+    expect(voters[0].ordering.validator?.votesLike(voters[1].id)).toBe(true);
+  });
+
   test('a validator that fails while it replays its log does not count as running', async () => {
     let isBroken = false;
     class Fragile extends CounterReducer {
