@@ -81,7 +81,8 @@ export function executeOnce(
   const session = table.sessions.get(request.client) as Session;
   const before = session.replyBytes;
   acknowledge(session, request.acknowledged);
-  const result = encodeOutcome(run());
+  // Copy the reply. It may be stored indefinitely, and would retain a whole buffer of the encoder's pool.
+  const result = encodeOutcome(run()).slice();
   session.replies.set(request.number, result);
   session.replyBytes += result.length;
   session.used = ++table.counter;
@@ -170,8 +171,9 @@ export function readSessions(r: Reader, limits: GroupParameters): SessionTable {
   const entries = r.list(limits.maxSessions, (one) => {
     const client = one.text(64) as NodeId;
     const [id, incarnation, acknowledged, used] = [one.uint(), one.uint(), one.uint(), one.uint()];
+    // Copy the replies, so that they do not retain the whole snapshot.
     const replies = new Map(
-      one.list(limits.sessionWindow * 2, (inner) => [inner.uint(), inner.bytes(maxReply)] as const),
+      one.list(limits.sessionWindow * 2, (inner) => [inner.uint(), inner.bytes(maxReply).slice()] as const),
     );
     let replyBytes = 0;
     for (const result of replies.values()) replyBytes += result.length;

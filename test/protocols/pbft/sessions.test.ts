@@ -159,3 +159,14 @@ describe('outcomes', () => {
     );
   });
 });
+
+it('stores replies that retain neither a pool of buffers nor the snapshot that they came from', () => {
+  const clerk = new Clerk();
+  clerk.run(1, clerk.open(1, 1), 1);
+  const writer = new Writer();
+  writeSessions(writer, clerk.table);
+  for (const table of [clerk.table, readSessions(new Reader(writer.finish()), limits)]) {
+    const reply = table.sessions.get(nodeNumber(1))?.replies.get(1) as Uint8Array;
+    expect(reply.buffer.byteLength).toBe(reply.length);
+  }
+});
