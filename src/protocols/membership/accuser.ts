@@ -99,6 +99,10 @@ export class Accuser {
       const since = view.get(accused)?.since ?? 0;
       if (this.#isOver(accused) && clock.wallNow() - since >= voidForMs) this.pardon(accused);
     }
+    // The view reports no change when it forgets a removed member, so `pardon` is not called for it.
+    for (const id of this.#findings.keys()) {
+      if (view.get(id) === undefined && detector.status(id) === undefined) this.#findings.delete(id);
+    }
     // Accusations against a forgotten member stay, so that it refutes them if it returns. But other nodes accept only a
     // limited number.
     const strays = [...view.ownAccused()].filter((id) => view.get(id) === undefined);
