@@ -101,17 +101,20 @@ async function ask(network: Network, clock: Clock, peer: NodeId): Promise<Checku
   channel.listen({
     onFrame(frame) {
       const decoded = decodeValue(frame);
-      if (clockAheadMs === undefined) {
-        const time = v.parse(timeShape, decoded.ok && decoded.value);
+      const answer = decoded.ok && decoded.value;
+      if (clockAheadMs === undefined && v.is(timeShape, answer)) {
         // Assume that the answer was written halfway through the round trip.
-        clockAheadMs = Math.round(time - (askedAt + clock.wallNow()) / 2);
+        clockAheadMs = Math.round(answer - (askedAt + clock.wallNow()) / 2);
         return;
       }
-      const doors = v.parse(doorsShape, decoded.ok && decoded.value);
+      if (clockAheadMs === undefined || !v.is(doorsShape, answer)) {
+        channel.abort(new Error('The answer to a checkup is malformed.'));
+        return;
+      }
       resolve({
         node: peer,
         clockAheadMs,
-        addresses: doors.map(([address, problem]) => ({ address, problem: problem ?? undefined })),
+        addresses: answer.map(([address, problem]) => ({ address, problem: problem ?? undefined })),
       });
       channel.close().catch(() => undefined);
     },

@@ -1,5 +1,9 @@
 /** What neighbours say of a node: how its clock goes, and whether they can connect to it. */
 import { expect, it } from 'vitest';
+import { realClock } from '../../../src/clock.ts';
+import { encodeValue } from '../../../src/codec.ts';
+import type { ChannelReceiver } from '../../../src/p2p/network.ts';
+import { askForCheckups } from '../../../src/protocols/membership/checkup.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 it('tells the difference of the clocks, and which addresses work', async () => {
@@ -27,4 +31,16 @@ it('is done ten times at once, and not more', async () => {
   const [node] = mesh.nodes;
   for (let time = 0; time < 10; time++) expect(await node.membership.checkups()).toHaveLength(1);
   expect(await node.membership.checkups()).toEqual([]);
+});
+
+it.each([[['noon']], [[1, 'open']]])('leaves out a neighbour that answers %j, without throwing', async (answers) => {
+  const listening = Promise.withResolvers<ChannelReceiver>();
+  const channel = {
+    listen: listening.resolve,
+    abort: (error: Error) => void listening.promise.then((receiver) => receiver.onClose(error)),
+  };
+  const network = { peers: () => ['peer'], open: async () => channel } as never;
+  const checkups = askForCheckups({ network, clock: realClock });
+  for (const answer of answers) (await listening.promise).onFrame(encodeValue(answer));
+  expect(await checkups).toEqual([]);
 });
