@@ -19,6 +19,7 @@ import { InboundStream } from './inbound-stream.ts';
 import { maxHeaderBytes } from './limits.ts';
 import { LocalMessaging, type LocalMessagingOptions, type Located, type MessagingStatus } from './local.ts';
 import { castHere, LocalCall } from './local-calls.ts';
+import { LocalStream } from './local-stream.ts';
 import { rejected } from './outcome.ts';
 import type { Outgoing } from './outgoing.ts';
 import { PeerLink } from './peer-link.ts';
@@ -167,17 +168,22 @@ export class ClusterMessaging extends LocalMessaging {
     if (this.#streams.size >= this.limits.maxOutgoingStreams || toPeer >= this.limits.maxInboundStreamsPerPeer) {
       throw rejected(outgoing.agent, 'stream-limit', { node: record.node });
     }
+    const itemTimeoutMs = this.timeoutFor(outgoing.agent, options);
     const stream: RemoteStream<Item> = new RemoteStream<Item>({
       peer: record.node,
       outgoing,
       input: options.input,
-      itemTimeoutMs: this.timeoutFor(outgoing.agent, options),
+      itemTimeoutMs,
       limits: this.limits,
       memory: this.#memory.of(record.node),
       reader: this.#reader,
       clock: this.clock,
       open: (peer, signal) => reach({ ...this.#options, peer, protocol: streamProtocol }, signal),
       follow: (from, hint) => this.#whereTo(outgoing.agent, from, hint),
+      openHere: () =>
+        this.dispatcher.has(outgoing.agent)
+          ? new LocalStream(this.dispatcher, outgoing, options, itemTimeoutMs)
+          : undefined,
       onMalformed: (channel, reason) => this.#onMalformed(channel.peer, channel, reason),
       onEnded: () => void this.#streams.delete(stream as RemoteStream<unknown>),
       onError: (error) => this.onError(error, `stream to agent ${outgoing.agent}`),

@@ -24,6 +24,8 @@ export interface RemoteStreamOptions {
   readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
   /** Returns the new node of an agent that has left `from`, or undefined if that is unknown. */
   readonly follow: (from: NodeId, hint: string | undefined) => NodeId | undefined;
+  /** Opens the stream in this process if the agent now runs here. Otherwise returns undefined. */
+  readonly openHere: () => AsyncIterator<unknown> | undefined;
   readonly onMalformed: (channel: Channel, reason: string) => void;
   /** Called once, when the stream has released its resources. */
   readonly onEnded: () => void;
@@ -38,6 +40,8 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
   /** Once this is set, the peer may have received the message. */
   #channel: Channel | undefined;
   #pump: ItemPump | undefined;
+  /** The stream that replaces this one, after the agent has moved to this node. */
+  #here: AsyncIterator<Item> | undefined;
   #moves = 0;
   #over = false;
   #unlink: (() => void) | undefined;
@@ -61,15 +65,18 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     const ms = Math.min(itemTimeoutMs, outgoing.deadlineAt - clock.now());
     const timer = clock.after(ms, () => this.#giveUp('deadline'));
     try {
-      return (await this.#items.next()) as IteratorResult<Item>;
+      const result = (await this.#items.next()) as IteratorResult<Item>;
+      if (this.#here === undefined) return result;
     } finally {
       timer.cancel();
     }
+    return this.#here.next();
   }
 
   async return(): Promise<IteratorResult<Item>> {
     this.#items.discard();
     this.#end(new Error('The reader left the stream.'));
+    await this.#here?.return?.();
     return { done: true, value: undefined };
   }
 
@@ -153,6 +160,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
   /** Reopens the stream at the agent's new node. This is safe only while no handler has run and no input was sent. */
   #move(hint: string | undefined): boolean {
     if (this.#pump !== undefined || this.#moves >= this.#options.limits.maxMoves) return false;
+    if (this.#moveHere()) return true;
     const next = this.#options.follow(this.#peer, hint);
     if (next === undefined) return false;
     this.#moves += 1;
@@ -160,6 +168,19 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     this.#channel = undefined;
     this.#peer = next;
     void this.start();
+    return true;
+  }
+
+  #moveHere(): boolean {
+    try {
+      this.#here = this.#options.openHere() as AsyncIterator<Item> | undefined;
+    } catch (error) {
+      this.#fail(error as QuorateError); // The caller has changed the message, and it is no longer valid.
+      return true;
+    }
+    if (this.#here === undefined) return false;
+    this.#items.discard();
+    this.#end();
     return true;
   }
 

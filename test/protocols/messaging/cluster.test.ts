@@ -342,6 +342,17 @@ describe('stale routes', () => {
     expect(await collect(a.messaging.stream('agent', 1, { method: 'items' }))).toEqual(['a']);
   });
 
+  test("a stream follows an agent that moved to the caller's node", async () => {
+    const { a, b } = nodes({ a: {}, b: {} });
+    a.stale.set('agent', b.self);
+    const items = collect(a.messaging.stream('agent', 1));
+    a.stale.delete('agent');
+    a.register('agent', async function* (message: unknown) {
+      yield* [message, 2];
+    });
+    expect(await items).toEqual([1, 2]);
+  });
+
   test('a queued cast follows its agent with the message as it was sent', async () => {
     const { a, b, c } = nodes({ a: {}, b: {}, c: {} });
     const unregister = b.register('agent', () => undefined);
