@@ -6,13 +6,14 @@
  * idle connections, and reads without backpressure.
  */
 import { once } from 'node:events';
-import { createServer, IncomingMessage } from 'node:http';
+import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
+import { Duplex } from 'node:stream';
 import { getNetConfig } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
 import { WebSocketsSecure } from '@multiformats/multiaddr-matcher';
 import { WebSocket, WebSocketServer } from 'ws';
+import { asError } from '../../errors.ts';
 import { connectTimeoutMs } from '../network.ts';
 import { MessageSocket } from './message-socket.ts';
 
@@ -47,48 +48,88 @@ export async function connectWebSocket(address: Multiaddr, signal: AbortSignal):
   }
 }
 
-/** Treats every request as an upgrade, so Node.js stops parsing HTTP. One packet can hold thousands of requests. */
-class LastRequest extends IncomingMessage {
-  get upgrade(): boolean {
-    return true;
-  }
-
-  set upgrade(_isAsked: boolean) {}
-}
+/** The longest head of a request, in bytes. This is also the default limit of Node.js. */
+const maxHeadBytes = 16_384;
+const endOfHead = '\r\n\r\n';
 
 const noPage =
   'HTTP/1.1 426 Upgrade Required\r\nConnection: close\r\n\r\nA node of Quorate listens here for WebSockets.\n';
 
-/** The server side of the WebSocket handshake, on TCP sockets that the transport has accepted. */
+/**
+ * The server side of the WebSocket handshake, on TCP sockets that the transport has accepted.
+ *
+ * The HTTP parser gets only the head of the first request, never the socket. One packet can hold thousands of requests,
+ * and the parser would work through all of them.
+ */
 export class WebSocketDoor {
   readonly #webSockets = new WebSocketServer({ ...settings, noServer: true });
-  readonly #http = createServer({ IncomingMessage: LastRequest });
-  readonly #waiting = new WeakMap<Duplex, (webSocket: WebSocket) => void>();
+  readonly #http = createServer({ insecureHTTPParser: false });
+  readonly #parsing = new WeakMap<Duplex, (request: IncomingMessage) => void>();
 
   constructor() {
-    this.#http.on('upgrade', (request: IncomingMessage, tcp: Duplex, head: Buffer) => {
-      if (request.headers.upgrade === undefined) tcp.on('error', () => undefined).end(noPage, () => tcp.destroy());
-      else this.#webSockets.handleUpgrade(request, tcp, head, (webSocket) => this.#waiting.get(tcp)?.(webSocket));
-    });
+    this.#http.on('upgrade', (request: IncomingMessage) => this.#parsing.get(request.socket)?.(request));
   }
 
   /** Upgrades a TCP socket to a WebSocket. Rejects if the socket closes first. */
   enter(tcp: Socket): Promise<MessageSocket> {
     return new Promise((resolve, reject) => {
       const late = setTimeout(() => tcp.destroy(), connectTimeoutMs);
-      this.#waiting.set(tcp, (webSocket) => {
-        clearTimeout(late);
-        const socket = streamOf(webSocket);
-        socket.below = tcp;
-        resolve(socket);
-      });
+      tcp.on('error', () => undefined); // The socket then closes.
       tcp.once('close', () => {
         clearTimeout(late);
         reject(new Error('The connection closed before it was a WebSocket.'));
       });
-      this.#http.emit('connection', tcp);
+      const onOpen = (webSocket: WebSocket): void => {
+        clearTimeout(late);
+        const socket = streamOf(webSocket);
+        socket.below = tcp;
+        resolve(socket);
+        tcp.resume();
+      };
+      readHead(tcp)
+        .then(async ({ head, rest }) => {
+          const request = await this.#upgradeRequestIn(head);
+          if (request === undefined) tcp.end(noPage, () => tcp.destroy());
+          else this.#webSockets.handleUpgrade(request, tcp, rest, onOpen);
+        })
+        .catch((error: unknown) => tcp.destroy(asError(error)));
     });
   }
+
+  /** Parses the head of a request. Resolves with undefined unless it is complete, valid, and asks for an upgrade. */
+  #upgradeRequestIn(head: Buffer): Promise<IncomingMessage | undefined> {
+    // The `connection` event of an HTTP server accepts any `Duplex`. This one discards what the server answers.
+    const feed = new Duplex({ read: () => undefined, write: (_data, _encoding, done) => done() });
+    const { promise, resolve } = Promise.withResolvers<IncomingMessage | undefined>();
+    this.#parsing.set(feed, resolve);
+    feed.on('error', () => undefined).once('close', () => resolve(undefined));
+    this.#http.emit('connection', feed);
+    feed.once('end', () => feed.destroy());
+    feed.push(head);
+    feed.push(null);
+    return promise.finally(() => feed.destroy());
+  }
+}
+
+/**
+ * Reads up to the first empty line, or `maxHeadBytes` if there is none, and pauses the socket. `rest` is what was read
+ * beyond that. Never settles if the socket closes first.
+ */
+function readHead(tcp: Socket): Promise<{ readonly head: Buffer; readonly rest: Buffer }> {
+  return new Promise((resolve) => {
+    const head = Buffer.alloc(maxHeadBytes);
+    let length = 0;
+    const onData = (chunk: Buffer): void => {
+      const before = length;
+      length += chunk.copy(head, before);
+      const at = head.subarray(0, length).indexOf(endOfHead, Math.max(0, before - endOfHead.length));
+      if (at < 0 && length < maxHeadBytes) return;
+      const end = at < 0 ? length : at + endOfHead.length;
+      tcp.off('data', onData).pause();
+      resolve({ head: head.subarray(0, end), rest: chunk.subarray(end - before) });
+    };
+    tcp.on('data', onData);
+  });
 }
 
 function streamOf(webSocket: WebSocket): MessageSocket {

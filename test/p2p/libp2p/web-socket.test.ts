@@ -1,5 +1,6 @@
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { createServer } from 'node:tls';
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
 import { noise } from '@libp2p/noise';
@@ -18,7 +19,7 @@ import { encrypterOf } from '../../../src/p2p/libp2p/encrypters.ts';
 import { maxHeaderBytes, writeHeader } from '../../../src/p2p/libp2p/frames.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import { keyProof } from '../../../src/p2p/libp2p/network-key.ts';
-import { connectWebSocket } from '../../../src/p2p/libp2p/web-socket.ts';
+import { connectWebSocket, WebSocketDoor } from '../../../src/p2p/libp2p/web-socket.ts';
 import type { NetworkEvents } from '../../../src/p2p/network.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
@@ -150,6 +151,35 @@ describe('a node that listens for WebSockets', () => {
     const stranger = connect(port, '127.0.0.1');
     stranger.end('GET / HTTP/1.1\r\nHost: a\r\nExpect: x\r\n\r\n'.repeat(10));
     expect((await stranger.toArray()).join('').match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 426']);
+  });
+
+  it.each([
+    ['an endless head', `GET / HTTP/1.1\r\nx: ${'x'.repeat(20_000)}`],
+    ['empty lines', '\r\n'.repeat(100)],
+    ['a tunnel', 'CONNECT a:1 HTTP/1.1\r\nHost: a\r\n\r\n'],
+    ['a body', 'POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n'],
+  ])('turns away a stranger who sends %s', async (_, text) => {
+    const stranger = connect((await start()).port, '127.0.0.1');
+    stranger.write(text);
+    expect((await stranger.toArray()).join('')).toMatch(/^HTTP\/1.1 426/);
+  });
+
+  it('reads a head that arrives in pieces, and the frames right behind it', async () => {
+    const tcp = new Duplex({ read: () => undefined, write: (_data, _encoding, done) => done() });
+    const entering = new WebSocketDoor().enter(tcp as Socket);
+    const key = `Sec-WebSocket-Key: ${'A'.repeat(22)}==\r\nSec-WebSocket-Version: 13`;
+    for (const one of `GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${key}\r\n\r`) {
+      tcp.push(one);
+    }
+    const frame = (byte: number): Buffer => Buffer.of(0x82, 0x81, 0, 0, 0, 0, byte);
+    tcp.push(Buffer.concat([Buffer.from('\n'), frame(1)]));
+    tcp.push(frame(2));
+    const socket = await entering;
+    const received: number[] = [];
+    socket.on('data', (data: Buffer) => received.push(...data));
+    await pollUntil(() => received.length === 2);
+    expect(received).toEqual([1, 2]);
+    socket.destroy();
   });
 
   it('answers a visitor who wants a page, and cuts off one who sends too much at once, too slowly, or nothing', async () => {
