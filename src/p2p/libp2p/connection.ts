@@ -41,6 +41,8 @@ export class SocketConnection extends AbstractMultiaddrConnection {
   first: Uint8Array = new Uint8Array(0);
   /** The peer's first bytes, plain or decrypted, are not the start of a libp2p connection. */
   wrongKey = false;
+  /** The peer did not prove the identity that the dialled address names. */
+  wrongPeer = false;
   /** All bytes pass through a cipher below that of libp2p. */
   hasCipher = false;
   /** The socket that is read, written and closed: `base`, or the TLS socket on top of it. */

@@ -1,4 +1,5 @@
 /** Turns the details of a failed dial into one coded error that explains what happened and what to do. */
+import { InvalidPeerIdError } from '@libp2p/interface';
 import { isQuorateError, messageOf, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { ownAddress, refused, unanswered, unreachable } from '../network-errors.ts';
@@ -14,12 +15,18 @@ export interface DialCircumstances {
   readonly reachedOurselves: boolean;
 }
 
+/** Returns whether libp2p ended a handshake because the other end has this node's own key. */
+export function isOwnKey(error: unknown): boolean {
+  const cause = error instanceof DialFailure ? error.cause : error;
+  return cause instanceof Error && cause.name === InvalidPeerIdError.name;
+}
+
 export function dialError(error: unknown, circumstances: DialCircumstances): QuorateError {
   const { address, keyed } = circumstances;
   const connection = error instanceof DialFailure ? error.connection : undefined;
   const cause = error instanceof DialFailure ? error.cause : error;
   const message = messageOf(cause);
-  if (/dial self/i.test(message)) {
+  if (isOwnKey(cause)) {
     return circumstances.reachedOurselves ? ownAddress(address) : identityInUse(address, circumstances.self);
   }
   if (connection === undefined) {
@@ -30,7 +37,7 @@ export function dialError(error: unknown, circumstances: DialCircumstances): Quo
   if (keysDiffer(connection, keyed)) return wrongNetworkKey(address, keyed, cause);
   if (looksLikeText(connection.first))
     return unreachable(address, 'the process that listens there does not speak libp2p', cause);
-  if (/unexpected|invalid peer id|does not match/i.test(message)) {
+  if (connection.wrongPeer) {
     return unreachable(address, 'the node that answered is not the one in the address', cause);
   }
   return unreachable(address, `the connection could not be secured (${message})`, cause);

@@ -15,7 +15,7 @@ import { FutileDials } from '../futile-dials.ts';
 import { refusalError } from '../handshake.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, unanswered, unreachable } from '../network-errors.ts';
-import { dialError, resting } from './dial-error.ts';
+import { dialError, isOwnKey, resting } from './dial-error.ts';
 import { networkOf } from './door.ts';
 import { SelfMeetings } from './self-meeting.ts';
 import type { Sessions } from './sessions.ts';
@@ -54,7 +54,7 @@ export class Dialer {
   /** Handles a failed inbound handshake. Returns true if the other end has this node's key, or is this node itself. */
   metOwnKey(error: unknown): boolean {
     const isExplained = this.#selfMeetings.inboundFailed();
-    if (!/dial self/i.test(String(error))) return false;
+    if (!isOwnKey(error)) return false;
     if (!isExplained && this.#dials.size === 0) this.#reportOwnKey("another process with this node's key dialled it");
     return true;
   }
@@ -114,12 +114,12 @@ export class Dialer {
     try {
       return await this.#port.dial(target, signal);
     } catch (cause) {
-      if (signal.aborted && !/self/i.test(String(cause))) {
+      if (signal.aborted && !isOwnKey(cause)) {
         const { keyed, self } = this.#port;
         const error = dialError(cause, { address, keyed, self, reachedOurselves: false });
         throw error.code === 'WRONG_NETWORK_KEY' ? error : signal.reason;
       }
-      const reachedOurselves = /dial self/i.test(String(cause)) && (await this.#selfMeetings.explain(begun));
+      const reachedOurselves = isOwnKey(cause) && (await this.#selfMeetings.explain(begun));
       const { keyed, self } = this.#port;
       const error = dialError(cause, { address, keyed, self, reachedOurselves });
       if (error.code === 'IDENTITY_IN_USE') this.#reportOwnKey(`the node at ${address} has this node's key`);

@@ -1,5 +1,7 @@
 /** Wrappers around libp2p's connection encrypters. */
 import type { ConnectionEncrypter, MessageStream, SecureConnectionOptions, SecuredConnection } from '@libp2p/interface';
+import { UnexpectedPeerError } from '@libp2p/interface';
+import { SocketConnection } from './connection.ts';
 
 /** A factory that libp2p calls with its components. */
 type Encryption<Components> = (components: Components) => ConnectionEncrypter;
@@ -44,6 +46,22 @@ export function withEarlyMuxer<Components>(create: Encryption<Components>): Encr
       const error = new Error('The peer did not agree on a muxer with the encryption.');
       secured.connection.abort(error);
       throw error;
+    });
+  };
+}
+
+/** Records on the connection that an unexpected peer answered. Libp2p passes on only the text of that error. */
+export function notingWrongPeer<Components>(create: Encryption<Components>): Encryption<Components> {
+  return (components) => {
+    const encrypter = create(components);
+    return encrypterOf(encrypter.protocol, async (way, connection, options) => {
+      try {
+        return await encrypter[way](connection, options);
+      } catch (error) {
+        const isWrongPeer = error instanceof Error && error.name === UnexpectedPeerError.name;
+        if (isWrongPeer && connection instanceof SocketConnection) connection.wrongPeer = true;
+        throw error;
+      }
     });
   };
 }

@@ -1,7 +1,7 @@
 /** The encryption protocols that a node offers, in order of preference. */
 import type { Clock } from '../../clock.ts';
 import type { Identity } from '../../identity.ts';
-import { loadedWhenUsed, withEarlyMuxer } from './encrypters.ts';
+import { loadedWhenUsed, notingWrongPeer, withEarlyMuxer } from './encrypters.ts';
 import { withoutEmptyFrames } from './noise-frames.ts';
 import { directTls } from './tls.ts';
 
@@ -9,6 +9,6 @@ import { directTls } from './tls.ts';
 const noise = loadedWhenUsed('/noise', async () => (await import('@libp2p/noise')).noise());
 
 export const encryptions = (identity: Identity, clock: Clock) => [
-  withEarlyMuxer(directTls(identity, clock)),
-  withEarlyMuxer(withoutEmptyFrames(noise)),
+  withEarlyMuxer(notingWrongPeer(directTls(identity, clock))),
+  withEarlyMuxer(notingWrongPeer(withoutEmptyFrames(noise))),
 ];

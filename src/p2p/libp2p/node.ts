@@ -95,7 +95,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
       try {
         await libp2p.start();
       } catch (cause) {
-        throw listenError(settings.listen, cause);
+        throw listenError(settings.listen, transport.isPortInUse, cause);
       }
       const cause = announced.length === 0 ? transport.listingError : undefined;
       if (cause !== undefined) throw unknownAddresses(settings.listen, cause);
@@ -105,10 +105,9 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
   };
 }
 
-function listenError(listen: readonly string[], cause: unknown): QuorateError {
-  const message = String(cause);
+function listenError(listen: readonly string[], isPortInUse: boolean, cause: unknown): QuorateError {
   const addresses = listen.join(', ');
-  if (/EADDRINUSE/.test(message)) {
+  if (isPortInUse) {
     const text = `Cannot listen on ${addresses}: the port is in use by another process. Stop that process, or choose another port; /tcp/0 takes any free one.`;
     return new QuorateError('PORT_IN_USE', text, { listen }); // No cause: it refers to libp2p's settings.
   }

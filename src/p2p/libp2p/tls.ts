@@ -17,6 +17,7 @@ import type {
   StreamMuxerFactory,
   Upgrader,
 } from '@libp2p/interface';
+import { UnexpectedPeerError } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { Clock } from '../../clock.ts';
 import type { Identity } from '../../identity.ts';
@@ -61,7 +62,7 @@ async function handshake(parameters: Handshake): Promise<SecuredConnection> {
   const node = certificate === undefined ? undefined : nodeOfCertificate(certificate, clock.wallNow());
   if (node === undefined) throw new Error(whyRefused(certificate, clock.wallNow()));
   if (options.remotePeer !== undefined && options.remotePeer.toString() !== node) {
-    throw new Error(`Unexpected peer: ${node} answered.`);
+    throw new UnexpectedPeerError(`Unexpected peer: ${node} answered.`);
   }
   const streamMuxer = typeof secured.alpnProtocol === 'string' ? muxers.get(secured.alpnProtocol) : undefined;
   const remotePeer = peerIdFromString(node);

@@ -82,6 +82,11 @@ export class SocketTransport implements Transport {
     return this.#listeners.map((listener) => listener.listingError).find((error) => error !== undefined);
   }
 
+  /** Whether a listener failed because its port is taken. Libp2p passes on only the text of that error. */
+  get isPortInUse(): boolean {
+    return this.#listeners.some((listener) => listener.isPortInUse);
+  }
+
   /** Does not accept `/wss`: a proxy must provide TLS for WebSockets. */
   listenFilter = (addresses: Multiaddr[]): Multiaddr[] =>
     addresses.filter((address) => TCP.exactMatch(address) || WebSockets.exactMatch(address));
@@ -252,6 +257,7 @@ async function connected(address: Multiaddr, signal: AbortSignal): Promise<Socke
 class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
+  isPortInUse = false;
   readonly #stopped = new AbortController();
   #address: Multiaddr | undefined;
   /** The addresses that the system listed last. */
@@ -275,7 +281,10 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
     this.#stopped.signal.throwIfAborted();
     // Workers of `node:cluster` share a port by default, so peers would reach one of them at random.
     this.#server.listen({ host, port: port as number, ipv6Only: type === 'ip6', backlog, exclusive: true });
-    await once(this.#server, 'listening');
+    await once(this.#server, 'listening').catch((error: NodeJS.ErrnoException) => {
+      this.isPortInUse = error.code === 'EADDRINUSE';
+      throw error;
+    });
     this.#server.on('error', (detail) => this.safeDispatchEvent('error', { detail }));
     this.#address = address;
     this.safeDispatchEvent('listening');

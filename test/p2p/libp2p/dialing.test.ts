@@ -37,6 +37,20 @@ it('dials the address of a banned peer, and finds the node that listens there no
   expect(await a.connect(socket, { timeoutMs: 10_000 })).toBe(successor.self);
 });
 
+it.each(['', '/ws'])('reports that another node answered than the address names (tcp%s)', async (ws) => {
+  const [a, b] = [await start(), await start(`/ip4/127.0.0.1/tcp/0${ws}`)];
+  const dial = a.connect(`${socketOf(b)}/p2p/${createIdentity().id}`, { timeoutMs: 10_000 });
+  await expect(dial).rejects.toThrow('not the one in the address');
+});
+
+it('does not take a listener that hangs up for another node', async () => {
+  const rude = createServer((socket) => socket.on('error', () => undefined).once('data', () => socket.end()));
+  await once(rude.listen(0, '127.0.0.1'), 'listening');
+  const address = `/ip4/127.0.0.1/tcp/${(rude.address() as AddressInfo).port}`;
+  await expect((await start()).connect(address, { timeoutMs: 10_000 })).rejects.toThrow('could not be secured');
+  rude.close();
+});
+
 it('leaves a host alone that has nothing to do with the mesh, whatever names and ports it is given', async () => {
   let dialled = 0;
   const thirdParty = createServer((socket) => {
