@@ -24,13 +24,17 @@ const top = `^src/(mesh\\.ts$|${entry})`;
 /** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
 const rows = [
   ['agents'],
-  ['workflows', 'outbox', 'variables', 'infrastructure'],
+  ['workflows'],
+  ['outbox'],
+  ['variables'],
+  ['infrastructure'],
   ['coordination'],
   ['registry'],
   ['sharing'],
   ['messaging'],
   ['pbft'],
-  ['membership', 'replication'],
+  ['membership'],
+  ['replication'],
 ];
 const partsOf = (...rows) => `^src/protocols/(${rows.flat().join('|')})/`;
 
