@@ -19,7 +19,7 @@ export function gossipOptions(topics: readonly string[]): Partial<GossipsubOpts>
   return {
     // Messages already carry their author's signature. Gossipsub's own signature doubled the cost of a delivery.
     globalSignaturePolicy: StrictNoSign,
-    // Identical bytes are the same message, whoever sends them, and hashing needs no parsing.
+    // Identical bytes are the same message, regardless of the sender, and hashing needs no parsing.
     msgIdFn: (message) => messageId(message.data),
     msgIdToStrFn: messageKey,
     fallbackToFloodsub: false,

@@ -13,6 +13,20 @@ const usual: Sentences = {
     `The validators keep at most ${limit} ${what}. Nothing was changed. Remove some, or wait until some have ended.`,
 };
 
+/** Replacements for reasons that are hard to read. The reasons themselves are agreed state, and must never change. */
+const clearer = new Map([
+  ['no participant of this barrier', 'it is not a participant'],
+  ['another node waits in this name', 'another node is already waiting under this name'],
+  ['nobody is waited for in this zone', 'the barrier expects no participants from this zone'],
+  ['a generation that has not begun', 'that generation of the barrier has not begun'],
+  ['no value', 'the value of the vote cannot be decoded'],
+  ['the proposal is no value', 'the proposal cannot be decoded'],
+  ['this id is of another acquisition', 'this id belongs to another acquisition'],
+]);
+
+/** Returns the reason of a refusal, for an error message. */
+export const reasonIn = ({ reason }: ErrorData): string => clearer.get(String(reason)) ?? String(reason);
+
 /** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
 export function accepted(answer: Answer, sentences: Sentences = {}): Value {
   if (answer.ok) return answer.value;
@@ -25,7 +39,7 @@ export function refusalError(
 ): QuorateError {
   const sentence = sentences[code]?.(data) ?? usual[code]?.(data);
   if (sentence !== undefined) return new QuorateError(code, sentence, data);
-  const reason = typeof data['reason'] === 'string' ? `: ${data['reason']}` : '';
+  const reason = typeof data['reason'] === 'string' ? `: ${reasonIn(data)}` : '';
   return new QuorateError(code, `The validators refused this command (${code}${reason}).`, data);
 }
 

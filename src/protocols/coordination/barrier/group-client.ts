@@ -1,7 +1,7 @@
 /** A typed client for the barrier commands and queries of the validators. */
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../errors.ts';
-import { accepted, understood } from '../answers.ts';
+import { accepted, reasonIn, understood } from '../answers.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Sent } from '../client.ts';
 import type { Answer } from '../machine/context.ts';
@@ -66,7 +66,7 @@ const sentences = {
   ALREADY_EXISTS: (data: ErrorData) =>
     `The barrier '${data['id']}' already exists with different terms: ${JSON.stringify(data['existing'])}, not ${JSON.stringify(data['wanted'])}. Use the same terms, or choose another id.`,
   NOT_PERMITTED: (data: ErrorData) =>
-    `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${data['reason']}. Arrive as one of its participants, from the node where that agent lives.`,
+    `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${reasonIn(data)}. Arrive as one of its participants, from the node where that agent lives.`,
   LIMIT_EXCEEDED: (data: ErrorData) =>
     data['reason'] === undefined
       ? undefined
