@@ -1,6 +1,6 @@
 /**
- * The agents protocol: agents that outlive their process. A process says which kinds of agents it can host. The mesh keeps them running:
- * it starts them where they fit, and starts them again elsewhere when their process dies.
+ * The agents protocol: agents that outlive their process. Each process defines the kinds of agents that it can host.
+ * The mesh starts agents on nodes where they fit, and restarts them elsewhere when their process dies.
  */
 import type { AgentMetadata } from '../../crdt/registry-record.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -10,43 +10,52 @@ import type { AgentRef } from '../messaging/ref.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
 import type { Team, TeamOptions } from './team.ts';
 
-/** Gives the factory what it needs to make an agent. You can destructure its functions. */
+/** The argument of an agent's factory. Its functions can be destructured. */
 export interface AgentContext<State = Value, Input = Value> {
   readonly id: AgentId;
   readonly kind: string;
   /** The `input` that was passed to `start`. */
   readonly input: Input | undefined;
-  /** What the agent saved last, on whichever node; undefined before it has saved anything. */
+  /** The state that the agent saved last, on any node; undefined if it has saved nothing. */
   readonly state: State | undefined;
   /**
-   * Saves the state that the agent gets back wherever it starts next: at most 16 KiB. Resolves when the state is on disk and on its way to other nodes, which takes milliseconds. If the process is killed before that, the state may be lost. Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, and `NOT_REGISTERED` once the agent runs elsewhere.
+   * Saves the state that the agent receives at its next start, on any node. The limit is 16 KiB.
+   * Resolves when the state is on disk and has been sent to other nodes, which takes milliseconds.
+   * If the process is killed before that, the state may be lost.
+   * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, and `NOT_REGISTERED` once the agent runs elsewhere.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
   readonly signal: AbortSignal;
-  /** With `exclusive: 'strong'`: higher than that of every earlier run. Send it with each write, so that a database can refuse an older run. */
+  /**
+   * The fencing token, with `exclusive: 'strong'`. It is higher than that of every earlier run.
+   * Send it with each write, so that a database can reject an older run.
+   */
   readonly token: number | undefined;
-  /** Ends the agent, which has done its work. With `restart: 'permanent'` it starts again. */
+  /** Ends the agent because its work is done. With `restart: 'permanent'` it starts again. */
   done(): void;
-  /** Ends the agent, which cannot go on. It starts again, unless `restart` is `temporary`. */
+  /** Ends the agent with an error. It starts again, unless `restart` is `temporary`. */
   fail(error: unknown): void;
   /**
-   * Starts a child agent, which ends when this one does. The factory runs again after each restart or move, so give each child an id. Then
-   * the factory finds the same child again.
+   * Starts a child agent, which ends when this agent ends. Give each child an id: the factory runs again after each
+   * restart or move, and then finds the same child instead of starting another.
    */
   startChild<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
 }
 
-/** Makes the agent: a function, an object of methods, or an instance of a class. If it has `[Symbol.asyncDispose]`, that is called when the agent ends here. */
+/**
+ * Creates the agent: a function, an object of methods, or an instance of a class.
+ * The mesh calls the agent's `[Symbol.asyncDispose]`, if it has one, when the agent ends on this node.
+ */
 export type AgentFactory<Api extends AgentHandler, State, Input> = (
   context: AgentContext<State, Input>,
 ) => Api | Promise<Api>;
 
 /** The metadata of each agent of the kind, and how it is kept running. */
 export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
-  /** Free resources that a node must have for each, by the names of its option `capacity`: `{ memoryMB: 500 }`. Default: none. */
+  /** Free resources that each agent needs, named as in the node option `capacity`: `{ memoryMB: 500 }`. Default: none. */
   readonly requires?: PlacementRules['requires'];
-  /** Which nodes fit, and how one of them is chosen. Default: any, and the least loaded. */
+  /** Which nodes qualify, and how one of them is chosen. Default: the least loaded of all nodes that host the kind. */
   readonly placement?: Omit<PlacementRules, 'requires'>;
   /**
    * - `permanent`: starts again whenever it ends, until it is stopped.
@@ -57,24 +66,29 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
    */
   readonly restart?: 'permanent' | 'transient' | 'temporary';
   /**
-   * After this many consecutive failures, the mesh stops restarting the agent: its state becomes `failed`, and the event `agentFailed` says
-   * why. Running for a minute resets the count. Default 20, with pauses of up to 30 s, about six minutes in all. The default is 5 for an
-   * agent that a caller starts and that has never run.
+   * After this many consecutive failures, the mesh stops restarting the agent. Its state becomes `failed`, and the
+   * event `agentFailed` reports why. Running for a minute resets the count.
+   * Default 20, with pauses of up to 30 s: about six minutes in all.
+   * The default is 5 for an agent that a caller starts and that has never run.
    */
   readonly maxFailures?: number;
-  /** How long the factory may take, milliseconds. Default 30,000. */
+  /** How long the factory may take, in milliseconds. Default 30,000. */
   readonly startTimeoutMs?: number;
-  /** How long the mesh waits for running calls and for `[Symbol.asyncDispose]` together, in milliseconds. Default 5,000. */
+  /** How long the mesh waits for running calls plus `[Symbol.asyncDispose]`, in milliseconds. Default 5,000. */
   readonly stopTimeoutMs?: number;
-  /** How many agents the mesh keeps running, named `KIND-1`, `KIND-2` and so on. If you stop one, it stays stopped until you start it by its id. Default: only those that are started. */
+  /**
+   * How many agents the mesh keeps running, named `KIND-1`, `KIND-2` and so on. If you stop one, it stays stopped
+   * until you start it by its id. Default: only the agents that you start.
+   */
   readonly count?: number;
-  /** The same for each zone: `KIND-ZONE-1`. */
+  /** Like `count`, but for each zone. The agents are named `KIND-ZONE-1` and so on. */
   readonly perZone?: number;
-  /** One on each node that hosts the kind. */
+  /** Runs one agent on each node that hosts the kind. */
   readonly onEveryNode?: boolean;
   /**
-   * `strong`: an agent runs only while the validators grant its id to its node. After a node was lost, the agent starts elsewhere when the grant has ended, which takes half a minute.
-   * `eventual` (default): it starts elsewhere at once; after a partition two may run, until one of them gives way.
+   * With `strong`, an agent runs only while the validators grant its id to its node. If the node is lost, the agent
+   * starts elsewhere when the grant expires, after about half a minute.
+   * By default it starts elsewhere at once, and both sides of a partition may run it.
    */
   readonly exclusive?: 'strong';
   /**
@@ -85,33 +99,36 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
 }
 
 export interface StartOptions {
-  /** Default: a new one, `KIND-` and eight letters. */
+  /** Default: `KIND-` followed by eight random characters. */
   readonly id?: AgentId;
-  /** Given to the factory, each time. At most 8 KiB. */
+  /** Passed to the factory at every start. At most 8 KiB. */
   readonly input?: unknown;
   readonly signal?: AbortSignal;
-  /** How long to wait until the agent can be called, milliseconds. Default 60,000. */
+  /** How long to wait until the agent can be called, in milliseconds. Default 60,000. */
   readonly timeoutMs?: number;
 }
 
-/** Methods whose types are not known here. */
+/** The methods of an agent whose type is not given. */
 export type AnyApi = Readonly<Record<string, (message: unknown) => Value>>;
 
-/** An agent to call by its methods, and its id. Calls wait while it is on its way to another node. A method named `id` is reached with `mesh.ref`. */
+/**
+ * A reference to an agent, with its id. Calls wait while the agent moves to another node.
+ * To call a method named `id`, use `mesh.ref`.
+ */
 export type StartedAgent<Api = AnyApi> = Omit<AgentRef<Api>, 'id'> & { readonly id: AgentId };
 
 /** A kind that this process hosts, until it is disposed of. */
 export interface AgentKind<Api = AnyApi> extends AsyncDisposable {
   readonly name: string;
-  /** As `Agents.start`, with the types of the agent. */
+  /** Starts an agent of this kind, like `Agents.start`, and returns a typed reference. */
   start(options?: StartOptions): Promise<StartedAgent<Api>>;
 }
 
 /**
  * - `starting`: a node was chosen, and is starting it.
  * - `waiting`: no live node hosts its kind, or has room for it.
- * - `failed`: it failed too often, and was given up. `start` tries again.
- * - `ended`: it was stopped, or has done its work. It is forgotten after an hour.
+ * - `failed`: it failed too often, and is no longer restarted. `start` tries again.
+ * - `ended`: it was stopped, or has finished its work. The mesh forgets it after an hour.
  */
 export type AgentState = 'starting' | 'running' | 'waiting' | 'failed' | 'ended';
 
@@ -119,9 +136,9 @@ export interface AgentStatus {
   readonly id: AgentId;
   readonly kind: string;
   readonly state: AgentState;
-  /** Where it runs or is to run. */
+  /** The node that runs or will run the agent. */
   readonly node: NodeId | undefined;
-  /** Why it failed last, or cannot start yet. */
+  /** The last error, or the reason why the agent cannot start yet. */
   readonly error: string | undefined;
 }
 
@@ -129,13 +146,14 @@ export interface AgentStatus {
 export interface FailedAgent {
   readonly agent: AgentId;
   readonly kind: string;
-  /** Why it failed last. */
+  /** The last error. */
   readonly error: string;
 }
 
 export interface Agents {
   /**
-   * Says that this process can host agents of a kind. Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` when this process hosts the kind already.
+   * Declares that this process can host agents of a kind.
+   * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind.
    *
    * @example
    * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state), { capabilities: ['research'] });
@@ -146,32 +164,42 @@ export interface Agents {
     options?: AgentKindOptions<State>,
   ): AgentKind<Api>;
   /**
-   * Starts an agent on a node that hosts the kind, and resolves when it can be called. If an agent with that id and kind is already running, resolves with that one.
-   * Throws `ALREADY_REGISTERED` when the id belongs to another kind, `AGENT_FAILED` when it failed too often, `TIMED_OUT`, `INVALID_ARGUMENT`.
+   * Starts an agent on a node that hosts the kind, and resolves when it can be called.
+   * If an agent with that id and kind is already running, resolves with that agent.
+   * Throws `ALREADY_REGISTERED` if the id belongs to another kind, `AGENT_FAILED` if the agent failed too often,
+   * `TIMED_OUT` and `INVALID_ARGUMENT`.
    *
    * @example
    * const ada = await mesh.agents.start('researcher', { id: 'ada' });
    * await ada.ask({ question: 'Who wrote the first program?' });
    */
   start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
-  /** Ends an agent and its children, wherever they run. Resolves when it cannot be called any more. False when there is none. */
+  /**
+   * Ends an agent and its children, wherever they run. Resolves when the agent can no longer be called.
+   * Resolves with false if there is no such agent.
+   */
   stop(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
-  /** Moves an agent with its state to another node. Calls wait meanwhile, and none is lost. Default: where it fits best. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT`, `TIMED_OUT`. */
+  /**
+   * Moves an agent and its state to the node `to`, by default to the best other node. Calls wait during the move,
+   * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.
+   */
   move(id: AgentId, options?: { readonly to?: NodeId; readonly signal?: AbortSignal }): Promise<void>;
-  /** Returns the agents that the mesh keeps running, ordered by id, and those that ended or failed lately. */
+  /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. */
   list(): readonly AgentStatus[];
   /**
-   * Returns the agent of a key, such as a customer: `KIND/KEY`. It starts with the first call, and again with the next one after it has ended. Give the kind the placement
-   * `{ strategy: 'keyed' }` to have an agent stay where it is when other nodes come and go.
+   * Returns the agent for a key, such as a customer. Its id is `KIND/KEY`. The first call starts it, and so does the
+   * next call after it has ended. With the placement `{ strategy: 'keyed' }`, it stays on its node when other nodes
+   * join or leave.
    *
    * @example
    * await mesh.agents.get<Account>('account', 'acme').deposit(5);
    */
   get<Api = AnyApi>(kind: string, key: string): StartedAgent<Api>;
   /**
-   * Puts a team together: agents that are found, and agents that are started for it. It can be called like one agent, from every node: its id is `team/NAME`, and its methods are
-   * `ask` and `members`. An agent that is lost is replaced. The team ends, with the agents that were started for it, when it is disposed of, or its node is lost.
-   * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS`, `AGENT_FAILED` when it can't be put together, `TIMED_OUT`.
+   * Creates a team of existing agents and of agents that are started for it. Every node can call the team like one
+   * agent: its id is `team/NAME`, and its methods are `ask` and `members`. A lost member is replaced.
+   * The team and the agents started for it end when it is disposed of, or when its node is lost.
+   * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS`, `TIMED_OUT`, and `AGENT_FAILED` if a role cannot be filled.
    *
    * @example
    * await using team = await mesh.agents.team('reviewers', {
@@ -182,16 +210,16 @@ export interface Agents {
    */
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>>;
   /**
-   * Says where agents would run now, and why not elsewhere. Starts nothing.
+   * Returns where new agents would run now, and why other nodes were rejected. Starts nothing.
    *
    * @example
    * console.log(mesh.agents.plan('researcher')[0].text);
    */
   plan(kind: string, count?: number): readonly Placement[];
   /**
-   * Moves agents to better nodes: first those whose placement rules are broken, then from crowded nodes to emptier ones. Resolves with the
-   * planned moves; `dryRun` only plans them. An agent that has just started or moved stays where it is, so call this again later. In a
-   * balanced mesh nothing moves.
+   * Moves agents to better nodes: first agents whose placement rules are violated, then agents on crowded nodes.
+   * Resolves with the planned moves; `dryRun` only plans them. In a balanced mesh nothing moves.
+   * An agent that has just started or moved stays where it is, so call this again later.
    */
   rebalance(options?: RebalanceOptions): Promise<Rebalancing>;
 }
@@ -199,7 +227,7 @@ export interface Agents {
 export interface RebalanceOptions {
   /** The fraction of all agents that may move, 0 to 1. Default 0.1. */
   readonly share?: number;
-  /** Default false. */
+  /** Plans the moves without making them. Default false. */
   readonly dryRun?: boolean;
   readonly signal?: AbortSignal;
 }

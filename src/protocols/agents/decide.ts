@@ -1,10 +1,11 @@
 /**
  * Decides what a node does about one agent. Pure.
  *
- * Intuition: every node looks at every agent, and nearly always finds nothing to do. The host of an agent runs it. When an agent has no host that can run it, one node,
- * its keeper, acts for all: it chooses the next host and writes so. If the keeper is lost in turn, or does not know of the agent, the next one does the same.
+ * Intuition: every node checks every agent, and nearly always has nothing to do. The host of an agent runs it.
+ * If an agent has no usable host, one node, its keeper, chooses the next host and writes that in a spec.
+ * If the keeper is lost too, or has no spec of the agent, the next keeper takes over.
  *
- * Invariants: nodes that know the same never do the same thing twice. An agent that ended stays ended.
+ * Invariants: of the nodes that have the same entries, only one takes each step. An agent that ended stays ended.
  */
 import type { NodeId } from '../../node-id.ts';
 import { ownerOf } from '../sharing/owner.ts';
@@ -12,35 +13,35 @@ import type { Spec, WrittenSpec } from './spec.ts';
 
 export interface Situation {
   readonly self: NodeId;
-  /** What counts of all that is written of the agent. */
+  /** The current spec. */
   readonly newest: WrittenSpec;
-  /** What this node has written of it. */
+  /** The spec that this node has written. */
   readonly own: Spec | undefined;
   /** Whether another live node ran it too, and has saved what this run does not know: the two sides of a partition have met. */
   readonly hasRival: boolean;
-  /** The term of the run that this node has, starting or ending ones too. */
+  /** The term of the run on this node, even if it is still starting or already ending. */
   readonly running: number | undefined;
-  /** Whether a live node has written what counts. */
+  /** Whether the author of the current spec is live and still publishes it. */
   readonly isWritten: boolean;
-  /** Whether its host lives, hosts its kind, and still knows of it. */
+  /** Whether the host is live, hosts the kind, and has not lost the spec in a restart. */
   readonly isHosted: boolean;
   /** Whether its parent has ended. */
   readonly isOrphan: boolean;
-  /** Whether its host is out of reach, and is to go on with it. Asked only when there is something to do for all. */
+  /** Whether the host is unreachable but keeps the agent. Called only when a keeper has to act. */
   readonly isLeftAlone: () => boolean;
-  /** Asked only when there is something to do for all. */
+  /** Called only when a keeper has to act. */
   readonly isKeeper: () => boolean;
 }
 
 /**
- * - `run`: start it here.
- * - `yield`: end the run here: another one has taken its place, or the agent has ended.
+ * - `run`: start the agent on this node.
+ * - `yield`: end the local run, because another run replaced it or the agent has ended.
  * - `merge`: take over the state of the rival.
- * - `move`: hand it over to the node that was asked for.
+ * - `move`: hand the agent over to the requested node.
  * - `place`: choose the next host.
- * - `end`: end it, because its parent or its node has gone.
- * - `keep`: nodes that join later hear of it from this one.
- * - `forget`: what this node has written is of no use any more.
+ * - `end`: end the agent, because its parent or its node is gone.
+ * - `keep`: republish the spec of an ended agent, for nodes that join later.
+ * - `forget`: delete this node's spec, which is obsolete.
  */
 export type Step = 'run' | 'yield' | 'merge' | 'move' | 'place' | 'end' | 'keep' | 'forget' | 'none';
 
@@ -65,16 +66,16 @@ export function decide(situation: Situation): Step {
 }
 
 export interface Keepers {
-  /** That host the kind. */
+  /** The live nodes that host the kind. */
   readonly hosts: readonly NodeId[];
   readonly live: readonly NodeId[];
-  /** The host that lost it, which may have forgotten it. */
+  /** The previous host, which may have lost the spec in a restart. */
   readonly lost: NodeId | undefined;
-  /** How many keepers have had their time without a change: one of them may never have heard of the agent. */
+  /** How many keepers have timed out without acting. A keeper may never have received the spec. */
   readonly turn: number;
 }
 
-/** Returns the node that acts for all: the owner of the id among the hosts, then among all others. */
+/** Returns the keeper: first the owner of the id among the hosts of the kind, then each live node in turn. */
 export function keeperOf(id: string, { hosts, live, lost, turn }: Keepers): NodeId | undefined {
   const able = hosts.filter((node) => node !== lost);
   const left = new Set(

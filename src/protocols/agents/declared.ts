@@ -1,4 +1,4 @@
-/** Sees to it that as many agents run as kinds ask for by `count`, `perZone` or `onEveryNode`. */
+/** Starts and ends the agents that kinds declare with `count`, `perZone` or `onEveryNode`. */
 import type { Clock } from '../../clock.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { AgentId } from '../../value.ts';
@@ -11,7 +11,7 @@ import type { WrittenSpecs } from './written-specs.ts';
 
 type Declared = { readonly id: AgentId } & Partial<Spec>;
 
-/** Returns the agents that a kind asks for. Pure. */
+/** Returns the agents that a kind declares. Pure. */
 function declaredAgents(
   { name, count, perZone, onEveryNode }: Pick<KindTerms, 'name' | 'count' | 'perZone' | 'onEveryNode'>,
   hosts: readonly NodeId[],
@@ -29,16 +29,16 @@ function declaredAgents(
   return numbered(count ?? 0, name);
 }
 
-/** Two nodes that host a kind from the same moment on have heard of each other by then. Milliseconds. */
+/** Two nodes that define a kind at the same moment see each other's entry within this time. Milliseconds. */
 const meetMs = 100;
 
 export interface DeclarationsParts {
   readonly clock: Clock;
   readonly entries: SharedEntries;
   readonly specs: WrittenSpecs;
-  /** How long the hosts of a kind must be the same before the agents start that it asks for. Milliseconds. */
+  /** How long the hosts of a kind must be unchanged before its declared agents start. Milliseconds. */
   readonly settleMs: number;
-  /** Chooses a node for each, in their order. */
+  /** Chooses a node for each agent, in order. */
   readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
   readonly create: (id: AgentId, former: Spec | undefined, wanted: WantedSpec) => void;
   readonly end: (id: AgentId) => void;
@@ -47,21 +47,21 @@ export interface DeclarationsParts {
 
 export class Declarations {
   readonly #parts: DeclarationsParts;
-  /** The hosts of each kind, and since when they are the same, on the clock's scale. */
+  /** The hosts of each kind, and when they last changed (`clock.now`). */
   readonly #hostsSince = new Map<string, { readonly key: string; readonly at: number }>();
 
   constructor(parts: DeclarationsParts) {
     this.#parts = parts;
   }
 
-  /** `kinds`: those that this node hosts. One of the hosts of a kind acts for all, so that its agents are placed together. */
+  /** Reconciles the kinds that this node hosts. Only one host of a kind acts, so its agents are placed together. */
   uphold(kinds: readonly KindTerms[]): void {
     const { specs, entries, settleMs } = this.#parts;
     for (const kind of this.#hostsSince.keys()) if (specs.hostsOf(kind).length === 0) this.#hostsSince.delete(kind);
     const wanted = new Map<string, ReadonlySet<AgentId>>();
     for (const terms of kinds) {
       const hosts = specs.hostsOf(terms.name).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
-      // Nodes that start together all get their part, and a node that has just joined learns first which agents there are.
+      // Wait, so that nodes that start together all get a share, and a new node first receives the existing specs.
       const hasSettled = this.#unchangedMs(terms.name) >= settleMs;
       if (!hasSettled || ownerOf(terms.name, hosts) !== entries.self) continue;
       const declared = declaredAgents(terms, hosts, entries);
@@ -83,7 +83,7 @@ export class Declarations {
       create(id, former, { ...facts, host: facts.host ?? places.next().value });
   }
 
-  /** Ends those that the kinds ask for no more. */
+  /** Ends the agents that their kinds no longer declare. */
   #endSurplus(wanted: ReadonlyMap<string, ReadonlySet<AgentId>>): void {
     const { specs, end } = this.#parts;
     for (const id of specs.ids()) {
@@ -94,7 +94,7 @@ export class Declarations {
     }
   }
 
-  /** Whether all nodes that host the kind have heard of each other. */
+  /** Returns whether the hosts of the kind have had time to see each other. */
   isSettled(kind: string): boolean {
     if (this.#parts.specs.hostsOf(kind).length === 0) return true;
     return (
@@ -102,7 +102,7 @@ export class Declarations {
     );
   }
 
-  /** How long the hosts of a kind have been the same. */
+  /** Returns how long the hosts of a kind have been unchanged. */
   #unchangedMs(kind: string): number {
     const { clock, specs, settleMs, lookAgain } = this.#parts;
     const key = specs

@@ -1,4 +1,4 @@
-/** Options of a kind of agents, checked once and with their defaults. */
+/** Validates the options of a kind of agents, and fills in their defaults. */
 import * as v from 'valibot';
 import { checkOptions, functionOf, numberFrom, oneOf, type Problems, text, wholeFrom } from '../../arguments.ts';
 import { fieldNames } from '../../crdt/registry-record.ts';
@@ -10,12 +10,12 @@ import type { PlacementRules } from './placement/placement.ts';
 
 const hour = 3_600_000;
 const flag = v.optional(v.boolean('must be true or false'), false);
-/** In one rule. Each placement reads the rules of all agents. */
+/** The most names in one rule. Each placement reads the rules of all agents. */
 const maxNames = 32;
 const tooMany = `must have at most ${maxNames} names`;
 const names = v.pipe(v.array(text(256), 'must be a list of ids or kinds of agents'), v.maxLength(maxNames, tooMany));
 
-/** Also read from what other nodes have written. */
+/** Also validates the rules that other nodes publish. */
 export const placementRules = v.strictObject({
   requires: v.optional(
     v.pipe(v.record(text(128), numberFrom(0, Number.MAX_SAFE_INTEGER)), v.maxEntries(maxNames, tooMany)),
@@ -43,7 +43,7 @@ const own = {
   exclusive: v.optional(oneOf('strong')),
   merge: v.optional(functionOf<NonNullable<AgentKindOptions['merge']>>()),
 };
-/** Its kind, zone and health are not the application's to say. */
+/** The application cannot set an agent's kind, zone or health. */
 const ofRegistry = fieldNames.filter((name) => !['kind', 'zone', 'health'].includes(name));
 const metadata = Object.fromEntries(ofRegistry.map((name) => [name, v.optional(v.unknown())]));
 const schema = v.strictObject({ name: text(128), ...metadata, ...own });
@@ -60,7 +60,7 @@ export function kindTerms(name: string, options: object) {
   const { requires, placement, ...terms } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
   return {
     ...terms,
-    /** Of each agent, for the registry. */
+    /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(terms), kind: name },
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
   };

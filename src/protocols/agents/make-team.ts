@@ -1,8 +1,8 @@
 /**
  * Teams: agents that are found or started for a purpose, and answer together.
  *
- * Intuition: a team is an agent itself. It runs where it was made, under a grant of the validators, so that the mesh agrees which team has the name. The agents that are
- * started for it are its children, so the mesh keeps them running, and ends them with it.
+ * Intuition: a team is itself an agent. It runs on the node that created it, under a grant of the validators, so that
+ * its name is unique. The agents started for it are its children: the mesh keeps them running, and ends them with it.
  */
 import * as v from 'valibot';
 import { checked, checkOptions, functionOf, numberFrom, oneOf, text, wholeFrom } from '../../arguments.ts';
@@ -70,7 +70,7 @@ export async function makeTeam<Reply>(
   const ask = async (message: unknown, asked?: AskAllOptions): Promise<JointAnswer<Reply>> =>
     answer(await askAll(message, asked));
 
-  // Each node has a kind of its own, so that a team runs where it was made.
+  // Each node defines its own kind, so that the team runs on the node that created it.
   const kind = tools.agents.define(
     `${id}@${tools.self}`,
     async (context: AgentContext) => {
@@ -110,7 +110,7 @@ class Members implements Disposable {
   readonly #started = new Set<AgentId>();
   readonly #breakers = new Map<AgentId, Disposable>();
   #hasEnded = false;
-  // Given by `assemble`.
+  // Set by `assemble`.
   #start!: AgentContext['startChild'];
 
   constructor(tools: TeamTools, terms: Terms) {
@@ -123,7 +123,7 @@ class Members implements Disposable {
     await this.all();
   }
 
-  /** Fills the places of those that are gone, and returns all. */
+  /** Replaces lost members, and returns all members by role. */
   async all(): Promise<Readonly<Record<string, readonly AgentId[]>>> {
     if (this.#hasEnded) throw new QuorateError('STOPPED', `The team '${this.#terms.name}' has ended. Make a new one.`);
     const roles = Object.keys(this.#terms.roles);
@@ -134,7 +134,7 @@ class Members implements Disposable {
   async #fill(name: string): Promise<readonly AgentId[]> {
     const { count, find, kind } = this.#terms.roles[name] as Required<TeamRole>;
     const { registry, agents } = this.#tools;
-    // The mesh restarts the agents that the team started, so they keep their places, unless they were given up or stopped.
+    // The mesh restarts the agents that the team started, so they remain members unless they failed or were stopped.
     const ended = new Set(
       agents.list().flatMap(({ id, state }) => (state === 'ended' || state === 'failed' ? [id] : [])),
     );
@@ -170,7 +170,7 @@ class Members implements Disposable {
     this.#started.add(id);
   }
 
-  /** An agent has one role. */
+  /** Returns the agents that already have a role. An agent has at most one. */
   #taken(): readonly AgentId[] {
     return [...this.#byRole.values()].flat();
   }

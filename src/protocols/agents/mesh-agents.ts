@@ -1,4 +1,4 @@
-/** The agents protocol over what all nodes write of agents: checks what the application asks for, writes it, and waits until it is so. */
+/** Implements `Agents`: validates each request, writes a spec, and waits until the supervisors have carried it out. */
 import * as v from 'valibot';
 import { checkCall, checked, text as textUpTo } from '../../arguments.ts';
 import type { Rng } from '../../clock.ts';
@@ -61,7 +61,7 @@ const getArguments = v.object({
   kind: kindName,
   key: v.union([v.pipe(v.string(), v.nonEmpty(keyText)), v.number(), v.bigint()], keyText),
 });
-/** `checkStart` looks at what is unknown here. */
+/** `checkStart` validates `id` and `input`. */
 const startArguments = v.object({
   kind: kindName,
   id: v.optional(v.unknown()),
@@ -76,10 +76,10 @@ const rebalanceArguments = v.object({
 });
 const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...signalArguments.entries });
 const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
-/** What may become of an agent while it moves. */
+/** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
 const usualPatienceMs = 60_000;
-/** Bytes, encoded. With the state it fits into one entry. */
+/** Encoded bytes. Input and state together fit into one entry. */
 const maxInputBytes = 8_192;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
@@ -169,7 +169,7 @@ export class MeshAgents implements Agents, AgentKeeper {
         if (now.next !== undefined) {
           throw new QuorateError('CONFLICT', `Agent '${id}' was moved to another node at the same moment.`, { id });
         }
-        // The host has saved a state at the same moment, and had not read this yet.
+        // The host saved a state before it received the request, and so overwrote it.
         this.#supervisor.specs.write(id, now, { next });
       }
       if (at === undefined || at === host || now.host !== at) return false;
@@ -233,7 +233,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     return send(copy, rest());
   }
 
-  /** Whether its last run may still save a state. A new start must wait for that state. */
+  /** Returns whether the last run may still save a state. A new start must wait for that state. */
   #isEnding(id: AgentId): boolean {
     const spec = this.#supervisor.specs.newest(id)?.spec;
     return spec?.ending !== undefined && this.#parts.registry.lookup(id)?.kind === spec.kind;
@@ -241,7 +241,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>> {
     const { self } = this.#parts.entries;
-    // It ends with this node, also when that is lost before it has said that the team runs.
+    // Pinned from the start, so that the team ends with this node even if the node dies before the team runs.
     const startHere: TeamTools['startHere'] = (kind, asked) => this.#start(kind, asked, { host: self, isPinned: true });
     return makeTeam({ ...this.#parts, self, startHere, agents: this }, name, options);
   }
@@ -268,7 +268,7 @@ export class MeshAgents implements Agents, AgentKeeper {
       const failed = (await Promise.allSettled(moves)).flatMap((move) =>
         move.status === 'rejected' ? [move.reason] : [],
       );
-      // An agent may have ended, or moved elsewhere at the same moment. The other moves count all the same.
+      // An agent may have ended or moved in the meantime. The other moves still stand.
       const grave = failed.find((error) => !isQuorateError(error) || !passing.has(error.code));
       if (grave !== undefined) throw grave;
     }
@@ -283,12 +283,12 @@ export class MeshAgents implements Agents, AgentKeeper {
     });
   }
 
-  /** Moves all agents of this node to others, as far as there are any that can run them. */
+  /** Moves the agents of this node to other nodes that can run them. */
   drain(): Promise<void> {
     return this.#supervisor.drain(false);
   }
 
-  /** Ends what runs here, after it has moved. */
+  /** Moves the agents of this node, ends those that cannot move, and stops the supervisor. */
   async close(): Promise<void> {
     await this.#supervisor.drain(true);
     this.#supervisor.stop();
@@ -325,13 +325,13 @@ export class MeshAgents implements Agents, AgentKeeper {
     return withId(this.#parts.messaging.ref<Api>(id), id);
   }
 
-  /** Writes that the agent is to run, unless it does. Returns what was known of it. Throws `ALREADY_REGISTERED`. */
+  /** Writes a spec for the agent, unless it is running. Returns the previous spec. Throws `ALREADY_REGISTERED`. */
   #want(kind: string, id: AgentId, wanted: Wanted): Spec | undefined {
     const former = this.#supervisor.specs.newest(id)?.spec;
     const isOther = former === undefined ? this.#parts.registry.lookup(id) !== undefined : former.kind !== kind;
     if (isOther && former?.ending === undefined) throw otherAgent(id, kind);
     if (former === undefined || former.ending !== undefined) {
-      // Only this node knows which one is the nearest to it.
+      // Only this node has its own round-trip times.
       const host = this.#placer.isNearest(kind) ? this.#placer.place([{ id, kind }])[0] : undefined;
       this.#supervisor.specs.create(id, former, { kind, host, ...wanted });
     }
@@ -368,7 +368,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   #isRunning(id: AgentId, kind: string): boolean {
     const spec = this.#supervisor.specs.newest(id)?.spec;
     if (spec === undefined) return false;
-    // Two nodes started it at the same moment, and meant different agents.
+    // Two nodes started the same id at the same moment, with different kinds.
     if (spec.kind !== kind) throw otherAgent(id, kind);
     if (spec.ending === undefined) return this.#isAt(id, spec.host);
     if (spec.ending === 'unwanted' && spec.parent === undefined) {
@@ -387,7 +387,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     return `${kind}-${Array.from({ length: 8 }, () => letters[rng.below(letters.length)]).join('')}`;
   }
 
-  /** Resolves when `test` is true, which is asked after each change of the agent. Rejects with what it throws. */
+  /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
   async #until(id: AgentId, test: () => boolean, options: Patience): Promise<void> {
     const { registry, entries, clock } = this.#parts;
     const { signal, timeoutMs = usualPatienceMs } = options;
@@ -449,7 +449,7 @@ function otherAgent(id: AgentId, kind: string): QuorateError {
   return new QuorateError('ALREADY_REGISTERED', text, { id, kind });
 }
 
-/** A reference with its id as a property. */
+/** Returns the reference with its id as a property. */
 function withId<Api>(ref: AgentRef<Api>, id: AgentId): StartedAgent<Api> {
   return Object.assign(Object.create(ref as object), { id }) as StartedAgent<Api>;
 }

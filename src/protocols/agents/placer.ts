@@ -1,4 +1,4 @@
-/** Chooses nodes for agents by what is known of all nodes and agents now. */
+/** Chooses nodes for agents, from this node's current view of all nodes and agents. */
 import type { Clock } from '../../clock.ts';
 import { stampToMs } from '../../hlc.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -10,14 +10,14 @@ import { plan } from './placement/plan.ts';
 import type { Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-/** What came so short a time ago doesn't move again, and nothing moves there only to even out the nodes. Milliseconds. */
+/** For this long a new agent does not move again, and rebalancing moves nothing to a new node. Milliseconds. */
 const recentMs = 30_000;
 
 /** An agent that needs a node. */
 export interface Placed extends Pick<Spec, 'kind'> {
   readonly id: AgentId;
   readonly zone?: string | undefined;
-  /** It runs on one of those only if it fits on no other node. */
+  /** The agent runs on one of these nodes only if it fits on no other. */
   readonly avoid?: readonly NodeId[];
 }
 
@@ -27,7 +27,7 @@ export class Placer {
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
 
-  /** `kinds`: those that this node hosts. Only their rules can have a function as strategy. */
+  /** `kinds` are those that this node hosts. Only their rules can have a function as strategy. */
   constructor(
     specs: WrittenSpecs,
     membership: Pick<Membership, 'get'>,
@@ -44,23 +44,23 @@ export class Placer {
     return this.#request({ id: '', kind }).strategy === 'nearest';
   }
 
-  /** Returns a node for each, in their order; undefined where none fits. */
+  /** Returns a node for each agent, in order; undefined if no node fits. */
   place(wanted: readonly Placed[]): readonly (NodeId | undefined)[] {
     return this.plan(wanted).map(({ node }) => node);
   }
 
-  /** Chooses among those nodes only. */
+  /** Plans one agent on the nodes that `isMeant` accepts. */
   planOne(wanted: Placed, isMeant: (node: NodeId) => boolean): Placement {
     const view = this.view();
     const nodes = view.nodes.filter(({ id }) => isMeant(id));
     return plan({ ...view, nodes }, [this.#request(wanted)])[0] as Placement;
   }
 
-  /** Whether this node may run the agent beside those that run here. */
+  /** Returns whether this node may run the agent beside those that already run here. */
   hasRoom(wanted: Placed, running: Iterable<AgentId>): boolean {
     const request = this.#request(wanted);
     const mayClash = this.#kinds.values().some(({ terms }) => terms.rules.apart !== undefined);
-    // Many may start at once, so each looks only at what can be in its way.
+    // Many agents may start at once, so skip the running ones unless they can conflict.
     const beside = mayClash || request.requires !== undefined ? running : [];
     const { nodes, agents } = this.view(beside, this.#kinds.keys());
     const [own] = plan({ nodes: nodes.filter(({ id }) => id === this.#specs.self), agents }, [request]);
@@ -75,7 +75,7 @@ export class Placer {
     );
   }
 
-  /** Of those agents, and of the nodes that host those kinds. */
+  /** Returns a view of these agents, and of the nodes that host these kinds. */
   view(ids = this.#specs.ids(), kinds = this.#specs.kinds()): PlacementView {
     const nodes = new Map<NodeId, HostNode & { readonly kinds: string[] }>();
     for (const kind of kinds) {
@@ -96,7 +96,7 @@ export class Placer {
       const spec = this.#specs.newest(id)?.spec;
       if (spec?.host === undefined) continue;
       const { kind, zone, host, born, from } = spec;
-      // A run begins soon after the last word of the one before.
+      // A run begins soon after the last write of the previous run.
       const starting = this.#isRecent(stampToMs(Math.max(born, from)));
       agents.push({ ...this.#request({ id, kind, zone }), node: host, starting });
     }

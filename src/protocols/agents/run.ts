@@ -1,4 +1,4 @@
-/** One run of an agent in this process: from the call of its factory until it is gone from here. */
+/** One run of an agent in this process, from the call of its factory until it is unregistered. */
 
 import { type Clock, pause } from '../../clock.ts';
 import { encodeValue } from '../../codec.ts';
@@ -18,7 +18,7 @@ import { claimStamp, type Spec } from './spec.ts';
 export interface RunTools {
   readonly clock: Clock;
   readonly registry: { host(id: AgentId, hosting: Hosting): Promise<Registration> } & Pick<Registry, 'lookup'>;
-  /** Has messages wait until the agent is unregistered. */
+  /** Buffers new messages until the agent is unregistered. */
   readonly hold: (agent: AgentId) => Promise<void>;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -26,24 +26,27 @@ export interface RunTools {
 export interface RunPort {
   readonly factory: AgentFactory<AgentHandler, Value, Value>;
   readonly terms: KindTerms;
-  /** Returns what the run before has saved. While this one waits for its grant, that may become more. */
+  /** Returns the state to start from. It can change while this run waits for its grant. */
   state(): Value;
-  /** Writes the state for the agent's next start. Resolves when it is on disk, if this node has one, and on its way to others. Throws when this run does not count any more. */
+  /**
+   * Writes the state for the agent's next start. Resolves when it is on disk, if this node has one, and has been sent
+   * to other nodes. Throws if this run has been replaced.
+   */
   save(state: Value): Promise<void>;
-  /** It cannot start yet: the validators have not granted its id. */
+  /** Reports that the run cannot start yet, because the validators have not granted its id. */
   delayed(error: unknown): void;
-  /** It ended by itself, or cannot go on. */
+  /** Reports that the agent finished or failed. */
   ended(error: unknown): void;
-  /** Resolves when it is on disk, if this node has one, that the agent is to run here no more. Never rejects. */
+  /** Resolves when the end of this run is on disk, if this node has one. Never rejects. */
   noteEnd(): Promise<void>;
-  /** Its id belongs to another registration. */
+  /** Reports that another registration took the id. */
   lost(event: LostEvent): void;
   readonly startChild: Agents['start'];
 }
 
-/** Between two tries to have an id granted. Milliseconds. */
+/** The pause between two requests for a grant. Milliseconds. */
 const grantPauseMs = 1_000;
-/** Bytes, encoded. Half an entry, which has room for the input too. */
+/** Encoded bytes. Half an entry, which also holds the input. */
 const maxStateBytes = 16_384;
 
 export class Run {
@@ -53,11 +56,11 @@ export class Run {
   readonly #tools: RunTools;
   readonly #port: RunPort;
   readonly #spec: Spec;
-  /** Resolves when the agent is registered here no more. */
+  /** Resolves when the agent is no longer registered here. */
   readonly left: Promise<void>;
-  /** When another registration took its id, on the clock's scale. */
+  /** When another registration took the id (`clock.now`). */
   lostAt: number | undefined;
-  /** Since when it can be called, on the clock's scale. */
+  /** When the agent became callable (`clock.now`). */
   #calledSince: number | undefined;
   readonly #left = Promise.withResolvers<void>();
   readonly #over = new AbortController();
@@ -77,7 +80,7 @@ export class Run {
     this.left = this.#left.promise;
   }
 
-  /** Resolves when the agent can be called. Rejects with what its factory throws, and what the registry does. */
+  /** Resolves when the agent can be called. Rejects with the error of the factory or the registry. */
   async start(): Promise<void> {
     const { terms, lost } = this.#port;
     const registration = await this.#register({
@@ -95,12 +98,12 @@ export class Run {
       lost(event);
     });
     if (!this.#over.signal.aborted) return;
-    // It was ended meanwhile. The caller that stopped it must not hear of that before the disk has it.
+    // The run was ended while it started. `stop` must not resolve before that is on disk.
     await this.#port.noteEnd();
     await registration.unregister();
   }
 
-  /** With a grant it waits until the former one has ended, and while the validators cannot be asked. */
+  /** Registers the agent. An exclusive one retries while an earlier grant lasts or the validators are unreachable. */
   async #register(hosting: Hosting): Promise<Registration> {
     const { clock, registry } = this.#tools;
     for (;;) {
@@ -116,8 +119,8 @@ export class Run {
   }
 
   /**
-   * Ends the agent here. New messages wait, and follow it where it runs next. Resolves when the running ones and the agent have ended, or
-   * `stopTimeoutMs` is over. Until `leave` is called the agent stays registered.
+   * Ends the run. New messages wait, and follow the agent to its next node. Resolves when running calls have finished
+   * and the agent is disposed of, or after `stopTimeoutMs`. The agent stays registered until `leave` is called.
    */
   async end(reason: Error): Promise<void> {
     this.#ending ??= this.#end(reason);
@@ -134,7 +137,7 @@ export class Run {
     return this.#port.terms.startTimeoutMs;
   }
 
-  /** Takes the agent out of the registry when it has ended, if it is still in it. Messages that wait are refused, unless it runs elsewhere. */
+  /** Unregisters the agent once it has ended. Waiting messages are rejected, unless the agent runs elsewhere. */
   async leave(): Promise<void> {
     await this.#ending;
     if (this.#registration?.active === true) await this.#registration.unregister();
@@ -154,7 +157,7 @@ export class Run {
       this.#handler = await untilAborted(made, signal);
       return this.#handler;
     } catch (error) {
-      // What comes too late is not used, and must not stay open. A factory that rejects after the abort has left nothing to close.
+      // Dispose of an agent that the factory returns too late. If the factory rejects, there is nothing to close.
       if (signal.aborted)
         made
           .then(
@@ -168,7 +171,7 @@ export class Run {
 
   #context(): AgentContext {
     const { kind } = this.#spec;
-    // What the agent does to them must not change what others read.
+    // Copies, so that the agent cannot modify the spec.
     const [input, state] = [copyPayload(this.#spec.input), copyPayload(this.#port.state())] as [Value, Value];
     const { ended, startChild } = this.#port;
     const token = this.#token;

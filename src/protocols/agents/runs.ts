@@ -1,4 +1,4 @@
-/** The agents that run in this process: starts and ends them, and writes what becomes of them. */
+/** Starts and ends the agents that run in this process, and writes their specs. */
 
 import { isQuorateError, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -16,46 +16,49 @@ import type { WrittenSpecs } from './written-specs.ts';
 export interface RunsParts extends RunTools {
   readonly self: NodeId;
   readonly specs: WrittenSpecs;
-  /** Those that this node hosts, by name. */
+  /** The kinds that this node hosts, by name. */
   readonly kinds: ReadonlyMap<string, HostedKind>;
-  /** Chooses a node for each, in their order. */
+  /** Chooses a node for each agent, in order. */
   readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
   /** Whether this node may run the agent beside those that run here. */
   readonly hasRoom: (wanted: Placed, running: Iterable<AgentId>) => boolean;
-  /** Resolves when what was written is on disk, if this node has one, and on its way to others; `gathers`: together with what else is written soon. Rejects with `DATA_DIR_UNUSABLE`. */
+  /**
+   * Resolves when all writes are on disk, if this node has one, and have been sent to other nodes.
+   * `gathers` batches them with writes that follow soon. Rejects with `DATA_DIR_UNUSABLE`.
+   */
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onFailed: (failed: FailedAgent) => void;
-  /** Has it decided anew what is to become of the agent. */
+  /** Schedules a check of the agent. */
   readonly lookAt: (id: AgentId) => void;
-  /** Reports what the work rejects with. */
+  /** Reports the error if `work` rejects. */
   readonly go: (id: AgentId, work: Promise<void>) => void;
 }
 
-/** A run of that length went well, and ends a row of failures. Milliseconds. */
+/** A run of this length resets the count of consecutive failures. Milliseconds. */
 const goodRunMs = 60_000;
-/** An agent that is done sooner, and starts again each time, would keep its node busy with that. Milliseconds. */
+/** A permanent agent that finishes sooner counts as failed, so that it cannot restart in a busy loop. Milliseconds. */
 const shortestRunMs = 1_000;
-/** Nodes on which an agent failed that are remembered with it. */
+/** The longest `avoid` list of a spec. */
 const mostAvoided = 16;
 const firstRestMs = 100;
 const longestRestMs = 30_000;
-/** How long other nodes have to take over an agent of one that shuts down, besides the time that its factory may take. Milliseconds. */
+/** How long a node that shuts down waits for a takeover, in addition to `startTimeoutMs`. Milliseconds. */
 const takeOverMs = 10_000;
 /** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
 const grantEnded = new Error('Its grant has ended.');
 
 export class Runs {
-  /** This node shuts down, and starts no more. */
+  /** This node is shutting down, and starts no more agents. */
   isLeaving = false;
   readonly #parts: RunsParts;
   readonly #self: NodeId;
   readonly #specs: WrittenSpecs;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
   readonly #runs = new Map<AgentId, Run>();
-  /** Ended here, and still registered, so that messages wait until the agent runs elsewhere. */
+  /** Runs that have ended but are still registered, so that messages wait until the agent runs elsewhere. */
   readonly #leaving = new Map<AgentId, Run>();
-  /** When an agent that failed may start again, on the clock's scale. */
+  /** When each failed agent may restart (`clock.now`). */
   readonly #resting = new Map<AgentId, { readonly term: number; readonly until: number }>();
 
   constructor(parts: RunsParts) {
@@ -73,20 +76,20 @@ export class Runs {
     return this.#runs.get(id);
   }
 
-  /** The agent runs elsewhere, or nobody will take it over: messages wait for it here no longer. */
+  /** Unregisters an ended run, so that messages stop waiting here. */
   letGo(id: AgentId): void {
     const run = this.#leaving.get(id);
     if (run !== undefined) this.#parts.go(id, run.leave());
   }
 
-  /** The agent has ended. */
+  /** Drops everything about an agent that has ended. */
   forget(id: AgentId): void {
     this.letGo(id);
     this.#leaving.delete(id);
     this.#resting.delete(id);
   }
 
-  /** Moves agents to other nodes. Those that fit nowhere else end when they must, and run on otherwise. */
+  /** Moves agents to other nodes. Agents that fit nowhere else end only if `mustEnd`. */
   async clear(isMeant: (run: Run) => boolean, mustEnd: boolean): Promise<void> {
     const leaving = [...this.#leaving.values()].filter(isMeant);
     const running = [...this.#runs.values()].filter(isMeant);
@@ -112,7 +115,7 @@ export class Runs {
     return this.#specs.newest(id)?.spec.isPinned === true;
   }
 
-  /** Resolves when the agent is not registered here any more. Other nodes have as long to take it over as its factory may take. */
+  /** Resolves when the run is unregistered. Unregisters it if no other node takes over in time. */
   async #gone(run: Run): Promise<void> {
     await within(this.#parts.clock, run.startTimeoutMs + takeOverMs, run.left);
     await run.leave();
@@ -122,7 +125,7 @@ export class Runs {
     const kind = this.#kinds.get(spec.kind);
     if (kind === undefined || this.#isResting(id, spec)) return;
     if (this.isLeaving) {
-      this.#specs.write(id, spec, { term: nextPlace(spec.term), host: undefined }); // The node that chose this one had not heard of it.
+      this.#specs.write(id, spec, { term: nextPlace(spec.term), host: undefined }); // The keeper missed the shutdown.
       return;
     }
     const holder = this.#parts.registry.lookup(id);
@@ -132,7 +135,7 @@ export class Runs {
       return;
     }
     if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone }, this.#runs.keys())) {
-      // Another node chose this one at the same moment for an agent that is in the way.
+      // Another keeper placed a conflicting agent on this node at the same moment.
       this.#specs.write(id, spec, { term: nextPlace(spec.term), host: undefined });
       return;
     }
@@ -159,7 +162,7 @@ export class Runs {
       this.#leaving.delete(id);
       await run.start();
       const spec = this.#specs.newest(id)?.spec;
-      // Others read from this that its host has it.
+      // This write confirms to other nodes that the host runs the agent.
       if (spec?.term === run.term && spec.host === this.#self) {
         const isTemporary = this.#kinds.get(run.kind)?.terms.restart === 'temporary';
         const error = spec.failures === 0 ? undefined : spec.error;
@@ -178,7 +181,7 @@ export class Runs {
     if (spec?.term === term && spec.host === this.#self && spec.error !== error) this.#specs.write(id, spec, { error });
   }
 
-  /** Whether the agent failed a short time ago, and waits before it starts again. */
+  /** Returns whether the agent is still in its backoff after a failure. */
   #isResting(id: AgentId, { term, failures }: Spec): boolean {
     const { clock } = this.#parts;
     if (failures === 0) return false;
@@ -196,7 +199,7 @@ export class Runs {
 
   async #save(run: Run, state: Value): Promise<void> {
     const spec = this.#specs.newest(run.id)?.spec;
-    // The node that stopped it may have known an earlier term only.
+    // The node that stopped the agent may have seen only an earlier term.
     const isEnding = spec?.ending !== undefined && spec.term <= run.term + 1;
     if (spec === undefined || !(isEnding || (spec.term === run.term && spec.host === this.#self))) {
       const text = `The state of agent '${run.id}' was not saved: it runs elsewhere now, or has ended.`;
@@ -206,7 +209,7 @@ export class Runs {
     await this.#parts.settled({ gathers: true });
   }
 
-  /** The agent has ended by itself, or has failed; `error` is undefined when its work is done. */
+  /** Handles a run that finished or failed; `error` is undefined if it finished. */
   async #ended(run: Run, error: unknown): Promise<void> {
     const { id } = run;
     if (this.#runs.get(id) !== run) return;
@@ -246,13 +249,13 @@ export class Runs {
   }
 
   #onLost(run: Run, { reason, winner, record }: LostEvent): void {
-    // It gives way to another run, whose spec may still be on its way.
+    // It lost to another run of the same agent, whose spec may still be in flight.
     if (reason === 'conflict' && winner?.kind === record.kind) return;
     const why = reason === 'lease' ? grantEnded : new Error('Its id belongs to another registration.');
     this.#parts.go(run.id, this.#ended(run, why));
   }
 
-  /** Another run takes the place of the one here, or the agent has ended. */
+  /** Ends the local run, because another run replaces it or the agent has ended. */
   async yield(id: AgentId, spec: Spec): Promise<void> {
     const run = this.#runs.get(id);
     if (run === undefined) return;
@@ -270,9 +273,10 @@ export class Runs {
     if (isLater && !isApart) this.#specs.write(id, spec, { state, savedAt, from: own.at });
     await run.end(reason);
     await this.#noteEnd(id);
-    // Else messages wait until it runs there. A run that waits for the grant, or stands in, does not take the id from this one.
+    // Normally the run stays registered, so that messages wait for the new run to take the id.
+    // A stand-in or a run that waits for a grant cannot take it.
     const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.terms.exclusive === 'strong';
-    // Nor does one whose claim cannot fall any further, as after a forged spec.
+    // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.leave();
     this.#parts.lookAt(id);
   }
@@ -320,7 +324,7 @@ export class Runs {
     await this.#noteEnd(id);
   }
 
-  /** Should all nodes end at this moment, this one must not start the agent again. */
+  /** Persists the end of the run, so that this node does not resume the agent if all nodes crash now. */
   async #noteEnd(id: AgentId): Promise<void> {
     try {
       await this.#parts.settled();
@@ -339,7 +343,7 @@ function tookOverFrom(spec: Spec, former: Spec): boolean {
   return former.term <= spec.term && spec.term < nextPlace(nextPlace(former.term));
 }
 
-/** Returns what was thrown as it fits into an entry. */
+/** Returns an error as text that fits into a spec. */
 function textOf(thrown: unknown): string {
   const { name, message } = describeThrown(thrown);
   return `${name}: ${message}`.slice(0, 1_024).toWellFormed();

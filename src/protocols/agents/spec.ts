@@ -1,87 +1,88 @@
 /**
- * What the mesh knows of an agent that it keeps running, and how a node writes it. Pure.
+ * The spec: the replicated record of a supervised agent, and the order that selects the current one. Pure.
  *
- * Intuition: the node that runs an agent says so in its own feed, with the state that the agent saved last. All nodes have a copy of all feeds. So when the
- * node is lost, each of the others knows what is to run elsewhere, and with which state.
+ * Intuition: the node that runs an agent writes a spec to its own feed, with the state that the agent saved last.
+ * Every node has a copy of every feed. When the host is lost, any other node can restart the agent with that state.
  *
- * Invariants: all nodes with the same entries agree which spec of an id counts, in whatever order they came. `term` rises whenever another run is to take the place of the
- * present one, and then the later spec counts.
+ * Invariants: nodes with the same entries select the same spec of an id, in whatever order the entries arrived.
+ * `term` rises whenever a new run replaces the current one.
  */
 import * as v from 'valibot';
 import { isNodeId, type NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
 
-/** `unwanted`: nobody asks for it any more, such as its parent, the number of its kind, or the caller that waited for its start. */
+/** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
 export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
 
 export interface Spec {
   readonly kind: string;
   readonly input: Value;
-  /** What it saved last. */
+  /** The state that the agent saved last. */
   readonly state: Value;
-  /** Stamp of that saving; 0 when it has saved nothing. */
+  /** Timestamp of that save; 0 if the agent has saved nothing. */
   readonly savedAt: number;
-  /** Stamp of its first start. */
+  /** Timestamp of the agent's first start. */
   readonly born: number;
   readonly term: number;
   /**
-   * The term of the run that this one stands in for: it was placed by the smaller side of a partition. When the sides meet, the other run goes on.
+   * Set on a stand-in, a run placed by the smaller side of a partition: the term of the run that it stands in for.
+   * When the partition heals, the stand-in ends.
    */
   readonly aside: number | undefined;
-  /** Stamp of this writing. */
+  /** Timestamp of this write. */
   readonly at: number;
-  /** `at` of the last spec of the run on the node before, whose state this one took over. */
+  /** `at` of the last spec of the run on the previous host. */
   readonly from: number;
-  /** Where it runs or is to run; undefined while no node fits, and once it has ended. */
+  /** The node that runs or will run the agent; undefined while no node fits, and after the agent has ended. */
   readonly host: NodeId | undefined;
   /** The run has begun. */
   readonly hasBegun: boolean;
-  /** A run has begun since it was started. */
+  /** At least one run has begun since the agent was started. */
   readonly hasWorked: boolean;
   readonly ending: Ending | undefined;
-  /** In a row. A run that went well for a while ends the row. */
+  /** Consecutive failures. A long enough run resets the count. */
   readonly failures: number;
-  /** Nodes on which it failed in this row, but for the first failure. */
+  /** Nodes on which those failures happened, not counting the first failure. */
   readonly avoid: readonly NodeId[];
-  /** Why it failed last. */
+  /** The last error. */
   readonly error: string | undefined;
-  /** It ends when that one does. */
+  /** The agent ends when this parent agent ends. */
   readonly parent: string | undefined;
-  /** It runs there only. */
+  /** The only zone in which the agent may run. */
   readonly zone: string | undefined;
-  /** A kind asks for so many, and this one was not started by its id. */
+  /** Its kind declares it (`count`, `perZone` or `onEveryNode`); no caller started it. */
   readonly isDeclared: boolean;
-  /** It belongs to its node, and ends with it. */
+  /** The agent never moves, and ends with its node. */
   readonly isPinned: boolean;
-  /** Its host is to move it there. */
+  /** The target of a requested move, which the host carries out. */
   readonly next: NodeId | undefined;
 }
 
-/** A spec as a node has written it. */
+/** A spec and the node that wrote it. */
 export interface WrittenSpec {
   readonly author: NodeId;
   readonly spec: Spec;
 }
 
-/** What a new start says of an agent. */
+/** The fields that a caller sets when it starts an agent. */
 export type WantedSpec = Pick<Spec, 'kind'> & Partial<Spec>;
 
 /**
- * A term has three parts: a start after the agent ended begins a new life; in it, each node that takes the agent over begins a new place; and there,
- * each restart adds one. So a node that was cut off cannot undo by its restarts that others have taken the agent over.
+ * A term has three parts. A start after the agent has ended begins a new life. Within a life, each change of host
+ * begins a new place. Within a place, each restart adds one. So restarts on a cut-off node never outrank a takeover.
  */
 const termsPerPlace = 2 ** 8;
 const termsPerLife = 2 ** 24;
 /** Returns the first term of the next place. */
 export const nextPlace = (term: number): number => (Math.floor(term / termsPerPlace) + 1) * termsPerPlace;
-/** Whether its node has not run it before, or not since it ran elsewhere. */
+/** Returns whether this is the first run since the agent came to its host. */
 export const isFirstRunThere = ({ term }: Spec): boolean => term % termsPerPlace === 0;
 const lifeOf = ({ term }: Spec): number => Math.floor(term / termsPerLife);
 
-/** What an agent that has ended needs no more. */
+/** Clears the fields that an ended agent does not need. */
 export const over = { host: undefined, next: undefined, input: undefined } as const;
 
-/** Returns the first spec of a new life. `former`: what is known of the life before, whose state it gets. */
+/** Returns the first spec of a new life. It inherits the state of `former`, the last spec of the previous life. */
 export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: number): Spec {
   const isSameKind = former?.kind === wanted.kind;
   return {
@@ -110,7 +111,7 @@ export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: num
 }
 
 const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-/** How far a term may be above the latest stamp. The limit rises with time: at a fixed one, a run could have no next one. */
+/** How far a term may exceed the latest valid timestamp. The limit rises with time, so a next term always exists. */
 const spareTerms = 2 ** 48;
 const short = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
 const node = v.custom<NodeId>(isNodeId);
@@ -138,7 +139,7 @@ const schema = v.object({
   next: v.optional(node),
 });
 
-/** Reads what a node has written, which is hostile input. Returns undefined when it is malformed, or later than the stamp `latest`. */
+/** Parses an untrusted entry. Returns undefined if it is malformed, or has a timestamp after `latest`. */
 export function readSpec(value: Value, latest: number = Number.POSITIVE_INFINITY): Spec | undefined {
   const parsed = v.safeParse(schema, value);
   if (!parsed.success || latestIn(parsed.output) > latest || parsed.output.term > latest + spareTerms) return undefined;
@@ -152,10 +153,10 @@ const latestIn = ({ at, born, from, savedAt }: Pick<Spec, 'at' | 'born' | 'from'
 /** Returns the one whose state was saved last. */
 export const lastSaved = (a: Spec, b: Spec | undefined): Spec => (b !== undefined && b.savedAt > a.savedAt ? b : a);
 
-/** Fields in which 0 and false are values like any other. */
+/** Fields in which 0 and false are not defaults, and must be written. */
 const oftenZero: readonly string[] = ['input', 'state', 'aside'];
 
-/** Returns the entry of a spec, without the fields that say nothing. */
+/** Returns the entry of a spec, without the fields that have their default value. */
 export function specEntry(spec: Spec): Value {
   const isSaid = ([name, value]: [string, unknown]): boolean =>
     value !== undefined &&
@@ -164,37 +165,37 @@ export function specEntry(spec: Spec): Value {
 }
 
 /**
- * Returns the stamp with which a run claims its id in the registry. There the earliest claim wins, so that each run claims a moment before the one that it replaces: a node that comes
- * back from a partition gives way to the agent's new place.
+ * Returns the timestamp with which a run claims its id in the registry. The earliest claim wins there, so each run
+ * claims slightly earlier than the run it replaces. A node that returns from a partition then loses to the new host.
  */
 export const claimStamp = ({ born, term, aside }: Spec): number =>
   Math.max(0, aside === undefined ? born - 2 * term : born - 2 * aside + 1);
 
-/** Whether a node was chosen for it. Until then it is only the wish of a caller, and several may have had the same one at the same moment. */
+/** Returns whether a host was ever chosen. Until then the spec is a request, which several callers may have made. */
 export const isPlaced = ({ spec: { term, host } }: WrittenSpec): boolean => term > 0 || host !== undefined;
 
 const isOver = ({ ending }: Spec): boolean => ending !== undefined && ending !== 'failed';
 
-/** Whether `a` counts rather than `b`. The registry decides alike between two nodes that run the agent. */
+/** Returns whether `a` outranks `b`. The registry resolves a conflict between two runs the same way. */
 function isNewer(a: WrittenSpec, b: WrittenSpec): boolean {
   if (isPlaced(a) !== isPlaced(b)) return isPlaced(a);
   if (lifeOf(a.spec) !== lifeOf(b.spec)) return lifeOf(a.spec) > lifeOf(b.spec);
-  // The node that stopped it may not have heard how often it has moved since.
+  // The node that stopped the agent may have missed later moves.
   if (isOver(a.spec) !== isOver(b.spec)) return isOver(a.spec);
   const byClaim = claimStamp(a.spec) - claimStamp(b.spec);
   if (byClaim !== 0) return byClaim < 0;
-  // All that stand in for one run have its claim.
+  // All stand-ins for one run have the same claim.
   if (a.spec.term !== b.spec.term) return a.spec.term > b.spec.term;
   const [hasEnded, otherHasEnded] = [a.spec.ending !== undefined, b.spec.ending !== undefined];
   if (hasEnded !== otherHasEnded) return hasEnded;
   const [host, otherHost] = [a.spec.host ?? '~', b.spec.host ?? '~'];
   if (host !== otherHost) return host < otherHost;
   if (a.spec.at !== b.spec.at) return a.spec.at > b.spec.at;
-  // Others keep copies of what the host has written.
+  // Other nodes may hold copies of the host's spec. Prefer the original.
   return a.author === a.spec.host || (b.author !== b.spec.host && a.author > b.author);
 }
 
-/** `isLive`: whether a node can be reached. One that stands in for a run counts while the host of the newest run is out of reach. */
+/** Returns the current spec. While the host of the highest-ranking spec is not live, a stand-in takes its place. */
 export function newestOf(
   written: Iterable<WrittenSpec>,
   isLive: (host: NodeId) => boolean = () => true,
@@ -203,12 +204,12 @@ export function newestOf(
   const newest = first(all);
   if (newest?.spec.host === undefined || newest.spec.ending !== undefined || isLive(newest.spec.host)) return newest;
   const standIns = all.filter(({ spec }) => spec.aside !== undefined && lifeOf(spec) === lifeOf(newest.spec));
-  // A node deletes its stand-in once the host has seen it. One that was lost before that has left an old state behind.
+  // A node deletes its stand-in spec once the host has seen it. A node that died earlier has left a stale one behind.
   return first(standIns.filter(({ author, spec }) => isLive(author) || spec.at > newest.spec.from)) ?? newest;
 }
 
 function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
-  // A node that had not heard of an agent that ended may have started another one of that id.
+  // A node that never received the spec of an ended agent may have started a new agent with the same id.
   const endedAt = Math.max(-1, ...written.map(({ spec }) => (spec.ending === undefined ? -1 : spec.at)));
   const since = written.filter(({ spec }) => spec.born > endedAt);
   let newest: WrittenSpec | undefined;

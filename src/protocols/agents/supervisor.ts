@@ -1,8 +1,8 @@
 /**
- * Keeps agents running: looks at what all nodes have written of them, and does what `decide` says is this node's part.
+ * Keeps agents running: reads the specs of all nodes, and takes the step that `decide` assigns to this node.
  *
- * Nothing here waits for another node. Each step ends with an entry that the others read, and what follows is decided anew from all entries.
- * So a step that is lost with its node is done by the next one.
+ * Nothing here waits for another node. Each step writes an entry, and the next step is decided from all entries.
+ * So if a node dies during a step, another node repeats it.
  */
 import { type Clock, every, type Timer } from '../../clock.ts';
 import type { FormerFeed } from '../../crdt/feed-file.ts';
@@ -22,36 +22,36 @@ export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'loo
   readonly clock: Clock;
   readonly hlc: HybridClock;
   readonly entries: SharedEntries;
-  /** Those that this node hosts, by name. Filled by the supervisor. */
+  /** The kinds that this node hosts, by name. The supervisor fills the map. */
   readonly kinds: Map<string, HostedKind>;
-  /** How long the hosts of a kind must be the same before the agents start that it asks for. Milliseconds. */
+  /** How long the hosts of a kind must be unchanged before its declared agents start. Milliseconds. */
   readonly settleMs: number;
   /** The free resources that this node announces are measured. */
   readonly isMeasured: boolean;
-  /** Whether as many members are out of reach as can be reached. */
+  /** Whether at least half of the members are unreachable. */
   readonly isSmallerSide: () => boolean;
-  /** Whether members have stopped answering, and may turn out to be out of reach. */
+  /** Whether any member is suspect. */
   readonly isUnclear: () => boolean;
-  /** What the feeds held when this node last ran. */
+  /** Returns the feeds that this node had on disk when it started. */
   readonly former: () => readonly FormerFeed[];
 }
 
-/** Milliseconds. Also after a change that no event tells of, such as resources that became free. */
+/** Interval between checks of all agents, which catch changes without an event (freed resources). Milliseconds. */
 const roundMs = 5_000;
-/** All agents are looked at no more often. Milliseconds. */
+/** The shortest interval between checks of all agents. Milliseconds. */
 const paceMs = 100;
-/** Looks between two pauses of `paceMs`. */
+/** The most checks between two pauses of `paceMs`. */
 const maxTurns = 1_000;
-/** A keeper that has not found a host for so long is followed by the next one. Milliseconds. */
+/** If a keeper finds no host within this time, the next keeper takes over. Milliseconds. */
 const turnMs = 15_000;
-/** An agent that ended is remembered as long as a removed node: if that one comes back, it must not start the agent again. Milliseconds. */
+/** An ended agent is remembered as long as a removed node, which must not restart it on its return. Milliseconds. */
 const keepEndedMs = 60 * 60_000;
 /**
- * When all nodes have ended, each that comes back goes on with its own agents. Those of nodes that do not come back within this time start elsewhere. A guess: machines that lost power together
- * differ less. Milliseconds.
+ * After all nodes have crashed, each node that returns resumes its own agents. The agents of a node that takes longer
+ * than this start elsewhere. A guess: machines that lost power together boot within this time. Milliseconds.
  */
 const returnMs = 15_000;
-/** From then on, a node that is back and hosts the kind is treated as any other. Milliseconds. */
+/** After this time, a node that has returned and hosts the kind is treated like any other. Milliseconds. */
 const defineMs = 3_000;
 
 export class Supervisor {
@@ -60,17 +60,17 @@ export class Supervisor {
   readonly #self: NodeId;
   readonly #kinds: Map<string, HostedKind>;
   readonly #runs: Runs;
-  /** When each was placed last, while it has no host, on the clock's scale. */
+  /** When each agent without a host was last placed (`clock.now`). */
   readonly #placedAt = new Map<AgentId, number>();
-  /** Since when this node has known that each has ended, on the clock's scale. An agent can end many times: `at` is the stamp of that ending. */
+  /** When this node first saw each ending (`clock.now`). An agent can end many times; `at` identifies the ending. */
   readonly #endedSince = new Map<AgentId, { readonly at: number; readonly seenAt: number }>();
-  /** On the clock's scale. */
+  /** Since when each agent has needed a keeper (`clock.now`). */
   readonly #homelessSince = new Map<AgentId, number>();
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
   readonly #dirty = new Set<AgentId>();
   #isLooking = false;
-  /** Looks since then, on the clock's scale. */
+  /** The number of checks since `#turnsSince` (`clock.now`). */
   #turns = 0;
   #turnsSince = Number.NEGATIVE_INFINITY;
   #lookedAt = Number.NEGATIVE_INFINITY;
@@ -133,7 +133,7 @@ export class Supervisor {
     this.lookAtAll();
   }
 
-  /** Moves the agents of the kind to other nodes, and hosts it no more. */
+  /** Moves the agents of the kind to other nodes, and stops hosting it. */
   async undefine(kind: HostedKind): Promise<void> {
     const { name } = kind.terms;
     if (this.#kinds.get(name) !== kind) return;
@@ -143,7 +143,7 @@ export class Supervisor {
     if (!this.#hasStopped) this.specs.hostNoMore(name);
   }
 
-  /** Moves all agents of this node to others, and takes no more. Those that fit nowhere else end when they must, and run on otherwise. */
+  /** Moves all agents to other nodes, and accepts no new ones. Agents that fit nowhere else end only if `mustEnd`. */
   async drain(mustEnd: boolean): Promise<void> {
     this.#runs.isLeaving = true;
     for (const kind of this.#kinds.values()) this.#offer(kind, true);
@@ -155,9 +155,9 @@ export class Supervisor {
     this.specs.host(name, { rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
   }
 
-  // Looking.
+  // Checks.
 
-  /** At once after a pause, else a little later: when many nodes come or go, each of them changes something for all agents. */
+  /** Checks all agents, at most once per `paceMs`: every node that joins or leaves affects all of them. */
   lookAtAll(): void {
     const { clock } = this.#parts;
     const waitMs = this.#lookedAt + paceMs - clock.now();
@@ -185,7 +185,7 @@ export class Supervisor {
   #onKey(key: string): void {
     const id = this.specs.agentOf(key);
     if (this.specs.isKind(key)) {
-      this.#homelessSince.clear(); // All nodes agree anew whose turn it is.
+      this.#homelessSince.clear(); // Restarts the turns of keepers on all nodes.
       this.lookAtAll();
     }
     if (id === undefined) return;
@@ -197,7 +197,7 @@ export class Supervisor {
     this.#look();
   }
 
-  /** Entries of one envelope are looked at together, since agents that are placed together make room for each other. */
+  /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */
   #look(): void {
     if (this.#isLooking || this.#hasStopped) return;
     this.#isLooking = true;
@@ -207,7 +207,7 @@ export class Supervisor {
       this.#turns = 0;
     }
     this.#turns += 1;
-    // What this node writes has it look again. Should that never end, other work gets its turn.
+    // Each write triggers another check. If that loops, yield to other work.
     const soon = this.#turns <= maxTurns ? queueMicrotask : (look: () => void) => clock.after(paceMs, look);
     soon(() => {
       this.#isLooking = false;
@@ -223,14 +223,14 @@ export class Supervisor {
       }
       if (homeless.length > 0)
         this.#guard(`${homeless[0]} and ${homeless.length - 1} others`, () => this.#place(homeless));
-      // A long look counts as many, and is no part of the pause.
+      // A slow check counts as many, and its duration does not count towards the pause.
       const tookMs = clock.now() - began;
       this.#turns += (maxTurns * tookMs) / paceMs;
       this.#turnsSince += tookMs;
     });
   }
 
-  /** What cannot be written now, since the feed of this node is full, is tried again in the next round. */
+  /** Reports errors instead of throwing. A write that failed because the feed is full is retried in the next round. */
   #guard(id: AgentId, act: () => void): void {
     try {
       act();
@@ -239,7 +239,7 @@ export class Supervisor {
     }
   }
 
-  /** As `#guard`, for what takes time. */
+  /** Like `#guard`, for asynchronous work. */
   #go(id: AgentId, work: Promise<void>): void {
     work.catch((error: unknown) => this.#parts.onError(error, `supervision of agent ${id}`));
   }
@@ -251,7 +251,7 @@ export class Supervisor {
     const run = this.#runs.get(id);
     const isHosted = this.#isHosted(id, newest);
     if (!isHosted && this.specs.isAwaited(id, newest)) return 'none';
-    // When all nodes that could take it over shut down too, it waits for none of them.
+    // If every node that could take the agent over is shutting down too, do not wait for them.
     if (this.specs.hostsOf(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
     const isWritten = this.specs.isWritten(id, newest);
     if (isHosted || (spec.ending !== undefined && isWritten)) {
@@ -270,7 +270,7 @@ export class Supervisor {
     });
     switch (step) {
       case 'run':
-        // The next look starts it. Others see that it is another run.
+        // The next check starts it. The new term shows other nodes that this is a new run.
         if (this.specs.takeInterrupted(id)) this.specs.write(id, spec, { term: spec.term + 1 });
         else this.#runs.start(id, spec);
         break;
@@ -287,7 +287,7 @@ export class Supervisor {
         this.specs.end(id, 'unwanted');
         break;
       case 'keep':
-        // The others have forgotten that it ended, and a node that was away has not heard of it.
+        // The other nodes have forgotten the ending, and a node that was away never received it.
         if (this.#isOld(spec)) this.specs.write(id, spec);
         else this.specs.adopt(id, spec);
         break;
@@ -295,7 +295,7 @@ export class Supervisor {
         this.specs.delete(id);
         break;
       case 'none':
-        // Its id went to a run that has gone since.
+        // The run lost its id to another run, which has since disappeared.
         if (run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
           this.specs.write(id, spec, { term: spec.term + 1 });
         }
@@ -309,7 +309,7 @@ export class Supervisor {
   #isHosted(id: AgentId, newest: WrittenSpec): boolean {
     const { host, kind } = newest.spec;
     if (host === undefined || !this.specs.isHostOf(host, kind)) return false;
-    // A host that has started again has forgotten it.
+    // A host that restarted may have lost the spec.
     return newest.author !== host || this.specs.isWritten(id, newest);
   }
 
@@ -336,13 +336,13 @@ export class Supervisor {
   #forgetEnded(id: AgentId, spec: Spec): void {
     if (spec.ending === undefined) return;
     this.#runs.forget(id);
-    // One that its kind asks for would start again.
+    // A declared agent would start again if it were forgotten.
     const isAskedFor = spec.isDeclared && spec.ending !== 'unwanted';
     const { clock } = this.#parts;
     const known = this.#endedSince.get(id);
     const seenAt = known?.at === spec.at ? known.seenAt : clock.now();
     this.#endedSince.set(id, { at: spec.at, seenAt });
-    // Its stamp may be that of a clock that is ahead.
+    // The timestamp may come from a clock that is ahead.
     if (isAskedFor || (!this.#isOld(spec) && clock.now() - seenAt <= keepEndedMs)) return;
     this.#endedSince.delete(id);
     if (this.specs.own(id) !== undefined) this.specs.delete(id);
@@ -359,15 +359,15 @@ export class Supervisor {
     const now = this.#parts.clock.now();
     const wanted = ids.flatMap((id) => {
       const newest = this.specs.newest(id);
-      // Where that changed nothing, it would go on for ever.
+      // Without a pause, a placement that changes nothing would repeat forever.
       const isTooSoon = now - (this.#placedAt.get(id) ?? Number.NEGATIVE_INFINITY) < paceMs;
       if (isTooSoon) this.lookAtAll();
       else this.#placedAt.set(id, now);
       if (isTooSoon || newest === undefined) return [];
       const { kind, zone, avoid, host: lost } = newest.spec;
-      // Others may stop answering too, and be the larger side of a partition.
+      // The suspects may become unreachable too, and turn out to be the larger side of a partition.
       if (lost !== undefined && this.#parts.entries.standing(lost) === 'silent' && this.#parts.isUnclear()) return [];
-      // Another node that hosts the kind since this moment may be placing the same agent.
+      // A node that has just defined the kind may be placing the same agent.
       if (!isPlaced(newest) && !this.#declarations.isSettled(kind)) return [];
       return [{ id, kind, zone, avoid, newest }];
     });
@@ -380,16 +380,16 @@ export class Supervisor {
         this.specs.end(id, 'unwanted'); // Nobody waits for it any more.
         continue;
       }
-      // What the larger side of a partition does counts more.
+      // A placement by the larger side of a partition outranks one by the smaller side.
       const term = isAside ? spec.term + 1 : nextPlace(spec.term);
-      // A live host that has forgotten it does not come back with it.
+      // A live host that lost the spec will not resume the agent.
       const isAway = spec.host !== undefined && this.#parts.entries.standing(spec.host) !== 'live';
       if (host !== undefined) {
         const aside = isAside && isAway ? (spec.aside ?? spec.term) : undefined;
         const saved = (aside !== undefined && this.specs.unmerged(id, spec)) || this.specs.stateFor(id, spec);
         this.specs.write(id, spec, { ...saved, term, aside, host, next: undefined });
       } else if (!isAside && !this.specs.isWritten(id, newest)) {
-        // The next round tries again. Until then this node keeps the state for it, also for nodes that have yet to join.
+        // The next round tries again. Until then this node publishes the state, also for nodes that join later.
         if (isAway || spec.host === undefined) this.specs.adopt(id, spec);
         else this.specs.write(id, spec, { term, host: undefined, next: undefined });
       }

@@ -1,4 +1,4 @@
-/** Teams, as the application sees them: agents that are found or started for a purpose, and answer together. */
+/** The public types of teams: agents that are found or started for a purpose, and answer together. */
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { AgentId, Value } from '../../value.ts';
 import type { BreakerOptions } from '../infrastructure/breaker/breaker.ts';
@@ -9,7 +9,7 @@ import type { Answers } from '../messaging/messaging.ts';
 export interface TeamRole {
   /** How many agents have the role. Default 1. */
   readonly count?: number;
-  /** Agents that run already, the nearest healthy ones first. */
+  /** Selects agents that are already running, the nearest healthy ones first. */
   readonly find?: Criteria;
   /** Starts agents of this kind to fill the places that `find` leaves open. */
   readonly kind?: string;
@@ -20,7 +20,7 @@ export interface TeamOptions<Reply = Value> {
   readonly roles: Readonly<Record<string, TeamRole>>;
   /** Combines the answers: `firstGood`, `majority`, `weighted`, `median`, or a function of yours. Default `firstGood`. */
   readonly answer?: (answers: Answers<Reply>) => Promise<JointAnswer<Reply>>;
-  /** Each member has a circuit breaker. Default: its usual options. */
+  /** Options for the circuit breaker that each member has. Default: the defaults of a circuit breaker. */
   readonly breaker?: Omit<BreakerOptions, 'agent' | 'id'>;
   /** How many questions the team accepts per second; further ones wait their turn. Default: no limit. */
   readonly requestsPerSecond?: number;
@@ -28,11 +28,14 @@ export interface TeamOptions<Reply = Value> {
 
 export interface Team<Reply = Value> extends AsyncDisposable {
   readonly id: AgentId;
-  /** Role → agents that have it now. */
+  /** Returns the current members by role. */
   members(): Promise<Readonly<Record<string, readonly AgentId[]>>>;
-  /** Asks all members, and combines their answers as the option `answer` says. Calls the method `ask` unless `method` is given. Throws `UNDECIDED`. */
+  /**
+   * Asks all members, and combines their answers with the option `answer`. Calls the method `ask` unless `method` is
+   * given. Throws `UNDECIDED`.
+   */
   ask(message: unknown, options?: CallOptions): Promise<JointAnswer<Reply>>;
-  /** Gives the answer of each member as it comes. `role`: asks only those that have it. */
+  /** Returns the answer of each member as it arrives. With `role`, asks only the members that have that role. */
   askAll(message: unknown, options?: AskAllOptions): Promise<Answers<Reply>>;
 }
 

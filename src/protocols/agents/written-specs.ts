@@ -1,4 +1,4 @@
-/** What all nodes have written of agents and of the kinds that they host: a typed view of the shared entries. */
+/** A typed view of the shared entries: the specs of agents, and the kinds that each node hosts. */
 import * as v from 'valibot';
 import type { Clock } from '../../clock.ts';
 import { encodeValue } from '../../codec.ts';
@@ -32,49 +32,49 @@ const kindPrefix = 'kind ';
 /** A live node that can run agents of a kind. */
 export interface KindHost {
   readonly node: NodeId;
-  /** It is shutting down: it runs what it has until that runs elsewhere. */
+  /** The node is shutting down. It runs its agents until they have moved. */
   readonly isLeaving: boolean;
   /** Its free resources are measured. */
   readonly isMeasured: boolean;
   /** What each agent of the kind needs. */
   readonly rules: PlacementRules;
-  /** Of each agent, as the registry will have them. */
+  /** The capabilities with which each agent of the kind is registered. */
   readonly capabilities: readonly string[];
 }
 
-/** Agents remembered although no node has an entry of them now, and the bytes of what they saved. */
+/** Limits for specs that are remembered even if no node publishes them: their number, and their bytes. */
 const maxRemembered = 50_000;
 const maxRememberedBytes = 64 << 20;
-/** Agents that have ended and were forgotten, but for this. */
+/** Limit for tombstones of ended agents that are otherwise forgotten. */
 const maxEnded = 10_000;
-/** For specs of others that a node keeps: a quarter of its feed. */
+/** Limit for the specs of other nodes that this node republishes: a quarter of its feed. */
 const maxAdoptedBytes = 1 << 20;
-/** About what a spec takes without what the agent was given and has saved. */
+/** The approximate size of a spec without input and state. */
 const specBytes = 400;
-/** A spec of another node does not count while its first start is further ahead. Milliseconds. */
+/** Another node's spec is ignored while its `born` is further in the future than this. Milliseconds. */
 const furthestAheadMs = 24 * 60 * 60_000;
 
 export class WrittenSpecs {
   readonly #entries: SharedEntries;
   readonly #hlc: HybridClock;
   readonly #clock: Pick<Clock, 'wallNow'>;
-  /** Made anew after each change. */
+  /** A cache, invalidated by each change of the kind. */
   readonly #hostsByKind = new Map<string, Map<NodeId, KindHost>>();
   readonly #readSpec: (value: Value) => Spec | undefined;
   readonly #readKind: (value: Value) => Omit<KindHost, 'node'> | undefined;
-  /** What counted last. A node that starts again has forgotten what it wrote, and its agents are to run again all the same. */
+  /** The last current spec of each agent. A host that restarts may lose its specs, but its agents must run again. */
   readonly #remembered = new Map<AgentId, WrittenSpec>();
   #rememberedBytes = 0;
-  /** A node that was away for long may come back with them, and must not start them again. */
+  /** Tombstones. A node that returns after a long time may still have these agents, and must not restart them. */
   readonly #ended = new Map<AgentId, WrittenSpec>();
-  /** Specs of others that this node keeps, with their bytes. */
+  /** The sizes of the specs of other nodes that this node republishes. */
   readonly #adopted = new Map<AgentId, number>();
   #adoptedBytes = 0;
-  /** Hosts that agents had when this node last ran. They may be starting again too. */
+  /** The hosts that agents had before this node restarted. Those hosts may be restarting too. */
   readonly #awaited = new Map<AgentId, NodeId>();
-  /** Ran here when the former process of this node ended. */
+  /** Agents that ran here when the previous process of this node ended. */
   readonly #interrupted = new Set<AgentId>();
-  /** What counts now, until something changes. */
+  /** A cache of `newest`. */
   readonly #counting = new Map<AgentId, WrittenSpec>();
   /** Parent → agents that end with it. */
   readonly #children = new Map<AgentId, Set<AgentId>>();
@@ -88,7 +88,7 @@ export class WrittenSpecs {
       this.#counting.delete(key.slice(agentPrefix.length));
     });
     entries.onNodes(() => this.#counting.clear());
-    // The limit rises, so a later stamp is always possible. It is decades ahead, so a wrong clock hides no saved state.
+    // The limit rises, so a later timestamp always exists. It is decades ahead, so a wrong clock hides no saved state.
     const latest = (): number => (msToStamp(clock.wallNow()) + Number.MAX_SAFE_INTEGER) / 2;
     this.#readSpec = once(
       (value) => readSpec(value, latest()),
@@ -109,7 +109,7 @@ export class WrittenSpecs {
     return key.startsWith(kindPrefix);
   }
 
-  /** The agent that a key is about. */
+  /** Returns the id of the agent whose spec has this key. */
   agentOf(key: string): AgentId | undefined {
     return key.startsWith(agentPrefix) ? key.slice(agentPrefix.length) : undefined;
   }
@@ -127,15 +127,15 @@ export class WrittenSpecs {
     }
   }
 
-  /** By live nodes. */
+  /** Returns the specs that live nodes have written. */
   of(id: AgentId): readonly WrittenSpec[] {
     return this.#specs(this.#entries.of(agentPrefix + id));
   }
 
-  /** What counts of all that live nodes have written, and those that are gone. */
+  /** Returns the current spec, selected from those of live and lost nodes. */
   newest(id: AgentId): WrittenSpec | undefined {
     const newest = this.#counting.get(id) ?? this.#findNewest(id);
-    // Anybody may ask for any id.
+    // Misses are not cached: callers can ask for arbitrary ids.
     if (newest !== undefined) this.#counting.set(id, newest);
     return newest;
   }
@@ -164,7 +164,7 @@ export class WrittenSpecs {
     this.#children.set(parent, children.add(id));
   }
 
-  /** Returns all that had been written of each agent when this node last ran. */
+  /** Returns the specs of each agent that this node had on disk when it started. */
   former(feeds: readonly FormerFeed[]): ReadonlyMap<AgentId, readonly WrittenSpec[]> {
     const written = new Map<AgentId, WrittenSpec[]>();
     for (const { author, store, entries } of feeds) {
@@ -177,11 +177,11 @@ export class WrittenSpecs {
     return written;
   }
 
-  /** Takes over what counts of it. */
+  /** Restores an agent from the specs on disk. */
   restore(id: AgentId, written: readonly WrittenSpec[]): void {
     const newest = newestOf(written) as WrittenSpec;
     const { host, ending } = newest.spec;
-    // The node that asked for the agent may know more: that it ran, and was stopped.
+    // The node that requested the agent may have a later spec, in which the agent ran and was stopped.
     const asker = isPlaced(newest) || newest.author === this.self ? undefined : newest.author;
     const awaited = host ?? asker;
     if (awaited !== undefined) this.#awaited.set(id, awaited);
@@ -191,13 +191,13 @@ export class WrittenSpecs {
     }
     const own = newestOf(written.filter(({ author }) => author === this.self));
     if (own === undefined) return;
-    // Others may not have the end on disk. They would start the agent again if they heard only that it ran here.
+    // Other nodes may not have the ending on disk. If this node published only its run, they would restart the agent.
     const { state, savedAt } = lastSaved(newest.spec, own.spec.kind === newest.spec.kind ? own.spec : undefined);
     this.#restoreOwn(id, ending === undefined ? own.spec : { ...newest.spec, state, savedAt });
   }
 
   #restoreOwn(id: AgentId, spec: Spec): void {
-    // Another node stands in for the run that ended here, and has gone on with its state.
+    // A stand-in on another node has continued from this state.
     if (this.of(id).some(({ spec: { aside } }) => aside !== undefined)) return;
     this.#put(id, spec);
     if (spec.host !== this.self || spec.ending !== undefined) return;
@@ -206,20 +206,23 @@ export class WrittenSpecs {
     else this.#interrupted.add(id);
   }
 
-  /** Whether its host may still come back, or the node that asked for it before it had a host. */
+  /** Returns whether this node still waits for the host to return, or for the requester of an agent without a host. */
   isAwaited(id: AgentId, newest: WrittenSpec): boolean {
     const node = isPlaced(newest) ? newest.spec.host : newest.author;
     return node !== undefined && this.#awaited.get(id) === node;
   }
 
-  /** Ends that for all, or for those whose node hosts their kind again. A node that has only joined may not have published its saved states yet. */
+  /**
+   * Stops waiting for all hosts, or only for those that host the kind again.
+   * A node that has merely joined may not have published its saved states yet.
+   */
   awaitNoMore(isHostedOnly: boolean): void {
     for (const [id, host] of this.#awaited) {
       if (!isHostedOnly || this.isHostOf(host, this.newest(id)?.spec.kind ?? '')) this.#awaited.delete(id);
     }
   }
 
-  /** Whether its run ended with the former process of this node, and none has begun since. True once. */
+  /** Returns true, once, if the agent's run ended with the previous process of this node. */
   takeInterrupted(id: AgentId): boolean {
     return this.#interrupted.delete(id);
   }
@@ -228,12 +231,12 @@ export class WrittenSpecs {
     return this.#children.get(parent) ?? [];
   }
 
-  /** Whether the node that wrote this last has it still. */
+  /** Returns whether the author of the spec is live and still publishes a spec of the agent. */
   isWritten(id: AgentId, { author }: WrittenSpec): boolean {
     return this.#entries.of(agentPrefix + id).has(author);
   }
 
-  /** Whether its host does not answer, and has not been forgotten yet: it may be cut off, and run the agent all the same. */
+  /** Returns whether the host is unreachable but not yet forgotten. It may be cut off and still run the agent. */
   isAway({ host }: Spec): boolean {
     const standing = host === undefined ? 'unknown' : this.#entries.standing(host);
     return standing === 'silent' || standing === 'gone';
@@ -278,7 +281,7 @@ export class WrittenSpecs {
     return { state: own.state, savedAt: own.savedAt, from };
   }
 
-  /** Keeps what another node has written, for those that join later. Only so much: it may be of no use to anybody. */
+  /** Republishes another node's spec for nodes that join later, unless `maxAdoptedBytes` is reached. */
   adopt(id: AgentId, spec: Spec): void {
     const bytes = specBytes + bytesOf({ author: this.self, spec });
     if (this.#adoptedBytes + bytes > maxAdoptedBytes) return;
@@ -292,27 +295,27 @@ export class WrittenSpecs {
     this.#adopted.delete(id);
   }
 
-  /** Writes what is new of an agent. Each write has a later stamp than all that this node has seen. */
+  /** Writes a spec with changes. Its timestamp is later than all that this node has seen. */
   write(id: AgentId, spec: Spec, changes: Partial<Spec> = {}): void {
     this.#hlc.observe(spec.at);
     const isNewRun = changes.term !== undefined && changes.term !== spec.term;
     const { host = spec.host, term = spec.term } = changes;
     const isElsewhere = host !== spec.host || nextPlace(term) !== nextPlace(spec.term);
     const ofNewRun = isNewRun ? { from: isElsewhere ? spec.at : spec.from, hasBegun: false } : {};
-    // Also when the clock of the last writer was ahead.
+    // The clock of the last writer may have been ahead.
     const at = Math.max(this.#hlc.now(), spec.at + 1);
     const savedAt = 'state' in changes ? at : spec.savedAt;
     const written = { ...spec, ...ofNewRun, savedAt, ...changes, at };
     try {
       this.#put(id, written);
     } catch (error) {
-      // The states of agents that have ended are kept while there is room for them.
+      // The states of ended agents are kept only while there is room.
       if (!isQuorateError(error, 'LIMIT_EXCEEDED') || !this.#dropStates()) throw error;
       this.#put(id, written);
     }
   }
 
-  /** Returns false when there is none to drop. */
+  /** Drops the older half of the states of ended agents. Returns false if there are none. */
   #dropStates(): boolean {
     const ended = [...this.ids()].flatMap((id) => {
       const own = this.own(id);
@@ -323,7 +326,7 @@ export class WrittenSpecs {
     return oldest.length > 0;
   }
 
-  /** Ends an agent wherever it runs. False when there is none. */
+  /** Ends an agent wherever it runs. Returns false if there is no such agent. */
   end(id: AgentId, ending: Ending): boolean {
     const spec = this.newest(id)?.spec;
     if (spec === undefined || spec.ending !== undefined) return false;
@@ -331,7 +334,7 @@ export class WrittenSpecs {
     return true;
   }
 
-  /** Writes that an agent is to run. `former`: what is known of the last one of that id. */
+  /** Writes the first spec of an agent. `former` is the last spec with that id, if any. */
   create(id: AgentId, former: Spec | undefined, wanted: WantedSpec): void {
     this.write(id, freshSpec(former, wanted, this.#hlc.now()));
   }
@@ -346,7 +349,7 @@ export class WrittenSpecs {
     this.#entries.delete(agentPrefix + id);
   }
 
-  /** That live nodes host. */
+  /** Yields the kinds that live nodes host. */
   *kinds(): Iterable<string> {
     for (const key of this.#entries.keys()) if (this.isKind(key)) yield key.slice(kindPrefix.length);
   }
@@ -367,14 +370,14 @@ export class WrittenSpecs {
         const read = this.#readKind(value);
         if (read !== undefined) hosts.set(node, { node, ...read });
       }
-      // Anybody may ask for any kind.
+      // Misses are not cached: callers can ask for arbitrary kinds.
       if (hosts.size > 0) this.#hostsByKind.set(kind, hosts);
     }
     return hosts;
   }
 
   host(kind: string, { rules, ...facts }: Omit<KindHost, 'node'>): void {
-    // A function cannot travel: nodes that do not host the kind choose without it.
+    // A function cannot be replicated, so nodes that do not host the kind place agents without it.
     const { strategy, ...others } = rules;
     const told = typeof strategy === 'string' ? { ...others, strategy } : others;
     this.#entries.set(kindPrefix + kind, { ...facts, rules: told as Value });
@@ -410,7 +413,7 @@ function bytesOf(written: WrittenSpec | undefined): number {
   return sizes.get(spec) as number;
 }
 
-/** Entries do not change, so each is read once. */
+/** Memoizes `read`. Entries are immutable, so each is parsed once. */
 function once<T>(read: (value: Value) => T | undefined, onMalformed: () => void): (value: Value) => T | undefined {
   const known = new WeakMap<object, { readonly value: T | undefined }>();
   return (value) => {

@@ -1,12 +1,12 @@
 import type { AgentId } from '../../../value.ts';
 import type { HostNode, PlacementCandidate, PlacementView, Refusal, SupervisedAgent } from './placement.ts';
 
-/** What a node can measure. One that does not say how much it has is taken to have enough of these, and nothing of others. */
+/** Resources that a node can measure. A node that does not announce one has enough of it; of others it has none. */
 const measurable = new Set(['cpu', 'memoryMB']);
 
 export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1);
 
-/** A node while agents are being placed: what is still free, and which agents run there. */
+/** A node during placement: its free resources and its agents. */
 export class Place implements PlacementCandidate {
   readonly node: HostNode;
   readonly free: Map<string, number>;
@@ -26,7 +26,7 @@ export class Place implements PlacementCandidate {
     return this.#kinds.get(kind) ?? 0;
   }
 
-  /** Whether an agent of that id or kind runs here. */
+  /** Returns whether an agent with that id or kind runs here. */
   runs(name: string): boolean {
     return this.agents.has(name) || this.ofKind(name) > 0;
   }
@@ -38,14 +38,14 @@ export class Place implements PlacementCandidate {
       this.#wary.set(name, (this.#wary.get(name) ?? new Set<AgentId>()).add(agent.id));
   }
 
-  /** What it took stays taken: it may still run when the next agent starts. */
+  /** Removes the agent but does not free its resources: it may still be running when the next agent starts. */
   remove(agent: SupervisedAgent): void {
     this.agents.delete(agent.id);
     this.#kinds.set(agent.kind, this.ofKind(agent.kind) - 1);
     for (const name of agent.apart ?? []) this.#wary.get(name)?.delete(agent.id);
   }
 
-  /** `isMeasured`: it runs here, and the node's measurements lack what it takes already. */
+  /** Reserves the agent's resources. `isMeasured`: the node's measurements already include the agent. */
   take({ requires = {} }: SupervisedAgent, isMeasured = false): void {
     for (const [name, amount] of Object.entries(requires)) {
       const free = this.free.get(name);
@@ -54,7 +54,7 @@ export class Place implements PlacementCandidate {
     }
   }
 
-  /** Where the node has promised more than it has, an agent that leaves makes up for it. What is over is free only when the agent is gone. */
+  /** Reduces overcommitment by the resources of a leaving agent. The rest is free only when the agent is gone. */
   release({ requires = {} }: SupervisedAgent): void {
     for (const [name, amount] of Object.entries(requires)) {
       const free = this.free.get(name) ?? 0;
@@ -62,7 +62,7 @@ export class Place implements PlacementCandidate {
     }
   }
 
-  /** The first reason why the agent may not run here. */
+  /** Returns the first reason why the agent may not run here. */
   refusalOf(agent: SupervisedAgent): Refusal | undefined {
     const { id: node, draining, zone, roles } = this.node;
     if (draining === true) return { node, code: 'draining' };
@@ -83,7 +83,7 @@ export class Place implements PlacementCandidate {
     if (requires === undefined) return undefined;
     for (const resource of Object.keys(requires)) {
       const needs = requires[resource] as number;
-      // Where it runs already it has its part.
+      // On its current node, the agent's own resources are already reserved.
       const own = node === this.node.id ? needs : 0;
       const has = rounded(own + (this.free.get(resource) ?? (measurable.has(resource) ? needs : 0)));
       if (has < rounded(needs)) return { node: this.node.id, code: 'resource', resource, needs, has };
@@ -92,7 +92,7 @@ export class Place implements PlacementCandidate {
   }
 }
 
-/** Returns the nodes in the order of their ids, with the agents that run there; those that are `moving` still take their resources, and nothing else. */
+/** Returns the nodes, ordered by id, with their agents. Agents in `moving` only reserve their resources. */
 export function placesOf({ nodes, agents }: PlacementView, moving: ReadonlySet<AgentId> = new Set()): Place[] {
   const places = new Map(nodes.map((node) => [node.id, new Place(node)]));
   for (const agent of agents.toSorted(byId)) {
@@ -103,5 +103,5 @@ export function placesOf({ nodes, agents }: PlacementView, moving: ReadonlySet<A
   return [...places.values()].sort((a, b) => byId(a.node, b.node));
 }
 
-/** Three times 0.1 fits into 0.3. */
+/** Removes floating-point error, so that three times 0.1 fits into 0.3. */
 const rounded = (amount: number): number => Math.round(amount * 1e6) / 1e6;

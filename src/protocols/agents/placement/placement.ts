@@ -1,4 +1,4 @@
-/** What placement is asked, and what it answers. `plan` and `rebalance` beside this file do it. */
+/** The inputs and results of placement. `plan.ts` and `rebalance.ts` implement it. */
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
 import type { MemberInfo } from '../../membership/membership.ts';
@@ -7,34 +7,37 @@ import type { MemberInfo } from '../../membership/membership.ts';
  * How one of the nodes that fit is chosen:
  * - `leastLoaded`: fewest agents for its free processor share.
  * - `spread`: fewest agents of the same kind.
- * - `pack`: most agents, so that other nodes stay empty. Give `requires` too, else one node gets all.
+ * - `pack`: most agents, so that other nodes stay empty. Set `requires` too, or one node gets all agents.
  * - `nearest`: shortest round trip from the node that asks.
- * - `keyed`: the owner of the agent's id. A node that has a quarter more than its equal part of the kind is passed over.
+ * - `keyed`: the owner of the agent's id. A node with a quarter more than its equal share of the kind is skipped.
  * - a function: the highest score.
  */
 export type PlacementStrategy = 'leastLoaded' | 'spread' | 'pack' | 'nearest' | 'keyed' | PlacementScore;
 
-/** Scores a node that fits. The highest score wins; it must depend on nothing but the arguments, or nodes choose differently. */
+/** Scores a node that fits; the highest score wins. It must be a pure function, or nodes will choose differently. */
 export type PlacementScore = (candidate: PlacementCandidate, agent: SupervisedAgent) => number;
 
 export interface PlacementCandidate {
   readonly node: HostNode;
-  /** What is left of its capacity, by name. */
+  /** The node's remaining capacity, by resource. */
   readonly free: ReadonlyMap<string, number>;
   /** The supervised agents that run there, or will after this plan. */
   readonly agents: ReadonlyMap<AgentId, SupervisedAgent>;
 }
 
-/** What an agent needs of its node, and where it would rather run. */
+/** An agent's requirements and preferences for its node. */
 export interface PlacementRules {
-  /** Resources that must be free, by name, e.g. `{ memoryMB: 500 }`. A node that says nothing of its `cpu` or `memoryMB` is taken to have enough. */
+  /**
+   * Resources that must be free, such as `{ memoryMB: 500 }`.
+   * A node that does not announce its `cpu` or `memoryMB` is assumed to have enough.
+   */
   readonly requires?: Readonly<Record<string, number>>;
   readonly zone?: string;
-  /** One of the node's roles. */
+  /** A role that the node must have. */
   readonly role?: string;
-  /** Up to 32 ids or kinds of agents. It runs on the node of one of them where that is possible, else elsewhere. */
+  /** Up to 32 ids or kinds of agents. The agent runs on the same node as one of them, if possible. */
   readonly near?: readonly string[];
-  /** Up to 32 ids or kinds of agents that never run on the same node. Its own kind: at most one on each node. */
+  /** Up to 32 ids or kinds of agents that never share a node with this one. Name its own kind for one per node. */
   readonly apart?: readonly string[];
   /** Evens out the agents of its kind over the zones, before the strategy chooses a node. */
   readonly spread?: 'zone';
@@ -47,13 +50,13 @@ export interface SupervisedAgent extends PlacementRules {
   readonly kind: string;
   /** Where it runs now; undefined for a new one. */
   readonly node?: NodeId | undefined;
-  /** It started or moved a moment ago. It does not move again yet, and measurements do not show yet what it takes. */
+  /** It has just started or moved. It does not move again yet, and measurements do not include it yet. */
   readonly starting?: boolean;
   /** It runs on one of these nodes only if it fits on no other. */
   readonly avoid?: readonly NodeId[];
 }
 
-/** A node that can run agents: a `Member`, with what the supervisor knows of it. */
+/** A node that can run agents: a `Member`, plus the supervisor's data about it. */
 export interface HostNode extends Pick<MemberInfo, 'name' | 'zone' | 'roles' | 'capacity'> {
   readonly id: NodeId;
   /** The kinds of agents that it can run. */
@@ -61,13 +64,13 @@ export interface HostNode extends Pick<MemberInfo, 'name' | 'zone' | 'roles' | '
   readonly rttMs?: number | undefined;
   /** It is shutting down, and gets no more agents. */
   readonly draining?: boolean;
-  /** It came a short time ago. It gets new agents, but none move there only to even out the nodes. */
+  /** It joined recently. It gets new agents, but rebalancing does not move agents to it just to even out the load. */
   readonly recent?: boolean;
   /** Its `cpu` and `memoryMB` are measured, so what running agents use is already subtracted. */
   readonly measured?: boolean;
 }
 
-/** What a node knows. Nodes that know the same choose the same, in whatever order they know it. */
+/** One node's view of the mesh. Equal views give equal plans, whatever the order of the lists. */
 export interface PlacementView {
   readonly nodes: readonly HostNode[];
   readonly agents: readonly SupervisedAgent[];
@@ -81,18 +84,18 @@ export interface Refusal {
   readonly needs?: string | number;
   /** What the node has instead. */
   readonly has?: string | number;
-  /** The name of what is missing, for `resource`. */
+  /** The missing resource, if `code` is `resource`. */
   readonly resource?: string;
 }
 
 export interface Placement {
   readonly agent: AgentId;
-  /** Undefined: none fits, and `refusals` has a reason for each node. */
+  /** Undefined if no node fits; `refusals` then has a reason for each node. */
   readonly node: NodeId | undefined;
   /** How many nodes fit. */
   readonly fitting: number;
   readonly refusals: readonly Refusal[];
-  /** All of this in words, a line for each node. */
+  /** A readable explanation, with one line for each node. */
   readonly text: string;
 }
 
@@ -100,10 +103,10 @@ export interface Placement {
 export interface Crowding {
   readonly code: 'crowded';
   readonly place: 'node' | 'zone';
-  /** Of the agents that are counted; undefined: all. */
+  /** The kind of the agents that are counted; undefined if all are counted. */
   readonly kind: string | undefined;
   readonly agents: number;
-  /** How many it would be if all places had the same number. */
+  /** How many agents each place would have if they were spread evenly. */
   readonly equalPart: number;
 }
 
@@ -111,9 +114,9 @@ export interface Move {
   readonly agent: AgentId;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** A refusal: the agent may not run any more where it does. */
+  /** A `Refusal` means that the agent may no longer run on its current node. */
   readonly reason: Refusal | Crowding;
-  /** How much the move helps, from 0 to 1: the fraction by which it reduces crowding, or 1 if it repairs a broken rule. */
+  /** How much the move helps, from 0 to 1: the fraction by which it reduces crowding, or 1 if it satisfies a rule. */
   readonly gain: number;
   /** The reason in words. */
   readonly text: string;

@@ -1,7 +1,7 @@
 /**
- * Chooses nodes for agents: a node that does not fit is refused with a reason, and a strategy chooses among the others. Pure.
+ * Chooses nodes for agents. A node that does not fit is rejected with a reason; a strategy chooses among the rest. Pure.
  *
- * Invariants: nodes with the same view make the same plan, in whatever order they have it. The agents of one plan see what the others of it take.
+ * Invariants: equal views give equal plans, whatever their order. Each agent of a plan accounts for the others.
  * No node gets more than it has free, and none runs two agents that must be apart.
  */
 import { printable } from '../../../printable.ts';
@@ -13,7 +13,8 @@ import { choiceInWords, refusalInWords } from './words.ts';
 
 /**
  * Returns where each of the `requests` would run, in their order. Starts and moves nothing.
- * A request may be an agent of the view: then it is placed anew, as when its node shuts down. Nodes that share the work all make the whole plan, and each carries out its part.
+ * A request may be an agent of the view, which is then placed again, as when its node shuts down.
+ * Nodes that share the work each compute the whole plan, and carry out their part.
  *
  * @example
  * const [placement] = plan({ nodes, agents }, [{ id: 'ada', kind: 'researcher', requires: { memoryMB: 500 } }]);
@@ -27,7 +28,7 @@ export function plan(view: PlacementView, requests: readonly SupervisedAgent[]):
   return requests.map((request) => placements.get(request) as Placement);
 }
 
-/** Chooses a node for the agent, and lets it run there as far as `places` are concerned. */
+/** Chooses a node for the agent, and records the choice in `places`. */
 export function placeOne(agent: SupervisedAgent, places: readonly Place[]): Placement {
   const fitting: Place[] = [];
   const refusals = new Map<Place, Refusal>();
@@ -45,13 +46,13 @@ export function placeOne(agent: SupervisedAgent, places: readonly Place[]): Plac
     node: place?.node.id,
     fitting: fitting.length,
     refusals: [...refusals.values()],
-    // Written when somebody reads it: most plans are only carried out.
+    // Lazy, because the text of most plans is never read.
     get text() {
       const reasons = Array.from(
         refusals,
         ([{ node }, refusal]) => `${node.name} was refused: ${refusalInWords(refusal, agent.kind)}.`,
       );
-      // Names of zones and nodes are the text of others.
+      // Names of zones and nodes are untrusted.
       return [choice, ...reasons.sort()].map(printable).join('\n');
     },
   };
@@ -60,7 +61,7 @@ export function placeOne(agent: SupervisedAgent, places: readonly Place[]): Plac
 const noneInWords = ({ id, kind }: SupervisedAgent, places: readonly Place[]): string =>
   places.length > 0 ? `${id} fits on no node.` : `${id} fits on no node: no live node hosts the kind '${kind}'.`;
 
-/** Of equal nodes the first is chosen. The requests say which one that is, so that nodes that plan at the same time do not all begin with the same one. */
+/** Rotates the places by the requested ids. Ties go to the first place, and concurrent plans should not all pick it. */
 function inTurn(places: readonly Place[], requests: readonly SupervisedAgent[]): readonly Place[] {
   const [first = ''] = requests.map(({ id }) => id).sort();
   const owner = ownerOf(
@@ -71,7 +72,7 @@ function inTurn(places: readonly Place[], requests: readonly SupervisedAgent[]):
   return [...places.slice(start), ...places.slice(0, start)];
 }
 
-/** Large ones first, while there is room; those that want to be near others come after them. */
+/** Orders the requests: large agents first, while there is room, and agents with `near` last. */
 function inOrder(requests: readonly SupervisedAgent[], places: readonly Place[]): SupervisedAgent[] {
   const mostFree = new Map<string, number>();
   for (const { free } of places) {

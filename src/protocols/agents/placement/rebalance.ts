@@ -1,8 +1,8 @@
 /**
- * Proposes moves of running agents: first of those that may not run where they do, then from crowded nodes to emptier ones. Pure.
+ * Proposes moves: first of agents whose node violates their rules, then from crowded nodes to emptier ones. Pure.
  *
- * Invariants: a node gives agents away only while it has more than its equal part, and only nodes below the average get them. So each such
- * move makes the nodes more alike, and cycles over the same nodes come to rest. When a node leaves, the equal part of the others grows, so only its own agents move.
+ * Invariants: only nodes above their equal share give agents away, and only nodes below the average receive them.
+ * So each move evens out the load, and repeated calls converge. When a node leaves, only its own agents move.
  */
 import { printable } from '../../../printable.ts';
 import { byId, type Place, placesOf } from './place.ts';
@@ -12,8 +12,9 @@ import { choose, loadOf, mostOf, ofKindInZone } from './strategies.ts';
 import { crowdingInWords, refusalInWords } from './words.ts';
 
 /**
- * Returns which agents should move now: at most a `share` of all, rounded up (default 0.1). Carry the moves out, and ask again later.
- * Agents that are `starting` stay. So do those whose node is not in the view: give them to `plan`.
+ * Returns the agents that should move now: at most `share` of all, rounded up (default 0.1).
+ * Make the moves, and call again later. Agents that are `starting` stay.
+ * So do agents whose node is not in the view: pass those to `plan`.
  *
  * @example
  * const { moves } = rebalance({ nodes, agents });
@@ -39,7 +40,7 @@ export function rebalance(view: PlacementView, { share = 0.1 }: { readonly share
       moves.push(moveOf(agent, from, to, { reason, gain: 1, words: refusalInWords(reason, agent.kind) }));
       continue;
     }
-    // It stays: it may, or it fits nowhere else.
+    // The agent stays: its node is acceptable, or no other node fits.
     from.add(agent);
     if (placement !== undefined) stuck.push(placement);
   }
@@ -65,7 +66,7 @@ function relieve(agent: SupervisedAgent, from: Place, places: readonly Place[]):
     const counts = new Map(among.map((one) => [place === 'zone' ? one.node.zone : one.node.id, countOf(one)]));
     const total = counts.values().reduce((sum, count) => sum + count, 0);
     const agents = countOf(from);
-    // Keys prefer their node, and so leave it only where it would pass them over.
+    // A keyed agent leaves its node only if placement would skip that node.
     const equalPart = Math.ceil(total / counts.size);
     if (agents <= (agent.strategy === 'keyed' ? mostOf(total, counts.size) : equalPart)) continue;
     const emptier = among.filter(
@@ -90,7 +91,7 @@ interface Measure {
   readonly countOf: (place: Place) => number;
 }
 
-/** What the rules of an agent want to be even. Packed agents, and those that are near a caller, do not mind a crowd. */
+/** Returns the counts that the agent's rules keep even. The strategies `pack` and `nearest` tolerate crowding. */
 function measuresOf(agent: SupervisedAgent, places: readonly Place[]): Measure[] {
   const { kind, spread, strategy = 'leastLoaded' } = agent;
   const measures: Measure[] = [];

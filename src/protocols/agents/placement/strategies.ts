@@ -3,12 +3,12 @@ import { ownerOf } from '../../sharing/owner.ts';
 import type { Place } from './place.ts';
 import type { SupervisedAgent } from './placement.ts';
 
-/** A node may have this many times its equal part, rounded up, before keys pass it over and agents leave it. */
+/** A node may have this many times its equal share, rounded up, before keyed agents skip it or leave it. */
 const slack = 1.25;
 
 export const mostOf = (total: number, nodes: number): number => Math.ceil((slack * total) / nodes);
 
-/** Agents for each free processor, or free share of all processors, as the node counts them. */
+/** Returns the number of agents per unit of free `cpu`, counting one more agent. */
 export function loadOf({ agents, free }: Place): number {
   return (agents.size + 1) / Math.max(free.get('cpu') ?? 1, 0.01);
 }
@@ -20,7 +20,7 @@ export function ofKindInZone(kind: string, places: readonly Place[]): (place: Pl
   return ({ node }) => zones.get(node.zone) ?? 0;
 }
 
-/** Returns the best of the places that fit; of equal ones the first. */
+/** Returns the best of the places that fit; the first one in a tie. */
 export function choose(agent: SupervisedAgent, fitting: readonly Place[], all: readonly Place[]): Place | undefined {
   const { avoid, near, spread, strategy = 'leastLoaded' } = agent;
   let best = fitting;
@@ -42,7 +42,7 @@ export function choose(agent: SupervisedAgent, fitting: readonly Place[], all: r
   }
 }
 
-/** Rendezvous hashing with bounded loads (Mirrokni, Thorup and Zadimoghaddam, 2016): the owner among those that are not full. */
+/** Returns the owner among the places that are not full: bounded loads (Mirrokni, Thorup and Zadimoghaddam, 2016). */
 function ownerWithRoom({ id, kind }: SupervisedAgent, places: readonly Place[]): Place | undefined {
   const total = places.reduce((sum, place) => sum + place.ofKind(kind), 1);
   const most = mostOf(total, places.length);
@@ -52,7 +52,7 @@ function ownerWithRoom({ id, kind }: SupervisedAgent, places: readonly Place[]):
   return owner === undefined ? undefined : withRoom.get(owner);
 }
 
-/** All places with the lowest cost, in their order. */
+/** Returns all places with the lowest cost, in order. */
 function lowest(places: readonly Place[], costOf: (place: Place) => number): readonly Place[] {
   let least = Number.POSITIVE_INFINITY;
   let found: Place[] = [];

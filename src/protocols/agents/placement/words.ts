@@ -1,4 +1,4 @@
-/** Says in words what placement decided. */
+/** Formats placement decisions as text. */
 import type { Place } from './place.ts';
 import type { Crowding, PlacementStrategy, Refusal, SupervisedAgent } from './placement.ts';
 
