@@ -165,14 +165,16 @@ export class MeshAgents implements Agents, AgentKeeper {
       const at = this.#parts.registry.lookup(id)?.node;
       if (at === next) return true;
       if (now === undefined) throw new QuorateError('NOT_FOUND', `Agent '${id}' ended before it had moved.`, { id });
-      if (now.host === host && now.next !== next) {
+      // The agent left its host and was placed there again. Asking again would repeat that in a busy loop.
+      const isBack = now.host === host && now.from !== spec.from && now.next === undefined;
+      if (now.host === host && now.next !== next && !isBack) {
         if (now.next !== undefined) {
           throw new QuorateError('CONFLICT', `Agent '${id}' was moved to another node at the same moment.`, { id });
         }
         // The host saved a state before it received the request, and so overwrote it.
         this.#supervisor.specs.write(id, now, { next });
       }
-      if (at === undefined || at === host || now.host !== at) return false;
+      if (at === undefined || (at === host && !isBack) || now.host !== at) return false;
       const text = `Agent '${id}' could not be moved there: one of the two nodes was lost meanwhile. It runs on another one.`;
       throw new QuorateError('NO_MATCH', text, { id, kind, node: at });
     };
