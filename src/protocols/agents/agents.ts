@@ -92,8 +92,9 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
    */
   readonly exclusive?: 'strong';
   /**
-   * After a partition, both sides may have an agent with the same id. The one on the larger side continues, and this function merges the
-   * two states. Default: it keeps its own state.
+   * Combines two states when both sides of a partition have saved. `state` is that of the larger side.
+   * The states may share a past, so combine them like the union of sets. The result may have at most 16 KiB.
+   * Default: the state of the larger side counts.
    */
   readonly merge?: (state: State | undefined, other: State) => State;
 }

@@ -6,19 +6,18 @@
  * If the keeper is lost too, or has no spec of the agent, the next keeper takes over.
  *
  * Invariants: of the nodes that have the same entries, only one takes each step. An agent that ended stays ended.
+ * A node deletes its spec only when the current spec includes its state.
  */
 import type { NodeId } from '../../node-id.ts';
 import { ownerOf } from '../sharing/owner.ts';
-import type { Spec, WrittenSpec } from './spec.ts';
+import type { WrittenSpec } from './spec.ts';
 
 export interface Situation {
   readonly self: NodeId;
   /** The current spec. */
   readonly newest: WrittenSpec;
-  /** The spec that this node has written. */
-  readonly own: Spec | undefined;
-  /** Whether another live node ran it too, and has saved what this run does not know: the two sides of a partition have met. */
-  readonly hasRival: boolean;
+  /** Whether this node has a spec, and the current spec does not need its state. */
+  readonly isOwnObsolete: boolean;
   /** The term of the run on this node, even if it is still starting or already ending. */
   readonly running: number | undefined;
   /** Whether the author of the current spec is live and still publishes it. */
@@ -36,22 +35,20 @@ export interface Situation {
 /**
  * - `run`: start the agent on this node.
  * - `yield`: end the local run, because another run replaced it or the agent has ended.
- * - `merge`: take over the state of the rival.
  * - `move`: hand the agent over to the requested node.
  * - `place`: choose the next host.
  * - `end`: end the agent, because its parent or its node is gone.
  * - `keep`: republish the spec of an ended agent, for nodes that join later.
  * - `forget`: delete this node's spec, which is obsolete.
  */
-export type Step = 'run' | 'yield' | 'merge' | 'move' | 'place' | 'end' | 'keep' | 'forget' | 'none';
+export type Step = 'run' | 'yield' | 'move' | 'place' | 'end' | 'keep' | 'forget' | 'none';
 
 export function decide(situation: Situation): Step {
-  const { self, newest, isWritten, own, hasRival, running, isHosted, isOrphan, isKeeper, isLeftAlone } = situation;
+  const { self, newest, isWritten, isOwnObsolete, running, isHosted, isOrphan, isKeeper, isLeftAlone } = situation;
   const { spec, author } = newest;
   const isHere = spec.ending === undefined && spec.host === self;
   if (running !== undefined && !(isHere && running === spec.term)) return 'yield';
-  // What it wrote as a host stays until the present one has taken its state over.
-  const isStale = own !== undefined && author !== self && own.at <= (own.host === self ? spec.from : spec.at);
+  const isStale = isOwnObsolete && author !== self;
   if (spec.ending !== undefined) {
     if (!isWritten && isKeeper()) return 'keep';
     return isStale && isWritten ? 'forget' : 'none';
@@ -61,7 +58,6 @@ export function decide(situation: Situation): Step {
   if (!isHosted) return isKeeper() ? 'place' : 'none';
   if (!isHere) return isStale && author === spec.host ? 'forget' : 'none';
   if (running === undefined) return 'run';
-  if (hasRival) return 'merge';
   return spec.next !== undefined && spec.next !== self ? 'move' : 'none';
 }
 

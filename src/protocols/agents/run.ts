@@ -13,6 +13,7 @@ import type { Hosting } from '../registry/local-registry.ts';
 import type { LostEvent, Registration, Registry } from '../registry/registry.ts';
 import type { AgentContext, AgentFactory, Agents } from './agents.ts';
 import type { KindTerms } from './kind-options.ts';
+import { maxStateBytes, type Saved } from './lineage.ts';
 import { claimStamp, type Spec } from './spec.ts';
 
 export interface RunTools {
@@ -27,7 +28,7 @@ export interface RunPort {
   readonly factory: AgentFactory<AgentHandler, Value, Value>;
   readonly terms: KindTerms;
   /** Returns the state to start from. It can change while this run waits for its grant. */
-  state(): Value;
+  saved(): Saved;
   /**
    * Writes the state for the agent's next start. Resolves when it is on disk, if this node has one, and has been sent
    * to other nodes. Throws if this run has been replaced.
@@ -46,8 +47,6 @@ export interface RunPort {
 
 /** The pause between two requests for a grant. Milliseconds. */
 const grantPauseMs = 1_000;
-/** Encoded bytes. Half an entry, which also holds the input. */
-const maxStateBytes = 16_384;
 
 export class Run {
   readonly id: AgentId;
@@ -60,6 +59,8 @@ export class Run {
   readonly left: Promise<void>;
   /** When another registration took the id (`clock.now`). */
   lostAt: number | undefined;
+  /** The state that the agent started from or saved last; undefined until its factory is called. */
+  saved: Saved | undefined;
   /** When the agent became callable (`clock.now`). */
   #calledSince: number | undefined;
   readonly #left = Promise.withResolvers<void>();
@@ -171,8 +172,9 @@ export class Run {
 
   #context(): AgentContext {
     const { kind } = this.#spec;
+    this.saved = this.#port.saved();
     // Copies, so that the agent cannot modify the spec.
-    const [input, state] = [copyPayload(this.#spec.input), copyPayload(this.#port.state())] as [Value, Value];
+    const [input, state] = [copyPayload(this.#spec.input), copyPayload(this.saved.state)] as [Value, Value];
     const { ended, startChild } = this.#port;
     const token = this.#token;
     return {
@@ -185,11 +187,7 @@ export class Run {
   }
 
   async #save(state: Value): Promise<void> {
-    const { length } = encodeValue(state);
-    if (length > maxStateBytes) {
-      const text = `The state of agent '${this.id}' takes ${length} bytes, and ${maxStateBytes} is the limit. Keep large state in a database, and save only a reference to it.`;
-      throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent: this.id, bytes: length, limit: maxStateBytes });
-    }
+    checkStateSize(this.id, state);
     await this.#port.save(state);
   }
 
@@ -213,4 +211,12 @@ export class Run {
   #report(error: unknown): void {
     this.#tools.onError(error, `the end of agent ${this.id}`);
   }
+}
+
+/** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE` if the state cannot be saved. */
+export function checkStateSize(agent: AgentId, state: Value): void {
+  const { length } = encodeValue(state);
+  if (length <= maxStateBytes) return;
+  const text = `The state of agent '${agent}' takes ${length} bytes, and ${maxStateBytes} is the limit. Keep large state in a database, and save only a reference to it.`;
+  throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent, bytes: length, limit: maxStateBytes });
 }

@@ -2,15 +2,17 @@
 
 import { isQuorateError, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
+import { copyPayload } from '../../payload-copy.ts';
 import type { AgentId, Value } from '../../value.ts';
 import { within } from '../../waiting.ts';
 import { describeThrown } from '../messaging/outcome.ts';
 import type { LostEvent } from '../registry/registry.ts';
 import type { Agents, FailedAgent } from './agents.ts';
 import type { HostedKind } from './kind-options.ts';
+import { includes, isSameSave, ranked, type Saved, savedOf, supersede } from './lineage.ts';
 import type { Placed } from './placer.ts';
-import { Run, type RunTools } from './run.ts';
-import { claimStamp, isFirstRunThere, lastSaved, nextPlace, over, type Spec } from './spec.ts';
+import { checkStateSize, Run, type RunTools } from './run.ts';
+import { claimStamp, isFirstRunThere, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface RunsParts extends RunTools {
@@ -27,6 +29,8 @@ export interface RunsParts extends RunTools {
    * `gathers` batches them with writes that follow soon. Rejects with `DATA_DIR_UNUSABLE`.
    */
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
+  /** Whether at least half of the members are unreachable. */
+  readonly isSmallerSide: () => boolean;
   readonly startChild: (parent: AgentId) => Agents['start'];
   readonly onFailed: (failed: FailedAgent) => void;
   /** Schedules a check of the agent. */
@@ -121,11 +125,16 @@ export class Runs {
     await run.leave();
   }
 
+  /** Returns the term of a run on another node. A change by the larger side of a partition outranks the smaller side. */
+  termElsewhere(id: AgentId, spec: Spec): number {
+    return this.#parts.isSmallerSide() ? spec.term + 1 : this.#specs.termAbove(id, spec);
+  }
+
   start(id: AgentId, spec: Spec): void {
     const kind = this.#kinds.get(spec.kind);
     if (kind === undefined || this.#isResting(id, spec)) return;
     if (this.isLeaving) {
-      this.#specs.write(id, spec, { term: nextPlace(spec.term), host: undefined }); // The keeper missed the shutdown.
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined }); // The keeper missed the shutdown.
       return;
     }
     const holder = this.#parts.registry.lookup(id);
@@ -136,14 +145,12 @@ export class Runs {
     }
     if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone }, this.#runs.keys())) {
       // Another keeper placed a conflicting agent on this node at the same moment.
-      this.#specs.write(id, spec, { term: nextPlace(spec.term), host: undefined });
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
       return;
     }
-    const saved = this.#specs.stateFor(id, spec);
-    if (saved.savedAt > spec.savedAt) this.#specs.write(id, spec, saved);
     const run: Run = new Run(id, spec, this.#parts, {
       ...kind,
-      state: () => this.#specs.newest(id)?.spec.state,
+      saved: () => savedOf(this.#specs.newest(id)?.spec ?? spec),
       save: (state) => this.#save(run, state),
       delayed: (error) => this.#onDelayed(run, error),
       ended: (error) => this.#parts.go(id, this.#ended(run, error)),
@@ -205,7 +212,10 @@ export class Runs {
       const text = `The state of agent '${run.id}' was not saved: it runs elsewhere now, or has ended.`;
       throw new QuorateError('NOT_REGISTERED', text, { agent: run.id });
     }
-    this.#specs.write(run.id, spec, { state });
+    const saved = this.#specs.nextSave(run.id, spec, run.saved ?? spec, state);
+    this.#specs.write(run.id, spec, saved);
+    // The entry has a copy, which the agent cannot modify.
+    run.saved = savedOf(this.#specs.own(run.id) ?? saved);
     await this.#parts.settled({ gathers: true });
   }
 
@@ -244,7 +254,7 @@ export class Runs {
       // A second failure may be the fault of this node.
       const avoid = [...new Set([...spec.avoid, this.#self])].slice(-mostAvoided);
       const [host] = this.#parts.place([{ id, kind: spec.kind, zone: spec.zone, avoid }]);
-      this.#specs.write(id, spec, { term: nextPlace(spec.term), failures, error, avoid, host });
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), failures, error, avoid, host });
     }
   }
 
@@ -264,13 +274,8 @@ export class Runs {
     });
     this.#runs.delete(id);
     this.#leaving.set(id, run);
-    const own = this.#specs.own(id);
-    // The node that stopped it, or chose the next one, may not have heard of the state that was saved last.
-    const { state, savedAt } = lastSaved(spec, own);
-    const isLater = !spec.hasBegun && own !== undefined && savedAt > spec.savedAt;
-    // After a partition the next run may have begun long ago, and merges this state itself.
-    const isApart = savedAt > spec.at && this.#specs.isAway(spec);
-    if (isLater && !isApart) this.#specs.write(id, spec, { state, savedAt, from: own.at });
+    // The node that stopped the agent may have missed its last save.
+    if (spec.ending !== undefined && !includes(spec, run.saved ?? spec)) this.#specs.write(id, spec);
     await run.end(reason);
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
@@ -281,31 +286,42 @@ export class Runs {
     this.#parts.lookAt(id);
   }
 
-  /** Takes over what the run on the other side of a partition has done. */
-  merge(id: AgentId, spec: Spec, rival: Spec): void {
+  /**
+   * Combines the states that this node has seen of an agent that it hosts. Restarts the agent if its state changes.
+   * Returns whether it wrote a spec.
+   */
+  reconcile(id: AgentId, spec: Spec, rivals: readonly Saved[]): boolean {
+    const run = this.#runs.get(id);
+    const current = run?.saved ?? spec;
+    let saved = current;
+    for (const other of [spec, ...rivals]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
+    if (saved === current && includes(spec, current)) return false;
+    const mustRestart = run?.saved !== undefined && !isSameSave(saved, current);
+    this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: spec.term + 1 }) });
+    if (run?.saved !== undefined && !mustRestart) run.saved = saved;
+    return true;
+  }
+
+  /** Returns the state with which the agent continues, given one that `own` does not include. */
+  #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
     const merge = this.#kinds.get(spec.kind)?.terms.merge;
-    const from = Math.max(spec.from, rival.at);
-    // It took over before it had heard of what the other saved last, and has saved nothing since.
-    const isBehind =
-      (tookOverFrom(spec, rival) || rival.from === spec.from) && !hasSaved(spec) && rival.savedAt > spec.savedAt;
-    if (isBehind) {
-      this.#specs.write(id, spec, { state: rival.state, from, term: spec.term + 1 });
-      return;
-    }
-    const isIdleStandIn = rival.aside === rival.term - 1 && !hasSaved(rival);
-    if (merge === undefined || isIdleStandIn) {
-      // Says that the other was seen, and may go. `hasSaved` must stay true, or the other's next save would replace this state.
-      this.#specs.write(id, spec, { from, ...(hasSaved(spec) && { savedAt: Math.max(spec.savedAt, from + 1) }) });
-      return;
-    }
-    let { state } = spec;
+    const isOwnStandIn = other.lineage?.claim === claimStamp(spec) + 1;
+    // Without `merge`, a run that has never saved is not restarted for the state of its own stand-in.
+    if (merge === undefined && isOwnStandIn && own.savedAt === 0) return supersede(own, other);
+    if (includes(other, own)) return supersede(other, own);
+    // A stand-in leaves a conflict with the run that it replaces to that run. Otherwise both might merge the same states.
+    if (spec.aside !== undefined && (other.lineage?.claim ?? Number.POSITIVE_INFINITY) < claimStamp(spec)) return own;
+    const [winner, loser] = ranked(own, other);
+    const kept = supersede(winner, loser);
+    if (merge === undefined || loser.state === undefined) return kept;
     try {
-      if (rival.state !== undefined) state = merge(state, rival.state);
+      const state = merge(copyPayload(winner.state) as Value, copyPayload(loser.state) as Value);
+      checkStateSize(id, state);
+      return this.#specs.nextSave(id, spec, kept, state);
     } catch (error) {
       this.#parts.onError(error, `merge of the kind '${spec.kind}'`);
+      return kept;
     }
-    // The agent starts anew with the merged state.
-    this.#specs.write(id, spec, { state, from, term: spec.term + 1 });
   }
 
   async move(id: AgentId, host: NodeId | undefined): Promise<void> {
@@ -318,9 +334,7 @@ export class Runs {
     await run.end(new QuorateError('STOPPED', `Agent '${id}' moves to another node.`, { agent: id }));
     const spec = this.#specs.newest(id)?.spec;
     if (spec?.term !== run.term) return;
-    // The node that asked for the move may not have heard of the state that this run saved last.
-    const { state, savedAt } = lastSaved(spec, this.#specs.own(id));
-    this.#specs.write(id, spec, { state, savedAt, term: nextPlace(spec.term), host, next: undefined });
+    this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host, next: undefined });
     await this.#noteEnd(id);
   }
 
@@ -332,15 +346,6 @@ export class Runs {
       this.#parts.onError(error, `the end of agent ${id}`);
     }
   }
-}
-
-/** Whether the agent has saved a state since it came to its node. */
-const hasSaved = ({ savedAt, from }: Spec): boolean => savedAt > from;
-
-/** Whether no other node ran the agent between the two. Such a node may have saved a state that `former` does not know. */
-function tookOverFrom(spec: Spec, former: Spec): boolean {
-  if (former.aside !== undefined && spec.aside === undefined) return false;
-  return former.term <= spec.term && spec.term < nextPlace(nextPlace(former.term));
 }
 
 /** Returns an error as text that fits into a spec. */

@@ -5,22 +5,21 @@
  * Every node has a copy of every feed. When the host is lost, any other node can restart the agent with that state.
  *
  * Invariants: nodes with the same entries select the same spec of an id, in whatever order the entries arrived.
- * `term` rises whenever a new run replaces the current one.
+ * `term` rises whenever a new run replaces the current one. This order selects the run only. The lineage selects the
+ * state (`lineage.ts`).
  */
 import * as v from 'valibot';
+import { encodeValue } from '../../codec.ts';
 import { isNodeId, type NodeId } from '../../node-id.ts';
 import type { Value } from '../../value.ts';
+import { includes, latestSave, lineageSchema, maxStateBytes, type Saved, stamp } from './lineage.ts';
 
 /** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
 export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
 
-export interface Spec {
+export interface Spec extends Saved {
   readonly kind: string;
   readonly input: Value;
-  /** The state that the agent saved last. */
-  readonly state: Value;
-  /** Timestamp of that save; 0 if the agent has saved nothing. */
-  readonly savedAt: number;
   /** Timestamp of the agent's first start. */
   readonly born: number;
   readonly term: number;
@@ -77,21 +76,21 @@ const termsPerLife = 2 ** 24;
 export const nextPlace = (term: number): number => (Math.floor(term / termsPerPlace) + 1) * termsPerPlace;
 /** Returns whether this is the first run since the agent came to its host. */
 export const isFirstRunThere = ({ term }: Spec): boolean => term % termsPerPlace === 0;
-const lifeOf = ({ term }: Spec): number => Math.floor(term / termsPerLife);
+export const lifeOf = ({ term }: Spec): number => Math.floor(term / termsPerLife);
 
 /** Clears the fields that an ended agent does not need. */
 export const over = { host: undefined, next: undefined, input: undefined } as const;
 
 /** Returns the first spec of a new life. It inherits the state of `former`, the last spec of the previous life. */
 export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: number): Spec {
-  const isSameKind = former?.kind === wanted.kind;
   return {
     born: former?.born ?? now,
     term: former === undefined ? 0 : (lifeOf(former) + 1) * termsPerLife,
     at: now,
     from: former?.at ?? 0,
-    state: isSameKind ? former.state : undefined,
-    savedAt: isSameKind ? former.savedAt : 0,
+    state: former?.kind === wanted.kind ? former.state : undefined,
+    savedAt: former?.savedAt ?? 0,
+    lineage: former?.lineage,
     input: undefined,
     aside: undefined,
     host: undefined,
@@ -110,7 +109,6 @@ export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: num
   };
 }
 
-const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 /** How far a term may exceed the latest valid timestamp. The limit rises with time, so a next term always exists. */
 const spareTerms = 2 ** 48;
 const short = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
@@ -120,6 +118,7 @@ const schema = v.object({
   input: v.optional(v.unknown()),
   state: v.optional(v.unknown()),
   savedAt: v.optional(stamp, 0),
+  lineage: v.optional(lineageSchema),
   born: v.optional(stamp, 0),
   term: v.optional(stamp, 0),
   aside: v.optional(stamp),
@@ -142,16 +141,13 @@ const schema = v.object({
 /** Parses an untrusted entry. Returns undefined if it is malformed, or has a timestamp after `latest`. */
 export function readSpec(value: Value, latest: number = Number.POSITIVE_INFINITY): Spec | undefined {
   const parsed = v.safeParse(schema, value);
-  if (!parsed.success || latestIn(parsed.output) > latest || parsed.output.term > latest + spareTerms) return undefined;
-  const { input, state, host, ending, error, parent, next, zone, aside, ...rest } = parsed.output;
-  return { ...rest, input: input as Value, state: state as Value, host, ending, error, parent, next, zone, aside };
+  if (!parsed.success) return undefined;
+  const { input, state, lineage, host, ending, error, parent, next, zone, aside, ...rest } = parsed.output;
+  const optional = { input: input as Value, state: state as Value, lineage, host, ending, error, parent, next, zone };
+  const spec = { ...rest, ...optional, aside };
+  const isAhead = Math.max(spec.at, spec.born, spec.from, latestSave(spec)) > latest;
+  return isAhead || spec.term > latest + spareTerms ? undefined : spec;
 }
-
-const latestIn = ({ at, born, from, savedAt }: Pick<Spec, 'at' | 'born' | 'from' | 'savedAt'>): number =>
-  Math.max(at, born, from, savedAt);
-
-/** Returns the one whose state was saved last. */
-export const lastSaved = (a: Spec, b: Spec | undefined): Spec => (b !== undefined && b.savedAt > a.savedAt ? b : a);
 
 /** Fields in which 0 and false are not defaults, and must be written. */
 const oftenZero: readonly string[] = ['input', 'state', 'aside'];
@@ -204,16 +200,41 @@ export function newestOf(
   const newest = first(all);
   if (newest?.spec.host === undefined || newest.spec.ending !== undefined || isLive(newest.spec.host)) return newest;
   const standIns = all.filter(({ spec }) => spec.aside !== undefined && lifeOf(spec) === lifeOf(newest.spec));
-  // A node deletes its stand-in spec once the host has seen it. A node that died earlier has left a stale one behind.
+  // A lost node cannot delete its stand-in spec. One from before the host took over is stale.
   return first(standIns.filter(({ author, spec }) => isLive(author) || spec.at > newest.spec.from)) ?? newest;
 }
 
-function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
+/** Returns the specs without those of an earlier agent that had the same id. */
+export function ofLatestAgent(written: readonly WrittenSpec[]): readonly WrittenSpec[] {
   // A node that never received the spec of an ended agent may have started a new agent with the same id.
   const endedAt = Math.max(-1, ...written.map(({ spec }) => (spec.ending === undefined ? -1 : spec.at)));
   const since = written.filter(({ spec }) => spec.born > endedAt);
+  return since.length > 0 ? since : written;
+}
+
+function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
   let newest: WrittenSpec | undefined;
-  for (const each of since.length > 0 ? since : written)
-    if (newest === undefined || isNewer(each, newest)) newest = each;
+  for (const each of ofLatestAgent(written)) if (newest === undefined || isNewer(each, newest)) newest = each;
   return newest;
+}
+
+/** Returns whether `other` has a state that the current spec must still take into account. */
+export function isRival(other: Spec, current: Spec): boolean {
+  const isDropped = other.ending !== undefined && other.state === undefined;
+  if (other.kind !== current.kind || isDropped || includes(current, other)) return false;
+  // A forged state might not fit into the host's entry.
+  return encodeValue(other.state ?? null).length <= maxStateBytes;
+}
+
+/** Further rivals are found when these have been resolved. */
+const maxRivals = 4;
+
+/** Returns a few of the rivals, none of which includes another. */
+export function latestOf(rivals: readonly WrittenSpec[]): readonly WrittenSpec[] {
+  let latest: readonly WrittenSpec[] = [];
+  for (const { author, spec } of rivals) {
+    if (latest.some((other) => includes(other.spec, spec))) continue;
+    latest = [...latest.filter((other) => !includes(spec, other.spec)), { author, spec }].slice(0, maxRivals);
+  }
+  return latest;
 }

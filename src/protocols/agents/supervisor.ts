@@ -15,7 +15,7 @@ import { decide, keeperOf, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
 import type { HostedKind } from './kind-options.ts';
 import { Runs, type RunsParts } from './runs.ts';
-import { isPlaced, nextPlace, type Spec, type WrittenSpec } from './spec.ts';
+import { isPlaced, type Spec, type WrittenSpec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go'> {
@@ -28,8 +28,6 @@ export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'loo
   readonly settleMs: number;
   /** The free resources that this node announces are measured. */
   readonly isMeasured: boolean;
-  /** Whether at least half of the members are unreachable. */
-  readonly isSmallerSide: () => boolean;
   /** Whether any member is suspect. */
   readonly isUnclear: () => boolean;
   /** Returns the feeds that this node had on disk when it started. */
@@ -66,9 +64,13 @@ export class Supervisor {
   readonly #endedSince = new Map<AgentId, { readonly at: number; readonly seenAt: number }>();
   /** Since when each agent has needed a keeper (`clock.now`). */
   readonly #homelessSince = new Map<AgentId, number>();
+  /** Since when each stand-in on this node has been on the larger side (`clock.now`). */
+  readonly #largerSince = new Map<AgentId, number>();
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
   readonly #dirty = new Set<AgentId>();
+  /** The number of live nodes when a stand-in here was last on the smaller side. */
+  #smallerSize = 0;
   #isLooking = false;
   /** The number of checks since `#turnsSince` (`clock.now`). */
   #turns = 0;
@@ -176,7 +178,7 @@ export class Supervisor {
     this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
     for (const id of this.specs.ids()) this.#dirty.add(id);
     for (const id of this.#runs.ids()) this.#dirty.add(id);
-    for (const times of [this.#placedAt, this.#endedSince, this.#homelessSince]) {
+    for (const times of [this.#placedAt, this.#endedSince, this.#homelessSince, this.#largerSince]) {
       for (const id of times.keys()) if (!this.#dirty.has(id)) times.delete(id);
     }
     this.#look();
@@ -258,27 +260,24 @@ export class Supervisor {
       this.#homelessSince.delete(id);
       this.#placedAt.delete(id);
     }
-    const rival = this.#rivalOf(id, spec);
     const step = decide({
       ...{ self: this.#self, newest, isHosted, isWritten },
-      own: this.specs.own(id),
-      hasRival: rival !== undefined,
+      isOwnObsolete: this.specs.own(id) !== undefined && !newest.isOwnNeeded,
       running: run?.term,
       isOrphan: spec.parent !== undefined && this.specs.newest(spec.parent)?.spec.ending !== undefined,
       isKeeper: () => this.#isKeeper(id, spec),
       isLeftAlone: () => this.#parts.isSmallerSide() || (spec.isDeclared && this.specs.isAway(spec)),
     });
+    const isHere = spec.host === this.#self && (step === 'run' || step === 'none') && spec.ending === undefined;
+    if (!isHere || spec.aside === undefined) this.#largerSince.delete(id);
+    // After a write, the next check continues.
+    if (isHere && this.#prepare(id, spec, newest.rivals)) return step;
     switch (step) {
       case 'run':
-        // The next check starts it. The new term shows other nodes that this is a new run.
-        if (this.specs.takeInterrupted(id)) this.specs.write(id, spec, { term: spec.term + 1 });
-        else this.#runs.start(id, spec);
+        this.#runs.start(id, spec);
         break;
       case 'yield':
         this.#go(id, this.#runs.yield(id, spec));
-        break;
-      case 'merge':
-        if (rival !== undefined) this.#runs.merge(id, spec, rival);
         break;
       case 'move':
         this.#go(id, this.#runs.move(id, spec.next));
@@ -299,11 +298,44 @@ export class Supervisor {
         if (run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
           this.specs.write(id, spec, { term: spec.term + 1 });
         }
+        if (isHosted && !isHere) this.specs.publishRival(id, newest);
         this.#forgetEnded(id, spec);
         break;
       default:
     }
     return step;
+  }
+
+  /** Updates the term or the state of an agent that this node hosts, if necessary. Returns whether it wrote a spec. */
+  #prepare(id: AgentId, spec: Spec, rivals: readonly WrittenSpec[]): boolean {
+    if (this.specs.takeInterrupted(id) && this.#runs.get(id) === undefined) {
+      // The new term shows other nodes that this is a new run.
+      this.specs.write(id, spec, { term: spec.term + 1 });
+    } else if (this.#isSuccessor(id, spec)) {
+      this.specs.write(id, spec, { term: this.specs.termAbove(id, spec), aside: undefined });
+    } else
+      return this.#runs.reconcile(
+        id,
+        spec,
+        rivals.map((rival) => rival.spec),
+      );
+    return true;
+  }
+
+  /** Returns whether a stand-in takes over for good: the partition has healed, but the host has not returned. */
+  #isSuccessor(id: AgentId, { aside }: Spec): boolean {
+    if (aside === undefined) return false;
+    const { length } = this.#parts.entries.nodes();
+    if (this.#parts.isSmallerSide()) this.#smallerSize = length;
+    // The side must have grown. It does not become the larger one by forgetting the others.
+    if (length <= this.#smallerSize) {
+      this.#largerSince.delete(id);
+      return false;
+    }
+    const now = this.#parts.clock.now();
+    const since = this.#largerSince.get(id) ?? now;
+    this.#largerSince.set(id, since);
+    return now - since >= roundMs && !this.#parts.isUnclear();
   }
 
   #isHosted(id: AgentId, newest: WrittenSpec): boolean {
@@ -321,16 +353,6 @@ export class Supervisor {
     const turn = Math.floor((now - since) / turnMs);
     const hosts = this.specs.hostsOf(kind).map(({ node }) => node);
     return keeperOf(id, { hosts, live: entries.nodes(), lost: host, turn }) === this.#self;
-  }
-
-  /** What another live node has written of its own run after this one took over from it, or while it stood in for this one: the two sides of a partition have met. */
-  #rivalOf(id: AgentId, spec: Spec): Spec | undefined {
-    if (spec.host !== this.#self) return undefined;
-    const rivals = this.specs.of(id).filter(({ author, spec: { host, term, aside = term, at } }) => {
-      return author !== this.#self && author === host && aside <= spec.term && at > spec.from;
-    });
-    // The earliest first: `from` covers all that were written before it.
-    return rivals.sort((a, b) => a.spec.at - b.spec.at)[0]?.spec;
   }
 
   #forgetEnded(id: AgentId, spec: Spec): void {
@@ -380,14 +402,12 @@ export class Supervisor {
         this.specs.end(id, 'unwanted'); // Nobody waits for it any more.
         continue;
       }
-      // A placement by the larger side of a partition outranks one by the smaller side.
-      const term = isAside ? spec.term + 1 : nextPlace(spec.term);
+      const term = this.#runs.termElsewhere(id, spec);
       // A live host that lost the spec will not resume the agent.
       const isAway = spec.host !== undefined && this.#parts.entries.standing(spec.host) !== 'live';
       if (host !== undefined) {
-        const aside = isAside && isAway ? (spec.aside ?? spec.term) : undefined;
-        const saved = (aside !== undefined && this.specs.unmerged(id, spec)) || this.specs.stateFor(id, spec);
-        this.specs.write(id, spec, { ...saved, term, aside, host, next: undefined });
+        const aside = isAside ? (spec.aside ?? (isAway ? spec.term : undefined)) : undefined;
+        this.specs.write(id, spec, { term, aside, host, next: undefined });
       } else if (!isAside && !this.specs.isWritten(id, newest)) {
         // The next round tries again. Until then this node publishes the state, also for nodes that join later.
         if (isAway || spec.host === undefined) this.specs.adopt(id, spec);

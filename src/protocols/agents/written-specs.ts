@@ -10,14 +10,19 @@ import type { NodeId } from '../../node-id.ts';
 import type { AgentId, Value } from '../../value.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { placementRules } from './kind-options.ts';
+import { descend, includes, isSameSave, type Saved, savedOf } from './lineage.ts';
 import type { PlacementRules } from './placement/placement.ts';
 import {
+  claimStamp,
   type Ending,
   freshSpec,
   isPlaced,
-  lastSaved,
+  isRival,
+  latestOf,
+  lifeOf,
   newestOf,
   nextPlace,
+  ofLatestAgent,
   over,
   readSpec,
   type Spec,
@@ -42,6 +47,14 @@ export interface KindHost {
   readonly capabilities: readonly string[];
 }
 
+/** The current spec of an agent, and what this node holds beyond it. */
+interface Remembered extends WrittenSpec {
+  /** Specs whose state the current one does not include: it is later, or conflicts. */
+  readonly rivals: readonly WrittenSpec[];
+  /** Whether this node's own spec has such a state. */
+  readonly isOwnNeeded: boolean;
+}
+
 /** Limits for specs that are remembered even if no node publishes them: their number, and their bytes. */
 const maxRemembered = 50_000;
 const maxRememberedBytes = 64 << 20;
@@ -63,7 +76,7 @@ export class WrittenSpecs {
   readonly #readSpec: (value: Value) => Spec | undefined;
   readonly #readKind: (value: Value) => Omit<KindHost, 'node'> | undefined;
   /** The last current spec of each agent. A host that restarts may lose its specs, but its agents must run again. */
-  readonly #remembered = new Map<AgentId, WrittenSpec>();
+  readonly #remembered = new Map<AgentId, Remembered>();
   #rememberedBytes = 0;
   /** Tombstones. A node that returns after a long time may still have these agents, and must not restart them. */
   readonly #ended = new Map<AgentId, WrittenSpec>();
@@ -75,7 +88,9 @@ export class WrittenSpecs {
   /** Agents that ran here when the previous process of this node ended. */
   readonly #interrupted = new Set<AgentId>();
   /** A cache of `newest`. */
-  readonly #counting = new Map<AgentId, WrittenSpec>();
+  readonly #counting = new Map<AgentId, Remembered>();
+  /** The last save of each agent by this process, while this node has a spec of the agent. */
+  readonly #lastSaves = new Map<AgentId, Saved>();
   /** Parent → agents that end with it. */
   readonly #children = new Map<AgentId, Set<AgentId>>();
 
@@ -133,28 +148,45 @@ export class WrittenSpecs {
   }
 
   /** Returns the current spec, selected from those of live and lost nodes. */
-  newest(id: AgentId): WrittenSpec | undefined {
+  newest(id: AgentId): Remembered | undefined {
     const newest = this.#counting.get(id) ?? this.#findNewest(id);
     // Misses are not cached: callers can ask for arbitrary ids.
     if (newest !== undefined) this.#counting.set(id, newest);
     return newest;
   }
 
-  #findNewest(id: AgentId): WrittenSpec | undefined {
+  #findNewest(id: AgentId, fromDisk: readonly WrittenSpec[] = []): Remembered | undefined {
     const remembered = this.#remembered.get(id);
-    const written = [...this.of(id), ...this.#specs(this.#entries.hiddenOf(agentPrefix + id))];
-    const all = remembered === undefined ? written : [...written, remembered];
+    const published = this.#published(id);
+    const all = [...published, ...fromDisk];
+    if (remembered !== undefined) all.push(remembered);
     const ended = all.length === 0 ? undefined : this.#ended.get(id);
     if (ended !== undefined) all.push(ended);
     const newest = newestOf(all, (host) => this.#entries.standing(host) === 'live');
-    if (newest !== undefined && newest !== remembered) this.#remember(id, newest);
-    return newest;
+    if (newest === undefined) return undefined;
+    const { author, spec } = newest;
+    const rivals = ofLatestAgent([...all, ...(remembered?.rivals ?? [])]).filter((other) => isRival(other.spec, spec));
+    const isOwnNeeded = rivals.some((rival) => rival.author === this.self && published.includes(rival));
+    const found = { author, spec, rivals: latestOf(rivals), isOwnNeeded };
+    this.#remember(id, found);
+    return found;
   }
 
-  #remember(id: AgentId, written: WrittenSpec): void {
+  /** Returns the specs of live and lost nodes. */
+  #published(id: AgentId): readonly WrittenSpec[] {
+    return [...this.of(id), ...this.#specs(this.#entries.hiddenOf(agentPrefix + id))];
+  }
+
+  /** Returns the first term that outranks all runs in this life, also the run that a stand-in replaces. */
+  termAbove(id: AgentId, spec: Spec): number {
+    const terms = this.#published(id).map((other) => (lifeOf(other.spec) === lifeOf(spec) ? other.spec.term : 0));
+    return nextPlace(Math.max(spec.term, spec.aside === undefined ? 0 : Math.max(0, ...terms)));
+  }
+
+  #remember(id: AgentId, written: Remembered): void {
     this.#drop(id);
     this.#remembered.set(id, written);
-    this.#rememberedBytes += bytesOf(written);
+    this.#rememberedBytes += bytesWithRivals(written);
     while (this.#remembered.size > maxRemembered || this.#rememberedBytes > maxRememberedBytes) {
       this.forget(this.#remembered.keys().next().value as AgentId);
     }
@@ -185,20 +217,13 @@ export class WrittenSpecs {
     const asker = isPlaced(newest) || newest.author === this.self ? undefined : newest.author;
     const awaited = host ?? asker;
     if (awaited !== undefined) this.#awaited.set(id, awaited);
-    if (newest.author !== this.self) {
-      this.#counting.delete(id);
-      this.#remember(id, newest);
-    }
-    const own = newestOf(written.filter(({ author }) => author === this.self));
+    this.#counting.delete(id);
+    this.#findNewest(id, written);
+    const own = newestOf(written.filter(({ author }) => author === this.self))?.spec;
     if (own === undefined) return;
     // Other nodes may not have the ending on disk. If this node published only its run, they would restart the agent.
-    const { state, savedAt } = lastSaved(newest.spec, own.spec.kind === newest.spec.kind ? own.spec : undefined);
-    this.#restoreOwn(id, ending === undefined ? own.spec : { ...newest.spec, state, savedAt });
-  }
-
-  #restoreOwn(id: AgentId, spec: Spec): void {
-    // A stand-in on another node has continued from this state.
-    if (this.of(id).some(({ spec: { aside } }) => aside !== undefined)) return;
+    const spec =
+      ending === undefined ? own : { ...newest.spec, ...savedOf(isRival(own, newest.spec) ? own : newest.spec) };
     this.#put(id, spec);
     if (spec.host !== this.self || spec.ending !== undefined) return;
     const isTemporary = spec.isPinned && !spec.isDeclared;
@@ -245,7 +270,7 @@ export class WrittenSpecs {
   forget(id: AgentId): void {
     const former = this.#remembered.get(id);
     if (former?.spec.ending !== undefined) {
-      keepNewest(this.#ended, id, { ...former, spec: { ...former.spec, state: undefined } }, maxEnded);
+      keepNewest(this.#ended, id, { author: former.author, spec: { ...former.spec, state: undefined } }, maxEnded);
     }
     this.#drop(id);
     this.#counting.delete(id);
@@ -254,7 +279,7 @@ export class WrittenSpecs {
   #drop(id: AgentId): void {
     const former = this.#remembered.get(id);
     this.#remembered.delete(id);
-    this.#rememberedBytes -= bytesOf(former);
+    this.#rememberedBytes -= former === undefined ? 0 : bytesWithRivals(former);
     const parent = former?.spec.parent ?? '';
     const siblings = this.#children.get(parent);
     siblings?.delete(id);
@@ -266,23 +291,30 @@ export class WrittenSpecs {
     return this.#readSpec(value);
   }
 
-  /** Returns the state for the next run. The node that started the agent again may not have heard what the run before saved at its end. */
-  stateFor(id: AgentId, spec: Spec): Pick<Spec, 'state' | 'savedAt'> {
-    const others = spec.hasWorked ? [] : this.of(id).map((written) => written.spec);
-    const ended = others.filter(({ kind, ending }) => kind === spec.kind && ending !== undefined);
-    const { state, savedAt } = ended.reduce(lastSaved, spec);
-    return { state, savedAt };
+  /** Returns a state that descends from `parent`, saved by the run of `spec`. Does not write it. */
+  nextSave(id: AgentId, spec: Spec, parent: Saved, state: Value): Saved {
+    const now = this.#hlc.now();
+    const last = this.#lastSaves.get(id);
+    // A branch must not fork, so only its last save can be continued. Node and time make a new branch unique.
+    const continued = last !== undefined && isSameSave(last, parent) ? last.lineage?.branch : undefined;
+    const branch = continued ?? (Number.parseInt(this.self.slice(-8), 36) + now) % 2 ** 32;
+    const saved = descend(parent, state, { branch, claim: claimStamp(spec) }, now);
+    this.#lastSaves.set(id, { ...saved, state: undefined });
+    return saved;
   }
 
-  /** Returns what this node has saved since another host took over. After a partition, it may hear of that host before it can reach it. */
-  unmerged(id: AgentId, { from, aside }: Spec): Pick<Spec, 'state' | 'savedAt' | 'from'> | undefined {
-    const own = this.own(id);
-    if (aside !== undefined || own?.host !== this.self || own.savedAt <= from) return undefined;
-    return { state: own.state, savedAt: own.savedAt, from };
+  /** Publishes a rival that no live node has published, so that the host receives it. */
+  publishRival(id: AgentId, { spec, rivals }: Remembered): void {
+    if (rivals.length === 0) return;
+    const live = this.of(id);
+    const unpublished = rivals.find((rival) => !live.some((other) => includes(other.spec, rival.spec)));
+    if (unpublished !== undefined && this.own(id) === undefined)
+      this.adopt(id, { ...spec, ...savedOf(unpublished.spec) });
   }
 
   /** Republishes another node's spec for nodes that join later, unless `maxAdoptedBytes` is reached. */
-  adopt(id: AgentId, spec: Spec): void {
+  adopt(id: AgentId, other: Spec): void {
+    const spec = this.#keepingState(id, other);
     const bytes = specBytes + bytesOf({ author: this.self, spec });
     if (this.#adoptedBytes + bytes > maxAdoptedBytes) return;
     this.#put(id, spec);
@@ -290,12 +322,21 @@ export class WrittenSpecs {
     this.#adoptedBytes += bytes;
   }
 
+  /** Returns `spec`, but with the state of this node's spec if overwriting that would lose it. */
+  #keepingState(id: AgentId, spec: Spec): Spec {
+    const own = this.own(id);
+    return own?.kind === spec.kind && this.newest(id)?.isOwnNeeded === true ? { ...spec, ...savedOf(own) } : spec;
+  }
+
   #disown(id: AgentId): void {
     this.#adoptedBytes -= this.#adopted.get(id) ?? 0;
     this.#adopted.delete(id);
   }
 
-  /** Writes a spec with changes. Its timestamp is later than all that this node has seen. */
+  /**
+   * Writes a spec with changes. Its timestamp is later than all that this node has seen.
+   * Unless `changes` has a state, the write keeps a state that only this node's spec has.
+   */
   write(id: AgentId, spec: Spec, changes: Partial<Spec> = {}): void {
     this.#hlc.observe(spec.at);
     const isNewRun = changes.term !== undefined && changes.term !== spec.term;
@@ -304,8 +345,7 @@ export class WrittenSpecs {
     const ofNewRun = isNewRun ? { from: isElsewhere ? spec.at : spec.from, hasBegun: false } : {};
     // The clock of the last writer may have been ahead.
     const at = Math.max(this.#hlc.now(), spec.at + 1);
-    const savedAt = 'state' in changes ? at : spec.savedAt;
-    const written = { ...spec, ...ofNewRun, savedAt, ...changes, at };
+    const written = { ...this.#keepingState(id, spec), ...ofNewRun, ...changes, at };
     try {
       this.#put(id, written);
     } catch (error) {
@@ -346,6 +386,7 @@ export class WrittenSpecs {
 
   delete(id: AgentId): void {
     this.#disown(id);
+    this.#lastSaves.delete(id);
     this.#entries.delete(agentPrefix + id);
   }
 
@@ -403,11 +444,12 @@ export class WrittenSpecs {
   }
 }
 
+const bytesWithRivals = (written: Remembered): number =>
+  written.rivals.reduce((sum, rival) => sum + bytesOf(rival), bytesOf(written));
+
 const sizes = new WeakMap<Spec, number>();
 
-function bytesOf(written: WrittenSpec | undefined): number {
-  if (written === undefined) return 0;
-  const { spec } = written;
+function bytesOf({ spec }: WrittenSpec): number {
   const { input = null, state = null } = spec;
   if (!sizes.has(spec)) sizes.set(spec, input === null && state === null ? 0 : encodeValue([input, state]).length);
   return sizes.get(spec) as number;

@@ -25,6 +25,9 @@ const spec: fc.Arbitrary<Spec> = fc.record({
     isPinned: fc.boolean(),
     aside: maybe(stamp),
     savedAt: stamp,
+    lineage: maybe(
+      fc.record({ branch: stamp, claim: stamp, seen: fc.array(fc.tuple(stamp, stamp), { maxLength: 16 }) }),
+    ),
   },
 });
 
@@ -58,7 +61,7 @@ it('the same spec counts in whatever order they came', () => {
   expect(newestOf([])).toBeUndefined();
 });
 
-it('a stand-in of a lost node counts only until the host has seen it', () => {
+it('a stand-in of a lost node counts only if it is later than the takeover by the host', () => {
   const [host, lost] = nodes as [NodeId, NodeId];
   const by = (author: NodeId, fields: Record<string, number>): WrittenSpec => ({
     author,

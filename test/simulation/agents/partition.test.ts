@@ -227,3 +227,35 @@ it.each([
   await mesh.advance(20_000);
   expect(await get(b)).toEqual(['larger', 'smaller']);
 });
+
+it('a stand-in takes over for good when the host dies as the partition heals', async () => {
+  await using mesh = await lists(4);
+  const [a, b, c] = mesh.nodes as readonly Mesh[] as [Mesh, Mesh, Mesh];
+  await a.agents.start('list', { id: 'x' });
+  await a.agents.move('x', { to: b.id });
+  await add(a, 'before');
+  await mesh.advance(1_000);
+  mesh.partition([c]);
+  await mesh.advance(10_000);
+  await add(a, 'larger');
+  await mesh.advance(1_000);
+  mesh.pause(b);
+  mesh.heal();
+  await mesh.advance(20_000);
+  await add(a, 'after');
+  mesh.resume(b);
+  await add(b, 'stale').catch(() => undefined); // The old run may take it, before it learns that it was replaced.
+  await mesh.advance(10_000);
+  expect(((await get(a)) as Words).slice(0, 3)).toEqual(['before', 'larger', 'after']);
+});
+
+it('a move to a node that has just died fails, and does not restart the agent again and again', async () => {
+  await using mesh = await lists(2);
+  const [a, b] = mesh.nodes as readonly Mesh[] as [Mesh, Mesh];
+  await a.agents.start('list', { id: 'x' });
+  await a.agents.move('x', { to: a.id });
+  const moved = a.agents.move('x', { to: b.id });
+  mesh.crash(b);
+  await expect(moved).rejects.toMatchObject({ code: 'NO_MATCH' });
+  expect(await get(a)).toEqual([]);
+});
