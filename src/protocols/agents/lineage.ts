@@ -5,8 +5,9 @@
  * named by its branch and its timestamp, and lists the last save of each other branch that it accounts for. This is a
  * dotted version vector (Preguiça et al., 2010).
  *
- * Invariants: a state is later than every save that it descends from. A lineage only grows: it includes everything
- * that its predecessors included. Its size is bounded, at the price that a full one includes all older saves.
+ * Invariants: a state is later than its ancestors, and outranks them. So the winner of all conflicts is never the
+ * ancestor of a loser. A lineage includes everything that its ancestors included. Its size is bounded, at the price
+ * that a full one includes all older saves.
  */
 import * as v from 'valibot';
 import type { Value } from '../../value.ts';
@@ -16,8 +17,10 @@ type Save = readonly [branch: number, savedAt: number];
 
 export interface Lineage {
   readonly branch: number;
-  /** The claim of the run that saved the state (`claimStamp`). In a conflict, the lower claim wins. */
+  /** The lowest claim (`claimStamp`) of the runs that saved this state or its ancestors. */
   readonly claim: number;
+  /** Timestamp of the last of those saves with that claim. */
+  readonly claimedAt: number;
   /** The saves that the state descends from, has merged, or has won against: the last one of each branch. */
   readonly seen: readonly Save[];
 }
@@ -40,11 +43,13 @@ export const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 export const lineageSchema = v.object({
   branch: stamp,
   claim: stamp,
+  claimedAt: stamp,
   seen: v.pipe(v.array(v.strictTuple([stamp, stamp])), v.maxLength(maxSeen)),
 });
 
 /** States without a lineage share one branch, so their timestamps order them. They lose every conflict. */
-const lineageOf = ({ lineage }: Saved): Lineage => lineage ?? { branch: 0, claim: Number.MAX_SAFE_INTEGER, seen: [] };
+const noLineage: Lineage = { branch: 0, claim: Number.MAX_SAFE_INTEGER, claimedAt: 0, seen: [] };
+const lineageOf = ({ lineage }: Saved): Lineage => lineage ?? noLineage;
 const savesOf = (saved: Saved): readonly Save[] => [[lineageOf(saved).branch, saved.savedAt], ...lineageOf(saved).seen];
 
 /** Returns only the fields that describe the state. */
@@ -68,7 +73,8 @@ export function includes(a: Saved, b: Saved): boolean {
 /** Returns the two states of a conflict, the winner first. All nodes choose the same winner. */
 export function ranked(a: Saved, b: Saved): readonly [winner: Saved, loser: Saved] {
   const [one, other] = [lineageOf(a), lineageOf(b)];
-  return (one.claim - other.claim || b.savedAt - a.savedAt || one.branch - other.branch) <= 0 ? [a, b] : [b, a];
+  const byRun = one.claim - other.claim || other.claimedAt - one.claimedAt;
+  return (byRun || b.savedAt - a.savedAt || one.branch - other.branch) <= 0 ? [a, b] : [b, a];
 }
 
 /** Returns `kept`, with a lineage that also includes `dropped`. */
@@ -77,12 +83,18 @@ export function supersede(kept: Saved, dropped: Saved): Saved {
   return { ...savedOf(kept), lineage: { ...lineage, seen: pruned([...lineage.seen, ...savesOf(dropped)]) } };
 }
 
-/** Returns a new state that descends from `parent`. `now` is a timestamp. */
-export function descend(parent: Saved, state: Value, { branch, claim }: Omit<Lineage, 'seen'>, now: number): Saved {
+/** Returns a new state that descends from `parent`, saved by a run with this claim. `now` is a timestamp. */
+export function descend(parent: Saved, state: Value, by: Pick<Lineage, 'branch' | 'claim'>, now: number): Saved {
   const former = lineageOf(parent);
-  const seen = branch === former.branch ? former.seen : pruned(savesOf(parent));
-  return { state, savedAt: Math.max(now, latestSave(parent) + 1), lineage: { branch, claim, seen } };
+  const savedAt = Math.max(now, latestSave(parent) + 1);
+  const seen = by.branch === former.branch ? former.seen : pruned(savesOf(parent));
+  const { claim, claimedAt } = by.claim <= former.claim ? { claim: by.claim, claimedAt: savedAt } : former;
+  return { state, savedAt, lineage: { branch: by.branch, claim, claimedAt, seen } };
 }
+
+/** Returns whether a run with a lower claim than this one saved the state. */
+export const isSavedAbove = ({ lineage, savedAt }: Saved, claim: number): boolean =>
+  lineage?.claimedAt === savedAt && lineage.claim < claim;
 
 /** Keeps the last save of each of the most recent branches. */
 function pruned(saves: readonly Save[]): readonly Save[] {

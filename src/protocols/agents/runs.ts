@@ -9,7 +9,7 @@ import { describeThrown } from '../messaging/outcome.ts';
 import type { LostEvent } from '../registry/registry.ts';
 import type { Agents, FailedAgent } from './agents.ts';
 import type { HostedKind } from './kind-options.ts';
-import { includes, isSameSave, ranked, type Saved, savedOf, supersede } from './lineage.ts';
+import { includes, isSameSave, isSavedAbove, ranked, type Saved, savedOf, supersede } from './lineage.ts';
 import type { Placed } from './placer.ts';
 import { checkStateSize, Run, type RunTools } from './run.ts';
 import { claimStamp, isFirstRunThere, over, type Spec } from './spec.ts';
@@ -310,7 +310,7 @@ export class Runs {
     if (merge === undefined && isOwnStandIn && own.savedAt === 0) return supersede(own, other);
     if (includes(other, own)) return supersede(other, own);
     // A stand-in leaves a conflict with the run that it replaces to that run. Otherwise both might merge the same states.
-    if (spec.aside !== undefined && (other.lineage?.claim ?? Number.POSITIVE_INFINITY) < claimStamp(spec)) return own;
+    if (spec.aside !== undefined && isSavedAbove(other, claimStamp(spec))) return own;
     const [winner, loser] = ranked(own, other);
     const kept = supersede(winner, loser);
     if (merge === undefined || loser.state === undefined) return kept;

@@ -39,6 +39,15 @@ it('both sides of a conflict choose the same winner: the lower claim, then the l
   expect([ranked(larger, late)[0], ranked(late, larger)[0]]).toEqual([larger, larger]);
 });
 
+it('the save of a stand-in outranks its ancestors, but not a later save of the run that it stands in for', () => {
+  const shared = save(nothing, 1, 10);
+  const later = save(shared, 1, 20);
+  const standIn = (parent: Saved, branch: number, now: number) => descend(parent, branch, { branch, claim: 6 }, now);
+  const [ofShared, ofLater] = [standIn(shared, 2, 40), standIn(later, 3, 30)];
+  const sorted = [ofShared, later, shared, ofLater].sort((a, b) => (ranked(a, b)[0] === a ? -1 : 1));
+  expect(sorted).toEqual([ofLater, later, ofShared, shared]);
+});
+
 it('keeps the states of a build without lineages, and orders them by their timestamps', () => {
   const [older, newer] = [5, 6].map((savedAt) => read({ state: savedAt, savedAt })) as [Spec, Spec];
   expect([newer.state, isRival(newer, older), isRival(older, newer)]).toEqual([6, true, false]);
@@ -49,6 +58,7 @@ it('rejects a lineage that is too long or too far ahead, and ignores a state tha
   const seen = (length: number, at: number) => ({
     branch: 1,
     claim: 1,
+    claimedAt: 1,
     seen: Array.from({ length }, (_, n) => [n, at]),
   });
   expect(read({ lineage: seen(16, 100) }, 100)).toBeDefined();

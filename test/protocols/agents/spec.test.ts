@@ -26,7 +26,12 @@ const spec: fc.Arbitrary<Spec> = fc.record({
     aside: maybe(stamp),
     savedAt: stamp,
     lineage: maybe(
-      fc.record({ branch: stamp, claim: stamp, seen: fc.array(fc.tuple(stamp, stamp), { maxLength: 16 }) }),
+      fc.record({
+        branch: stamp,
+        claim: stamp,
+        claimedAt: stamp,
+        seen: fc.array(fc.tuple(stamp, stamp), { maxLength: 16 }),
+      }),
     ),
   },
 });

@@ -44,8 +44,10 @@ const nodeCount = 5;
 /** Agents of the kind `set` have the option `merge`, and those of the kind `list` do not. */
 const agents = ['set-1', 'set-2', 'list-1', 'list-2'];
 const union = (own: List | undefined, other: List): List => [...new Set([...(own ?? []), ...other])];
-/** Within this time after a fault, all nodes know which side they are on. Milliseconds. */
+/** Within this time after a fault, each side has settled on its run. Milliseconds. */
 const calmMs = 15_000;
+/** Within this time, all nodes notice a partition. Milliseconds. */
+const noticeMs = 5_000;
 const pausesMs = [0, 2, 20, 100, 400, 1_500, 4_000, 8_000, calmMs];
 
 class Scenario {
@@ -57,6 +59,10 @@ class Scenario {
   readonly #mesh: SimulatedMesh;
   readonly #rng: Rng;
   #cutOff: ReadonlySet<string> = new Set();
+  /** When the sides last changed, or an agent was moved. */
+  #changedAt = Number.NEGATIVE_INFINITY;
+  /** This partition began too close to another change. A node may then place an agent as if it were on the larger side. */
+  #isUnclear = false;
 
   constructor(mesh: SimulatedMesh, seed: number) {
     this.#mesh = mesh;
@@ -141,6 +147,8 @@ class Scenario {
 
   #move(caller: Mesh, agent: string): void {
     this.#note(`${this.#name(caller)} moves ${agent}`);
+    if (this.#cutOff.size === 0) this.#changedAt = this.#mesh.now;
+    else this.#isUnclear ||= this.#mesh.now - this.#changedAt < noticeMs;
     caller.agents.move(agent).catch(() => undefined); // A fault may prevent the move.
   }
 
@@ -155,6 +163,10 @@ class Scenario {
 
   #partition(nodes: readonly Mesh[]): void {
     this.#fault(nodes.length === 0 ? 'heal' : `cut off ${nodes.map((node) => this.#name(node))}`);
+    const { now } = this.#mesh;
+    const isSwitch = this.#cutOff.size > 0;
+    this.#isUnclear = nodes.length > 0 && (isSwitch || now - this.#changedAt < noticeMs);
+    if (isSwitch || nodes.length > 0) this.#changedAt = now;
     this.#mesh.heal();
     if (nodes.length > 0) this.#mesh.partition(nodes);
     this.#cutOff = new Set(nodes.map(({ id }) => id));
@@ -189,7 +201,8 @@ class Scenario {
     const side = this.#having('up').filter(
       ({ node }) => this.#cutOff.has(node.id) === this.#cutOff.has(process.node.id),
     );
-    const isOnLargerSide = side.length > nodeCount / 2 && at - (this.#faultsAt.at(-1) ?? -calmMs) >= calmMs;
+    const isCalm = !this.#isUnclear && at - (this.#faultsAt.at(-1) ?? -calmMs) >= calmMs;
+    const isOnLargerSide = isCalm && side.length > nodeCount / 2;
     run.state = [...run.state, number];
     const save = { agent, number, state: run.state, node: process.node.id, at, isOnLargerSide, isAcknowledged: false };
     this.saves.push(save);
