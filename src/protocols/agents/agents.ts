@@ -53,7 +53,7 @@ export type AgentFactory<Api extends AgentHandler, State, Input> = (
 
 /** The metadata of each agent of the kind, and how it is kept running. */
 export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
-  /** Free resources that each agent needs, named as in the node option `capacity`: `{ memoryMB: 500 }`. Default: none. */
+  /** Resources that each agent needs, named as in the node option `capacity`: `{ memoryMB: 500 }`. Default: none. */
   readonly requires?: PlacementRules['requires'];
   /** Which nodes qualify, and how one of them is chosen. Default: the least loaded of all nodes that host the kind. */
   readonly placement?: Omit<PlacementRules, 'requires'>;

@@ -57,10 +57,10 @@ export class Declarations {
   /** Reconciles the kinds that this node hosts. Only one host of a kind acts, so its agents are placed together. */
   uphold(kinds: readonly KindTerms[]): void {
     const { specs, entries, settleMs } = this.#parts;
-    for (const kind of this.#hostsSince.keys()) if (specs.hostsOf(kind).length === 0) this.#hostsSince.delete(kind);
+    for (const kind of this.#hostsSince.keys()) if (specs.hosts.of(kind).length === 0) this.#hostsSince.delete(kind);
     const wanted = new Map<string, ReadonlySet<AgentId>>();
     for (const terms of kinds) {
-      const hosts = specs.hostsOf(terms.name).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
+      const hosts = specs.hosts.of(terms.name).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]));
       // Wait, so that nodes that start together all get a share, and a new node first receives the existing specs.
       const hasSettled = this.#unchangedMs(terms.name) >= settleMs;
       if (!hasSettled || ownerOf(terms.name, hosts) !== entries.self) continue;
@@ -96,7 +96,7 @@ export class Declarations {
 
   /** Returns whether the hosts of the kind have had time to see each other. */
   isSettled(kind: string): boolean {
-    if (this.#parts.specs.hostsOf(kind).length === 0) return true;
+    if (this.#parts.specs.hosts.of(kind).length === 0) return true;
     return (
       this.#parts.entries.nodes().length === 1 || this.#unchangedMs(kind) >= Math.min(meetMs, this.#parts.settleMs)
     );
@@ -105,8 +105,8 @@ export class Declarations {
   /** Returns how long the hosts of a kind have been unchanged. */
   #unchangedMs(kind: string): number {
     const { clock, specs, settleMs, lookAgain } = this.#parts;
-    const key = specs
-      .hostsOf(kind)
+    const key = specs.hosts
+      .of(kind)
       .flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node]))
       .join();
     let known = this.#hostsSince.get(kind);

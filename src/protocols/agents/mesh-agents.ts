@@ -151,7 +151,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     const isMeant = (node: NodeId): boolean => (to ?? node) === node && node !== host;
     const { node: next, text } = this.#placer.planOne({ id, kind, zone }, isMeant);
     if (next === undefined) {
-      const hasHost = this.#supervisor.specs.hostsOf(kind).some(({ node }) => isMeant(node));
+      const hasHost = this.#supervisor.specs.hosts.of(kind).some(({ node }) => isMeant(node));
       const none =
         to === undefined
           ? `No other live node hosts the kind '${kind}'.`
@@ -201,7 +201,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     return withId(createRef<Api>(target, id), id);
   }
 
-  /** Sends a message to the agent of a key. Starts the agent once more if it was done just before the message arrived. */
+  /** Sends a message to the agent of a key. Starts the agent again if it finished just before the message arrived. */
   async #startAndSend<Options extends CastOptions, Result>(
     kind: string,
     id: AgentId,
@@ -302,7 +302,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   }
 
   #statusOf(id: AgentId, { kind, host, ending, error }: Spec): AgentStatus {
-    const isHosted = host !== undefined && this.#supervisor.specs.isHostOf(host, kind);
+    const isHosted = host !== undefined && this.#supervisor.specs.hosts.has(host, kind);
     const alive = this.#isAt(id, host) ? 'running' : isHosted ? 'starting' : 'waiting';
     const state = ending === undefined ? alive : ending === 'failed' ? 'failed' : 'ended';
     return { id, kind, state, node: host, error };
@@ -349,7 +349,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     const tests = compileCriteria(criteria);
     const isAwaited = (id: AgentId): boolean => {
       const kind = this.#parts.registry.lookup(id) === undefined ? this.#spec(id)?.kind : undefined;
-      const host = kind === undefined ? undefined : specs.hostsOf(kind)[0];
+      const host = kind === undefined ? undefined : specs.hosts.of(kind)[0];
       if (kind === undefined || host === undefined) return false;
       const { capabilities } = host;
       return !exclude.includes(id) && tests.every((test) => test.holds({ id, kind, capabilities }));
@@ -421,7 +421,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   #late(id: AgentId, timeoutMs: number): QuorateError {
     const spec = this.#supervisor.specs.newest(id)?.spec;
     const text = `Agent '${id}' was not ready within ${duration(timeoutMs)}: ${this.#whyLate(id, spec)}`;
-    const hosts = this.#supervisor.specs.hostsOf(spec?.kind ?? '').length;
+    const hosts = this.#supervisor.specs.hosts.of(spec?.kind ?? '').length;
     return new QuorateError('TIMED_OUT', text, { id, kind: spec?.kind, hosts, error: spec?.error });
   }
 
@@ -429,8 +429,8 @@ export class MeshAgents implements Agents, AgentKeeper {
     const { kind = '', host, error } = spec ?? {};
     if (this.#isEnding(id)) return 'its last run has not ended yet.';
     const more = 'See agents.list() for its state.';
-    if (this.#supervisor.specs.hostsOf(kind).length === 0) {
-      const meant = didYouMean(kind, [...this.#supervisor.specs.kinds()]);
+    if (this.#supervisor.specs.hosts.of(kind).length === 0) {
+      const meant = didYouMean(kind, [...this.#supervisor.specs.hosts.kinds()]);
       return `no live node hosts the kind '${kind}'.${meant} Call agents.define('${kind}', …) in a process of this mesh.`;
     }
     if (error !== undefined) return `${withoutStop(error)}. ${more}`;

@@ -76,10 +76,10 @@ export class Placer {
   }
 
   /** Returns a view of these agents, and of the nodes that host these kinds. */
-  view(ids = this.#specs.ids(), kinds = this.#specs.kinds()): PlacementView {
+  view(ids = this.#specs.ids(), kinds = this.#specs.hosts.kinds()): PlacementView {
     const nodes = new Map<NodeId, HostNode & { readonly kinds: string[] }>();
     for (const kind of kinds) {
-      for (const { node, isLeaving, isMeasured } of this.#specs.hostsOf(kind)) {
+      for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
         const known = nodes.get(node);
         const member = this.#membership.get(node);
         if (known !== undefined) known.kinds.push(kind);
@@ -108,7 +108,7 @@ export class Placer {
   }
 
   #request({ id, kind, zone, avoid }: Placed): SupervisedAgent {
-    const rules = this.#kinds.get(kind)?.terms.rules ?? this.#specs.hostsOf(kind)[0]?.rules ?? {};
+    const rules = this.#kinds.get(kind)?.terms.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
     return { ...rules, ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
   }
 }

@@ -125,7 +125,7 @@ export class Runs {
     await run.leave();
   }
 
-  /** Returns the term of a run on another node. A change by the larger side of a partition outranks the smaller side. */
+  /** Returns the term of a run on another node. The larger side of a partition outranks the smaller side. */
   termElsewhere(id: AgentId, spec: Spec): number {
     return this.#parts.isSmallerSide() ? spec.term + 1 : this.#specs.termAbove(id, spec);
   }
@@ -309,7 +309,7 @@ export class Runs {
     // Without `merge`, a run that has never saved is not restarted for the state of its own stand-in.
     if (merge === undefined && isOwnStandIn && own.savedAt === 0) return supersede(own, other);
     if (includes(other, own)) return supersede(other, own);
-    // A stand-in leaves a conflict with the run that it replaces to that run. Otherwise both might merge the same states.
+    // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
     if (spec.aside !== undefined && isSavedAbove(other, claimStamp(spec))) return own;
     const [winner, loser] = ranked(own, other);
     const kept = supersede(winner, loser);

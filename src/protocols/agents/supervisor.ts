@@ -142,7 +142,7 @@ export class Supervisor {
     this.#offer(kind, true);
     await this.#runs.clear((run) => run.kind === name, true);
     if (this.#kinds.get(name) === kind) this.#kinds.delete(name);
-    if (!this.#hasStopped) this.specs.hostNoMore(name);
+    if (!this.#hasStopped) this.specs.hosts.withdraw(name);
   }
 
   /** Moves all agents to other nodes, and accepts no new ones. Agents that fit nowhere else end only if `mustEnd`. */
@@ -154,7 +154,7 @@ export class Supervisor {
 
   #offer({ terms: { name, rules, metadata } }: HostedKind, isLeaving: boolean): void {
     const { capabilities } = metadata;
-    this.specs.host(name, { rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
+    this.specs.hosts.offer(name, { rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
   }
 
   // Checks.
@@ -186,7 +186,7 @@ export class Supervisor {
 
   #onKey(key: string): void {
     const id = this.specs.agentOf(key);
-    if (this.specs.isKind(key)) {
+    if (this.specs.hosts.isKind(key)) {
       this.#homelessSince.clear(); // Restarts the turns of keepers on all nodes.
       this.lookAtAll();
     }
@@ -254,7 +254,7 @@ export class Supervisor {
     const isHosted = this.#isHosted(id, newest);
     if (!isHosted && this.specs.isAwaited(id, newest)) return 'none';
     // If every node that could take the agent over is shutting down too, do not wait for them.
-    if (this.specs.hostsOf(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
+    if (this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
     const isWritten = this.specs.isWritten(id, newest);
     if (isHosted || (spec.ending !== undefined && isWritten)) {
       this.#homelessSince.delete(id);
@@ -340,7 +340,7 @@ export class Supervisor {
 
   #isHosted(id: AgentId, newest: WrittenSpec): boolean {
     const { host, kind } = newest.spec;
-    if (host === undefined || !this.specs.isHostOf(host, kind)) return false;
+    if (host === undefined || !this.specs.hosts.has(host, kind)) return false;
     // A host that restarted may have lost the spec.
     return newest.author !== host || this.specs.isWritten(id, newest);
   }
@@ -351,7 +351,7 @@ export class Supervisor {
     const since = this.#homelessSince.get(id) ?? now;
     this.#homelessSince.set(id, since);
     const turn = Math.floor((now - since) / turnMs);
-    const hosts = this.specs.hostsOf(kind).map(({ node }) => node);
+    const hosts = this.specs.hosts.of(kind).map(({ node }) => node);
     return keeperOf(id, { hosts, live: entries.nodes(), lost: host, turn }) === this.#self;
   }
 

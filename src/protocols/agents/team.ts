@@ -18,7 +18,7 @@ export interface TeamRole {
 export interface TeamOptions<Reply = Value> {
   /** Role → how many agents have it, and where they come from. */
   readonly roles: Readonly<Record<string, TeamRole>>;
-  /** Combines the answers: `firstGood`, `majority`, `weighted`, `median`, or a function of yours. Default `firstGood`. */
+  /** Combines the answers: `firstGood`, `majority`, `weighted`, `median`, or your own function. Default `firstGood`. */
   readonly answer?: (answers: Answers<Reply>) => Promise<JointAnswer<Reply>>;
   /** Options for the circuit breaker that each member has. Default: the defaults of a circuit breaker. */
   readonly breaker?: Omit<BreakerOptions, 'agent' | 'id'>;

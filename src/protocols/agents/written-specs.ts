@@ -1,5 +1,4 @@
-/** A typed view of the shared entries: the specs of agents, and the kinds that each node hosts. */
-import * as v from 'valibot';
+/** A typed view of the specs of agents in the shared entries. */
 import type { Clock } from '../../clock.ts';
 import { encodeValue } from '../../codec.ts';
 import type { FormerFeed } from '../../crdt/feed-file.ts';
@@ -9,9 +8,9 @@ import { keepNewest } from '../../newest.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { AgentId, Value } from '../../value.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
-import { placementRules } from './kind-options.ts';
+import { KindHosts } from './kind-hosts.ts';
 import { descend, includes, isSameSave, type Saved, savedOf } from './lineage.ts';
-import type { PlacementRules } from './placement/placement.ts';
+import { parseOnce } from './parse-once.ts';
 import {
   claimStamp,
   type Ending,
@@ -32,20 +31,6 @@ import {
 } from './spec.ts';
 
 const agentPrefix = 'agent ';
-const kindPrefix = 'kind ';
-
-/** A live node that can run agents of a kind. */
-export interface KindHost {
-  readonly node: NodeId;
-  /** The node is shutting down. It runs its agents until they have moved. */
-  readonly isLeaving: boolean;
-  /** Its free resources are measured. */
-  readonly isMeasured: boolean;
-  /** What each agent of the kind needs. */
-  readonly rules: PlacementRules;
-  /** The capabilities with which each agent of the kind is registered. */
-  readonly capabilities: readonly string[];
-}
 
 /** The current spec of an agent, and what this node holds beyond it. */
 interface Remembered extends WrittenSpec {
@@ -68,13 +53,11 @@ const specBytes = 400;
 const furthestAheadMs = 24 * 60 * 60_000;
 
 export class WrittenSpecs {
+  readonly hosts: KindHosts;
   readonly #entries: SharedEntries;
   readonly #hlc: HybridClock;
   readonly #clock: Pick<Clock, 'wallNow'>;
-  /** A cache, invalidated by each change of the kind. */
-  readonly #hostsByKind = new Map<string, Map<NodeId, KindHost>>();
   readonly #readSpec: (value: Value) => Spec | undefined;
-  readonly #readKind: (value: Value) => Omit<KindHost, 'node'> | undefined;
   /** The last current spec of each agent. A host that restarts may lose its specs, but its agents must run again. */
   readonly #remembered = new Map<AgentId, Remembered>();
   #rememberedBytes = 0;
@@ -98,18 +81,15 @@ export class WrittenSpecs {
     this.#hlc = hlc;
     this.#clock = clock;
     this.#entries = entries;
-    entries.onAnyKey((key) => {
-      this.#hostsByKind.delete(key.slice(kindPrefix.length));
-      this.#counting.delete(key.slice(agentPrefix.length));
-    });
+    this.hosts = new KindHosts(entries);
+    entries.onAnyKey((key) => this.#counting.delete(key.slice(agentPrefix.length)));
     entries.onNodes(() => this.#counting.clear());
     // The limit rises, so a later timestamp always exists. It is decades ahead, so a wrong clock hides no saved state.
     const latest = (): number => (msToStamp(clock.wallNow()) + Number.MAX_SAFE_INTEGER) / 2;
-    this.#readSpec = once(
+    this.#readSpec = parseOnce(
       (value) => readSpec(value, latest()),
       () => entries.countMalformed(),
     );
-    this.#readKind = once(readKind, () => entries.countMalformed());
   }
 
   get self(): NodeId {
@@ -118,10 +98,6 @@ export class WrittenSpecs {
 
   keyOf(id: AgentId): string {
     return agentPrefix + id;
-  }
-
-  isKind(key: string): boolean {
-    return key.startsWith(kindPrefix);
   }
 
   /** Returns the id of the agent whose spec has this key. */
@@ -243,7 +219,7 @@ export class WrittenSpecs {
    */
   awaitNoMore(isHostedOnly: boolean): void {
     for (const [id, host] of this.#awaited) {
-      if (!isHostedOnly || this.isHostOf(host, this.newest(id)?.spec.kind ?? '')) this.#awaited.delete(id);
+      if (!isHostedOnly || this.hosts.has(host, this.newest(id)?.spec.kind ?? '')) this.#awaited.delete(id);
     }
   }
 
@@ -390,44 +366,6 @@ export class WrittenSpecs {
     this.#entries.delete(agentPrefix + id);
   }
 
-  /** Yields the kinds that live nodes host. */
-  *kinds(): Iterable<string> {
-    for (const key of this.#entries.keys()) if (this.isKind(key)) yield key.slice(kindPrefix.length);
-  }
-
-  hostsOf(kind: string): readonly KindHost[] {
-    return [...this.#hosts(kind).values()];
-  }
-
-  isHostOf(node: NodeId, kind: string): boolean {
-    return this.#hosts(kind).has(node);
-  }
-
-  #hosts(kind: string): ReadonlyMap<NodeId, KindHost> {
-    let hosts = this.#hostsByKind.get(kind);
-    if (hosts === undefined) {
-      hosts = new Map();
-      for (const [node, value] of this.#entries.of(kindPrefix + kind)) {
-        const read = this.#readKind(value);
-        if (read !== undefined) hosts.set(node, { node, ...read });
-      }
-      // Misses are not cached: callers can ask for arbitrary kinds.
-      if (hosts.size > 0) this.#hostsByKind.set(kind, hosts);
-    }
-    return hosts;
-  }
-
-  host(kind: string, { rules, ...facts }: Omit<KindHost, 'node'>): void {
-    // A function cannot be replicated, so nodes that do not host the kind place agents without it.
-    const { strategy, ...others } = rules;
-    const told = typeof strategy === 'string' ? { ...others, strategy } : others;
-    this.#entries.set(kindPrefix + kind, { ...facts, rules: told as Value });
-  }
-
-  hostNoMore(kind: string): void {
-    this.#entries.delete(kindPrefix + kind);
-  }
-
   #readOf(author: NodeId, value: Value): Spec | undefined {
     const spec = this.#readSpec(value);
     if (spec === undefined || author === this.self) return spec;
@@ -453,31 +391,4 @@ function bytesOf({ spec }: WrittenSpec): number {
   const { input = null, state = null } = spec;
   if (!sizes.has(spec)) sizes.set(spec, input === null && state === null ? 0 : encodeValue([input, state]).length);
   return sizes.get(spec) as number;
-}
-
-/** Memoizes `read`. Entries are immutable, so each is parsed once. */
-function once<T>(read: (value: Value) => T | undefined, onMalformed: () => void): (value: Value) => T | undefined {
-  const known = new WeakMap<object, { readonly value: T | undefined }>();
-  return (value) => {
-    if (typeof value !== 'object' || value === null) return undefined;
-    let entry = known.get(value);
-    if (entry === undefined) {
-      entry = { value: read(value) };
-      if (entry.value === undefined) onMalformed();
-      known.set(value, entry);
-    }
-    return entry.value;
-  };
-}
-
-const kindSchema = v.object({
-  isLeaving: v.boolean(),
-  isMeasured: v.boolean(),
-  rules: placementRules,
-  capabilities: v.optional(v.array(v.string()), []),
-});
-
-function readKind(value: Value): Omit<KindHost, 'node'> | undefined {
-  const parsed = v.safeParse(kindSchema, value);
-  return parsed.success ? (parsed.output as Omit<KindHost, 'node'>) : undefined;
 }

@@ -1,5 +1,5 @@
 /**
- * Chooses nodes for agents. A node that does not fit is rejected with a reason; a strategy chooses among the rest. Pure.
+ * Chooses nodes for agents. Unfit nodes are rejected with a reason, and a strategy chooses among the rest. Pure.
  *
  * Invariants: equal views give equal plans, whatever their order. Each agent of a plan accounts for the others.
  * No node gets more than it has free, and none runs two agents that must be apart.
