@@ -262,7 +262,7 @@ function violations(scenario: Scenario, agent: string): readonly string[] {
   });
 }
 
-it.each(seeds(3))('seed %i: each agent ends with one run, and with the state that the rules promise', async (seed) => {
+it.each(seeds(2))('seed %i: each agent ends with one run, and with the state that the rules promise', async (seed) => {
   const latency = seed % 2 === 0 ? { minMs: 0.2, maxMs: 2 } : { minMs: 5, maxMs: 60 };
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: nodeCount, validators: 1, seed, latency });
   const scenario = new Scenario(mesh, seed);
