@@ -219,9 +219,9 @@ export function longestWait(pending: Pending, requests: readonly Request[], now:
   return longest;
 }
 
-function entryOf(pending: Pending, { client, number, operation }: Request): PendingRequest | undefined {
+function entryOf(pending: Pending, { client, session, number, operation }: Request): PendingRequest | undefined {
   const entry = pending.clients.get(client)?.requests.get(operation.kind === 'open' ? 'open' : number);
-  return entry?.request.number === number ? entry : undefined;
+  return entry?.request.session === session && entry.request.number === number ? entry : undefined;
 }
 
 /** Returns since when a client has been waiting for a proposal, and since when for votes; infinity if none has. */
