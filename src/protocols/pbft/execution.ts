@@ -16,7 +16,7 @@ import {
   type Reply,
   type Request,
 } from './messages.ts';
-import { admit, passOnNow, settle } from './pending.ts';
+import { admit, hasFilled, passOnNow, settle } from './pending.ts';
 import { executeBatch } from './replicated.ts';
 import { standingOf } from './sessions.ts';
 import {
@@ -102,6 +102,10 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   }
   // A request for an unknown session is ordered only if its client sent it: other peers could replay it forever.
   if (standing.kind === 'unknown-session' && from !== request.client) return;
+  // Forwarded requests have more room: each backup may hold a window of them, and blames the primary if it drops one.
+  const windows = from === request.client ? 1 : state.group.validators.length;
+  if (request.operation.kind !== 'open' && hasFilled(state.pending, request.client, windows, parametersOf(state)))
+    return;
   if (!admit(state.pending, request, standing, state.options, now.monotonicMs)) return;
   armSuspicion(turn);
   const known = standing.kind === 'fresh' && from === request.client;

@@ -2,8 +2,8 @@
  * Requests that wait to be ordered, scheduled fairly between clients.
  *
  * A batch takes requests round-robin, one per client per round, and limits each client's share of the bytes.
- * So a flooding client delays only itself, and does not inflate the batches of others. A client may have at most a
- * session window of requests pending, plus one `open`, and one stray request (for a session unknown to this replica).
+ * So a flooding client delays only itself, and does not inflate the batches of others. A client may send a replica a
+ * session window of requests, plus one `open`, and one stray request (for a session unknown to this replica).
  *
  * Only the head of a client's queue counts toward the timeout, from the moment it became the head. So a long queue
  * cannot make a correct primary look slow (BFT-SMaRt 435333bb). Stray requests never count, since they are free to
@@ -68,6 +68,14 @@ export function admit(
   pending.count++;
   pending.bytes += request.bytes.length;
   return true;
+}
+
+/**
+ * Returns true if the client has `windows` session windows of requests pending, besides an `open` and a stray one.
+ * The session table does not ensure this limit: a client can move its window by acknowledging requests that never ran.
+ */
+export function hasFilled(pending: Pending, client: NodeId, windows: number, limits: GroupParameters): boolean {
+  return (pending.clients.get(client)?.requests.size ?? 0) >= windows * (limits.sessionWindow + 2);
 }
 
 function keyOf(request: Request, standing: Standing): 'open' | 'stray' | number {

@@ -1,6 +1,7 @@
 /** A client with changed code, against honest validators. */
 import { expect, it } from 'vitest';
 import { defaultParameters } from '../../../src/protocols/pbft/group.ts';
+import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { clientNode, Table } from './table.ts';
 
 const views = (table: Table): number[] => table.states.map(({ view }) => view);
@@ -17,4 +18,22 @@ it('cannot depose the primary by using one number in two sessions', () => {
   table.pause(5_000);
   expect(views(table)).toEqual([0, 0, 0, 0]);
   expect(table.lengths()).toEqual([2, 2, 2, 2]);
+});
+
+it('cannot take the room of other clients by acknowledging requests that have not run', () => {
+  const table = new Table({ n: 4, f: 1, options: { maxInFlight: 1, maxPending: 100 } }).open();
+  for (let number = 1; number <= 200; number++) table.hand(0, clientNode, table.request(number, 'flood'));
+  const other = nodeNumber(101);
+  table.hand(0, other, table.request(1, { kind: 'open' }, { client: other }));
+  table.settle();
+  expect(table.toClients.filter(({ to }) => to === other)).toHaveLength(4);
+});
+
+it('cannot make the primary drop a request that a backup waits for', () => {
+  const table = new Table({ n: 4, f: 1, options: { maxInFlight: 1 } }).open();
+  for (let number = 1; number <= 20; number++) table.hand(0, clientNode, table.request(number, 'flood'));
+  table.hand(1, clientNode, table.request(21, 'forwarded'));
+  table.pass('request', 1, 0);
+  table.settle();
+  expect(table.toClients.filter(({ message }) => message.type === 'reply' && message.number === 21)).toHaveLength(4);
 });
