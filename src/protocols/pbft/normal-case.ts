@@ -31,7 +31,7 @@ import {
   proposalBytes,
 } from './messages.ts';
 import { noteRound, noteService, noteWithheld } from './patience.ts';
-import { admit, longestWait, markProposed, takeRequests } from './pending.ts';
+import { admit, excuseHeldBack, longestWait, markProposed, takeRequests } from './pending.ts';
 import { standingOf } from './sessions.ts';
 import {
   armSuspicion,
@@ -178,6 +178,7 @@ function accept(turn: Turn, slot: Slot, from: Proposal, batch: Batch, announce: 
     if (standing.kind === 'fresh') admit(state.pending, request, standing, state.options, now.monotonicMs);
   }
   markProposed(state.pending, batch.requests);
+  excuseHeldBack(state.pending, batch.requests, parametersOf(state), now.monotonicMs);
   armSuspicion(turn);
   if (announce && !early) broadcast(turn, message);
   if (!isPrimary(state) && preparesNeededBy(state.group) > 0) votePrepare(turn, slot, proposal);

@@ -138,6 +138,30 @@ export function markProposed(pending: Pending, requests: readonly Request[]): vo
   }
 }
 
+/**
+ * Restarts the wait of a client's other requests if this batch holds much of its share. The primary may have held them
+ * back for that reason, so the time until now does not show that it is slow.
+ */
+export function excuseHeldBack(
+  pending: Pending,
+  batch: readonly Request[],
+  limits: GroupParameters,
+  now: number,
+): void {
+  const taken = new Map<NodeId, number>();
+  for (const request of batch) {
+    // Requests that ran already do not count: a primary can replay them at will.
+    if (entryOf(pending, request) === undefined) continue;
+    taken.set(request.client, (taken.get(request.client) ?? 0) + request.bytes.length);
+  }
+  for (const [client, bytes] of taken) {
+    if (bytes * 2 < limits.maxBatchBytes / clientShare) continue;
+    for (const entry of pending.clients.get(client)?.requests.values() ?? []) {
+      if (entry.passedOnAt !== undefined) entry.passedOnAt = now;
+    }
+  }
+}
+
 /** Removes the requests that `executed` settled. Requests with equal session and number count as the same. */
 export function settle(
   pending: Pending,

@@ -37,3 +37,20 @@ it('cannot make the primary drop a request that a backup waits for', () => {
   table.settle();
   expect(table.toClients.filter(({ message }) => message.type === 'reply' && message.number === 21)).toHaveLength(4);
 });
+
+it('cannot make the primary look slow with small requests that wait behind its own large ones', () => {
+  const table = start();
+  for (let number = 1; number <= 30; number++) {
+    const isSmall = number > 10 && number % 2 === 0;
+    table.hand(isSmall ? 1 : 0, clientNode, table.request(number, isSmall ? 'small' : large));
+    if (isSmall) for (const at of [2, 3]) table.hand(at, clientNode, table.request(number, 'small'));
+  }
+  // Every message takes a millisecond.
+  while (table.letters.length > 0) {
+    table.now += 1;
+    for (const { from, to, message } of table.letters.splice(0)) table.hand(to, from, message);
+  }
+  table.pause(1_000);
+  expect(table.lengths()).toEqual([30, 30, 30, 30]);
+  expect(views(table)).toEqual([0, 0, 0, 0]);
+});
