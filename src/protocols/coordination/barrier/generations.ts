@@ -248,10 +248,10 @@ export class Generations {
     const { who } = this.terms;
     if (who.kind === 'list') return this.lapsed.size + this.reported.size;
     if (who.kind === 'count') return Math.min(this.lapsed.size, this.expected - this.arrivals.size);
-    const lost = [...this.lapsed.values()];
+    const lost = countByZone(this.lapsed.values());
+    const arrived = countByZone(this.arrivals.values());
     return who.zones.reduce((sum, [zone, count]) => {
-      const lostHere = lost.filter((one) => one.zone === zone).length;
-      return sum + Math.min(lostHere, count - this.#arrivedOf(zone));
+      return sum + Math.min(lost.get(zone) ?? 0, count - (arrived.get(zone) ?? 0));
     }, 0);
   }
 
@@ -277,6 +277,12 @@ export class Generations {
   #keyOf(node: string, as: string): string {
     return this.#named === undefined ? participantOf(node, as) : as;
   }
+}
+
+function countByZone(participants: Iterable<{ readonly zone: string }>): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { zone } of participants) counts.set(zone, (counts.get(zone) ?? 0) + 1);
+  return counts;
 }
 
 function dropOldest(map: Map<string, unknown>): void {

@@ -27,6 +27,10 @@ const maxBarriers = 10_000;
 const maxPlaces = 50_000;
 /** A barrier without waiting participants is removed after this time. */
 const forgetAfterMs = 3_600_000;
+/** Checking a signature takes about as long as changing this many items. */
+const workOfSignature = 40;
+/** Scanning this many participants or barriers takes about as long as changing one item. */
+const scannedPerItem = 32;
 
 /** Returns whether `signature` is the node's signature of `bytes`. Must give the same result on every replica. */
 export type VerifySignature = (node: NodeId, bytes: Uint8Array, signature: Uint8Array) => boolean;
@@ -157,7 +161,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     const turnedAway: number[] = [];
     for (const [index, arrival] of arrivals.entries()) {
       // The command's own signature covers the client's arrivals.
-      const signed = arrival.node === client || this.#isSigned(barrier, zone, arrival);
+      const signed = arrival.node === client || this.#isSigned(barrier, zone, arrival, context);
       const { node, as, attempt } = arrival;
       if (!signed || this.#admit(barrier, { node, as, zone, attempt }, context) !== undefined) turnedAway.push(index);
     }
@@ -171,11 +175,13 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     if (context.isFull && adds && !this.#makeRoom(context, barrier)) {
       return tooMany('bytes of barriers', context.maxBytes, { id: barrier.id, agent: as, zone });
     }
+    if (barrier.terms.who.kind === 'zones') scanned(barrier.arrivals.size, context);
     return barrier.admit(came, context.time);
   }
 
   /** Evicts the older half of the barriers without waiting participants. Returns false if there are none. */
   #makeRoom(context: Context, except?: Generations): boolean {
+    scanned(this.#barriers.size, context);
     const resting = [...this.#barriers.values()].filter((one) => one.arrivals.size === 0 && one !== except);
     // Sort by epoch, because the map has a different order after a restore.
     resting.sort((a, b) => a.epoch - b.epoch);
@@ -191,7 +197,13 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     this.#places -= barrier.expected;
   }
 
-  #isSigned(barrier: Generations, zone: string, { node, as, attempt, signature }: RelayedArrival): boolean {
+  #isSigned(
+    barrier: Generations,
+    zone: string,
+    { node, as, attempt, signature }: RelayedArrival,
+    context: Context,
+  ): boolean {
+    context.worked(workOfSignature);
     const statement = arrivalBytes({ at: barrier.at, nonce: barrier.nonce, zone, as, attempt });
     return this.#verify(node, statement, signature);
   }
@@ -227,6 +239,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
   }
 
   #settle(barrier: Generations, context: Context): void {
+    scanned(barrier.arrivals.size + barrier.lapsed.size, context);
     const verdict = barrier.verdict();
     if (verdict !== undefined) {
       this.#end(barrier, verdict, context);
@@ -255,6 +268,9 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     context.schedule(`f/${barrier.id}`, context.time + forgetAfterMs);
   }
 }
+
+/** Charges the client for a scan, so that its budget limits how long one batch blocks the validators. */
+const scanned = (count: number, context: Context): void => context.worked(Math.floor(count / scannedPerItem));
 
 const namesBytes = (names: readonly string[]): number =>
   names.reduce((sum, name) => sum + 256 + Buffer.byteLength(name), 0);
