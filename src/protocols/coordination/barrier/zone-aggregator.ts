@@ -40,6 +40,8 @@ interface Gathering {
   outcome: Outcome | undefined;
   share: number;
   timer: Timer | undefined;
+  /** When `timer` is due. */
+  flushAt: number;
   readonly forget: Timer;
   readonly unsubscribe: () => void;
 }
@@ -76,7 +78,7 @@ export class ZoneAggregator {
     gathering.share = Math.max(gathering.share, frame.share);
     this.#parts.send(from, { t: 'taken', at, as, attempt });
     if (gathering.share > 0 && gathering.entries.size >= gathering.share) this.#flush(gathering);
-    else gathering.timer ??= this.#parts.tools.clock.after(frame.patienceMs, () => this.#flush(gathering));
+    else this.#flushWithin(gathering, frame.patienceMs);
   }
 
   stop(): void {
@@ -86,6 +88,8 @@ export class ZoneAggregator {
   #admit(from: NodeId, frame: ArriveFrame): Gathering | undefined {
     if (frame.zone !== this.#parts.tools.zone) return undefined;
     const known = this.#gatherings.get(keyOf(frame.at));
+    // The outcome waits for the relay commands in flight. Further arrivals could hold it back without end.
+    if (known?.outcome !== undefined) return undefined;
     if (known === undefined && this.#gatherings.size >= maxGatherings) return undefined;
     if (known !== undefined && !known.entries.has(`${from}/${frame.as}`)) {
       const ofNode = [...known.entries.values()].filter(({ node }) => node === from).length;
@@ -105,6 +109,7 @@ export class ZoneAggregator {
       outcome: undefined,
       share: 0,
       timer: undefined,
+      flushAt: 0,
       forget: tools.clock.after(forgetMs, () => this.#drop(gathering)),
       unsubscribe: group.hear(at.id, {
         onEnd: (ended) => {
@@ -115,6 +120,16 @@ export class ZoneAggregator {
     };
     this.#gatherings.set(keyOf(at), gathering);
     return gathering;
+  }
+
+  /** The least patient participant sets the time, so that no node can make the others wait. */
+  #flushWithin(gathering: Gathering, patienceMs: number): void {
+    const { clock } = this.#parts.tools;
+    const flushAt = clock.now() + patienceMs;
+    if (gathering.timer !== undefined && gathering.flushAt <= flushAt) return;
+    gathering.timer?.cancel();
+    gathering.flushAt = flushAt;
+    gathering.timer = clock.after(patienceMs, () => this.#flush(gathering));
   }
 
   #flush(gathering: Gathering): void {

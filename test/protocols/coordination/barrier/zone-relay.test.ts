@@ -398,6 +398,44 @@ describe('what comes from the zone', () => {
     expect(status).toMatchObject({ arrivedCount: 0 });
   });
 
+  /** An arrival with a false signature at the first generation. */
+  const forged = (patienceMs: number): Uint8Array =>
+    encodeZoneFrame({
+      ...{ t: 'arrive', at: { id: 'b', epoch: 1, generation: 1 }, as: 'x', attempt: 1, zone: 'north', patienceMs },
+      ...{ nonce: new Uint8Array(16), signature: new Uint8Array(64), share: 1_024 },
+    });
+
+  test('a node that asks the aggregator for much patience does not hold up the others', async () => {
+    const zones = await Zones.make({ north: 3 });
+    const barriers = await zones.open({ perZone: { north: 2 }, strategy: 'hierarchical', leaseMs: 600_000 });
+    const [aggregator, , liar] = north(zones) as [ZoneNode, ZoneNode, ZoneNode];
+    liar.link.send(aggregator.id, forged(60_000));
+    await zones.world.run(50);
+    let passed = 0;
+    for (const barrier of barriers.slice(0, 2)) void barrier.arrive({ timeoutMs: 600_000 }).then(() => passed++);
+    await zones.world.run(2_000);
+    expect(passed).toBe(2);
+  });
+
+  test('a node that keeps the aggregator relaying does not hold back the outcome', async () => {
+    const zones = await Zones.make({ north: 3 });
+    const barriers = await zones.open({ perZone: { north: 2 }, strategy: 'hierarchical', leaseMs: 600_000 });
+    const [aggregator, , liar] = north(zones) as [ZoneNode, ZoneNode, ZoneNode];
+    const { ordering, clock } = aggregator.tools;
+    const submit = ordering.submit.bind(ordering);
+    ordering.submit = async (...given) => {
+      await new Promise<void>((resolve) => clock.after(100, resolve));
+      return submit(...given);
+    };
+    let passed = 0;
+    for (const barrier of barriers.slice(0, 2)) void barrier.arrive({ timeoutMs: 600_000 }).then(() => passed++);
+    for (let n = 0; n < 100; n++) {
+      liar.link.send(aggregator.id, forged(0));
+      await zones.world.run(30);
+    }
+    expect(passed).toBe(2);
+  });
+
   test('a flood is counted and not worked on', async () => {
     const zones = await Zones.make({ north: 2 });
     const [aggregator, other] = north(zones) as [ZoneNode, ZoneNode];

@@ -13,9 +13,8 @@ import { OrderedBarriers } from '../../../../src/protocols/coordination/barrier/
 import { BarrierReducer } from '../../../../src/protocols/coordination/barrier/reducer.ts';
 import type { CheckCertificate } from '../../../../src/protocols/coordination/barrier/zone-participant.ts';
 import { statementBytes } from '../../../../src/protocols/coordination/certificates/certificate.ts';
-import type { CoordinationTools } from '../../../../src/protocols/coordination/tools.ts';
 import { ownerOf } from '../../../../src/protocols/sharing/owner.ts';
-import { ManualClock, SharedOrder } from '../local-tools.ts';
+import { ManualClock, SharedOrder, type TestTools } from '../local-tools.ts';
 import { identityOf, verify } from './table.ts';
 
 /** Agreed time is the world's. */
@@ -62,7 +61,7 @@ function bySuccession<T extends { readonly id: NodeId }>(all: readonly T[]): T[]
 export interface ZoneNode {
   readonly id: NodeId;
   readonly zone: string;
-  readonly tools: CoordinationTools;
+  readonly tools: TestTools;
   readonly network: SimulatedNetwork;
   readonly link: NetworkZoneLink;
   readonly barriers: OrderedBarriers;
