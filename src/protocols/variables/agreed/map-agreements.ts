@@ -19,7 +19,7 @@ import { type Agreed, type AgreementListener, fromEntry, type Proposal, toEntry 
 
 export const agreementsMap = 'quorate/variables';
 
-/** The delay before a read or watch is retried, in milliseconds. */
+/** The delay before a read, a watch or the check of a timestamp is retried, in milliseconds. */
 const retryMs = 1_000;
 /** How many void entries one proposal tries to replace. Bounded, because a malicious member can keep writing them. */
 const maxPutAside = 3;
@@ -38,6 +38,8 @@ interface Followed {
   heard: number;
   agreed: Agreed | undefined;
   retry: Timer | undefined;
+  /** Runs while the timestamp of the last change is too far ahead. */
+  again?: Timer;
 }
 
 export class MapAgreements {
@@ -138,7 +140,7 @@ export class MapAgreements {
 
   #onChange(change: MapChange<Value>): void {
     const { key, version, deleted } = change;
-    if (this.#followed.has(key)) this.#hear(key, version, deleted ? undefined : this.#parse(change.value, version));
+    if (this.#followed.has(key)) this.#hear(key, version, deleted ? undefined : fromEntry(change.value, version));
   }
 
   /** Reads the current entry of a name that was followed after the watch started. */
@@ -146,7 +148,7 @@ export class MapAgreements {
     try {
       const found = await this.#map.get(name);
       if (this.#followed.get(name) !== followed || found === undefined) return;
-      this.#hear(name, found.version, this.#parse(found.value, found.version));
+      this.#hear(name, found.version, fromEntry(found.value, found.version));
     } catch (error) {
       if (this.#followed.get(name) !== followed) return;
       if (!isRetryable(error)) this.#tools.onError(error, `reading the agreed value of variable '${name}'`);
@@ -154,16 +156,21 @@ export class MapAgreements {
     }
   }
 
-  #parse(value: Value, version: number): Agreed | undefined {
-    const agreed = fromEntry(value, version);
-    return agreed !== undefined && this.#tools.hlc.observe(agreed.at) ? agreed : undefined;
-  }
-
   #hear(name: string, version: number, agreed: Agreed | undefined): void {
     const followed = this.#followed.get(name);
     if (followed === undefined || version <= followed.heard) return;
     followed.heard = version;
-    const accepted = agreed !== undefined && this.#accepts(name, followed.listener, agreed) ? agreed : undefined;
+    this.#judge(name, followed, agreed);
+  }
+
+  /** An entry whose timestamp is too far ahead is judged again, because a node that reads it later will accept it. */
+  #judge(name: string, followed: Followed, agreed: Agreed | undefined): void {
+    const { hlc, clock } = this.#tools;
+    const isDue = agreed !== undefined && hlc.observe(agreed.at);
+    followed.again?.cancel();
+    if (agreed !== undefined && !isDue)
+      followed.again = clock.after(retryMs, () => this.#judge(name, followed, agreed));
+    const accepted = isDue && this.#accepts(name, followed.listener, agreed) ? agreed : undefined;
     if (followed.agreed === undefined && accepted === undefined) return;
     followed.agreed = accepted;
     try {
@@ -186,6 +193,7 @@ export class MapAgreements {
     if (this.#followed.get(name) !== followed) return;
     this.#followed.delete(name);
     followed.retry?.cancel();
+    followed.again?.cancel();
     if (this.#followed.size > 0) return;
     this.#watch?.abort();
     this.#watch = undefined;

@@ -251,6 +251,20 @@ describe('members that write nonsense into the map', () => {
     expect(two.values).toEqual([2]);
   });
 
+  test('a stamp from the future counts once it is due, here as for who comes later', async () => {
+    const { order, nodes } = shared(3);
+    const [one, two, liar] = nodes as [Node, Node, Node];
+    one.follow();
+    await settle();
+    await liar.map.set('v', { d: 1, k: 'd', at: (order.clock.wallNow() + 70_000) * 2048, v: 7 });
+    await order.clock.advance(5_000);
+    expect(one.values).toEqual([]);
+    await order.clock.advance(7_000);
+    two.follow();
+    await settle();
+    expect([one.values, two.values]).toEqual([[7], [7]]);
+  });
+
   test('who writes nonsense before each attempt makes a proposal fail in the end, not go on for ever', async () => {
     const { nodes } = shared(2);
     const [one, liar] = nodes as [Node, Node];
