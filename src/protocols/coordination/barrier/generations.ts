@@ -5,9 +5,9 @@
  * Invariants:
  * - An arrival counts once per participant, however often and by whichever route it is submitted.
  * - A withdrawn attempt never counts afterwards.
- * - A node can act only for its own participants.
+ * - A node can renew or withdraw only its own arrivals. It can arrive in any name in which no other node waits.
  * - A participant that renews its lease is not lost, even if other nodes report it.
- * - A participant that never arrived is lost once two nodes report it, so one malicious node cannot break a barrier.
+ * - A participant that never arrived is lost once two nodes report it, so one false report cannot break a barrier.
  *
  * Source: the cyclic barrier for shared memory (Hensgen, Finkel, Manber, 1988), with leases added because participants
  * can fail.
