@@ -51,6 +51,8 @@ const keepEndedMs = 60 * 60_000;
 const returnMs = 15_000;
 /** After this time, a node that has returned and hosts the kind is treated like any other. Milliseconds. */
 const defineMs = 3_000;
+/** Time for the nodes to hear what the others have on disk, before one of them chooses the next host. Milliseconds. */
+const tellMs = 2_000;
 
 export class Supervisor {
   readonly specs: WrittenSpecs;
@@ -100,13 +102,18 @@ export class Supervisor {
       end: (id) => this.specs.end(id, 'unwanted'),
       lookAgain: () => this.lookAtAll(),
     });
-    for (const [id, written] of specs.former(parts.former())) this.#guard(id, () => specs.restore(id, written));
-    const waits = [defineMs, returnMs].map((ms) =>
-      clock.after(ms, () => {
-        specs.awaitNoMore(ms < returnMs);
-        this.lookAtAll();
-      }),
-    );
+    const former = specs.former(parts.former());
+    for (const [id, written] of former) this.#guard(id, () => specs.restore(id, written));
+    const restored = [...former.keys()];
+    const awaitNoMore = (isHostedOnly: boolean): void => {
+      specs.awaitNoMore(isHostedOnly);
+      this.lookAtAll();
+    };
+    const waits = [
+      clock.after(defineMs, () => awaitNoMore(true)),
+      clock.after(returnMs, () => this.#tell(restored)),
+      clock.after(returnMs + tellMs, () => awaitNoMore(false)),
+    ];
     this.#unsubscribe = [
       ...waits.map((wait) => () => wait.cancel()),
       entries.onAnyKey((key) => this.#onKey(key)),
@@ -119,6 +126,21 @@ export class Supervisor {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     this.#round?.cancel();
+  }
+
+  /** Publishes what only the disk of this node has of agents without a host. Their keepers may know an older state, or nothing. */
+  #tell(ids: readonly AgentId[]): void {
+    for (const id of ids) {
+      const spec = this.specs.newest(id)?.spec;
+      if (spec === undefined || spec.ending !== undefined || spec.isPinned) continue;
+      if (spec.host !== undefined && this.#parts.entries.standing(spec.host) === 'live') continue;
+      // The copy would replace a state that this node saved during a partition.
+      if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) continue;
+      const isKnown = this.specs
+        .of(id)
+        .some((written) => written.spec.at === spec.at && written.spec.term === spec.term);
+      if (!isKnown) this.#guard(id, () => this.specs.adopt(id, spec));
+    }
   }
 
   // Kinds.
@@ -252,7 +274,12 @@ export class Supervisor {
     const { spec } = newest;
     const run = this.#runs.get(id);
     const isHosted = this.#isHosted(id, newest);
-    if (!isHosted && this.specs.isAwaited(id, newest)) return 'none';
+    if (!isHosted && this.specs.isAwaited(id, newest)) {
+      // An earlier host is back, and would go on with an old state.
+      const isBack = this.specs.of(id).some(({ author, spec: { host } }) => author === host && host !== this.#self);
+      if (isBack) this.#tell([id]);
+      return 'none';
+    }
     // If every node that could take the agent over is shutting down too, do not wait for them.
     if (this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
     const isWritten = this.specs.isWritten(id, newest);

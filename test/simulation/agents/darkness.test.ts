@@ -65,6 +65,50 @@ describe('after all nodes have ended at once', () => {
     expect(await add(mesh.nodes[2] as Mesh, 'x')).toBe(9);
   });
 
+  it.each(['nothing', 'an older state'])(
+    'agents go on with their last state although the nodes that can host them know %s',
+    async (known) => {
+      await using mesh = await simulateMesh({ nodes: 4, seed: 1 });
+      const [host, caller, ...spares] = mesh.nodes;
+      const ids = Array.from({ length: 6 }, (_, index) => `c-${index}`);
+      hostCounters(host);
+      if (known === 'nothing') for (const node of spares) mesh.crash(node);
+      for (const id of ids) await caller.agents.start('counter', { id });
+      for (const id of ids) await add(caller, id);
+      await mesh.advance(1_000);
+      if (known !== 'nothing') for (const node of spares) mesh.crash(node);
+      for (const id of ids) await add(caller, id);
+      await mesh.advance(1_000);
+      for (const node of [host, caller]) mesh.crash(node);
+      const again = await mesh.restart(caller);
+      await restart(mesh, spares);
+      await mesh.advance(20_000);
+      expect(again.registry.count()).toBe(ids.length);
+      for (const id of ids) expect(await add(again, id)).toBe(3);
+    },
+  );
+
+  it('an earlier host does not go on with its old state while a live node knows of a later host', async () => {
+    await using mesh = await simulateMesh({ nodes: 3, seed: 1 });
+    const [earlier, later, caller] = mesh.nodes;
+    hostCounters(earlier);
+    await caller.agents.start('counter', { id: 'x' });
+    await add(caller, 'x');
+    hostCounters(later);
+    await mesh.advance(1_000);
+    mesh.crash(earlier);
+    await mesh.advance(10_000);
+    expect(await add(caller, 'x')).toBe(2);
+    await mesh.advance(1_000);
+    for (const node of [later, caller]) mesh.crash(node);
+    const again = await mesh.restart(caller);
+    await restart(mesh, [earlier]);
+    await mesh.advance(2_000);
+    expect(await add(again, 'x')).toBe(3);
+    await mesh.advance(60_000);
+    expect(await add(again, 'x')).toBe(4);
+  });
+
   it('an agent that was stopped stays stopped, and temporary ones have ended', async () => {
     await using mesh = await counters(2);
     const [a, b] = mesh.nodes as readonly Mesh[] as [Mesh, Mesh];
