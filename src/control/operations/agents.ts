@@ -109,8 +109,11 @@ function describeAgents(agents: readonly (AgentRecord | AgentStatus)[], { nameOf
   return table(['AGENT', 'CAPABILITIES', 'HEALTH', 'ZONE', 'NODE', 'MORE'], rows);
 }
 
-function whyAbsent({ state, kind, error }: AgentStatus): string {
-  if (state === 'waiting') return `no node fits: see 'quorate place --plan ${kind}'`;
+function whyAbsent({ state, kind, node, error }: AgentStatus): string {
+  if (state === 'waiting') {
+    const why = node === undefined ? 'no node fits' : 'it waits for that node, or for another that fits';
+    return `${why}: see 'quorate place --plan ${kind}'`;
+  }
   if (error === undefined) return '';
   return state === 'failed' ? `it failed: ${error}` : `it cannot start yet: ${error}`;
 }

@@ -87,7 +87,7 @@ export const supervision: readonly Operation[] = [
     },
     text({ moves, waiting = 0, stuck }, _reader, { apply }) {
       const lines = [...moves.map((move) => move.text), ...stuck.map((agent) => agent.lines.join('\n  '))];
-      if (waiting > 0) lines.push(`${plural(waiting, 'agent')} fit on no node, and wait: see 'quorate agents'.`);
+      if (waiting > 0) lines.push(`Waiting for a node: ${plural(waiting, 'agent')}. See 'quorate agents'.`);
       if (lines.length === 0) return `${paint.dim('All agents run where they fit.')}\n`;
       const note = apply ? `${plural(moves.length, 'agent')} moved.` : 'Nothing has moved. Add --apply to move them.';
       return `${lines.join('\n')}\n${paint.dim(note)}\n`;

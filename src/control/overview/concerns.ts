@@ -205,17 +205,22 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
     yield { sort: 'stuck', what: `Agent ${id} does not run`, why: error, advice };
   }
   const waiting = agents.filter(({ state }) => state === 'waiting');
-  const [first] = waiting;
-  if (first === undefined) return;
-  yield {
-    sort: 'stuck',
-    what: `${few(
-      waiting.map(({ id }) => id),
-      maxNamed,
-    )} ${waiting.length === 1 ? 'fits' : 'fit'} on no node`,
-    why: first.error,
-    advice: `Start a node that hosts '${first.kind}', or has room. 'quorate place --plan ${first.kind}' shows what each node lacks.`,
-  };
+  for (const hadNode of [false, true]) {
+    const some = waiting.filter(({ node }) => (node !== undefined) === hadNode);
+    const [first] = some;
+    if (first === undefined) continue;
+    const ids = some.map(({ id }) => id);
+    const [one, many] = hadNode
+      ? ['lost its node, and waits for one', 'lost their nodes, and wait for others']
+      : ['fits on no node', 'fit on no node'];
+    const start = hadNode ? 'After a restart, the mesh waits 15 s for that node. If this lasts longer, start' : 'Start';
+    yield {
+      sort: 'stuck',
+      what: `${few(ids, maxNamed)} ${ids.length === 1 ? one : many}`,
+      why: first.error,
+      advice: `${start} a node that hosts '${first.kind}', or has room. 'quorate place --plan ${first.kind}' shows what each node lacks.`,
+    };
+  }
 }
 
 /** Reports long waits for a lock or claim. */

@@ -27,6 +27,15 @@ it('has nothing to say of a mesh that is well', () => {
   expect(headline([], true)).toEqual({ text: 'Checking …' });
 });
 
+it('does not say that an agent fits nowhere while it may only wait for its last node', () => {
+  const agents = [
+    { id: 'ada', kind: 'reader', state: 'waiting', node: 'id of gone' },
+    { id: 'bo', kind: 'reader', state: 'waiting', node: undefined },
+  ];
+  const found = concernsOf([], { ...nothing, agents } as unknown as Parameters<typeof concernsOf>[1], now);
+  expect(found.map(({ what }) => what)).toEqual(['bo fits on no node', 'ada lost its node, and waits for one']);
+});
+
 it('puts what is broken first, then what waits for a person, with what to do', () => {
   const runs = [
     {
