@@ -18,6 +18,7 @@ import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
 import { errorHelp } from './error-help.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
+import { networkKeyVariable } from './network-key.ts';
 import type { Terminal } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
@@ -71,6 +72,28 @@ const otherWords: Readonly<Record<string, string>> = {
   health: 'doctor',
 };
 
+/** Flags that users often try, with what to type instead. Commander would suggest a flag that is only spelt alike. */
+const otherFlags: Readonly<Record<string, readonly [instead: string, hint: string]>> = {
+  '--mode': ['--hybrid', "use --hybrid for mode 'hybrid'; without it, the mode is 'cluster'"],
+  '--network-key': [
+    '--network-key-file',
+    `use --network-key-file or ${networkKeyVariable}, because other users can read arguments`,
+  ],
+  '--mesh': ['--node', 'to choose a running node by its mesh, use --node'],
+};
+
+/** Adds a hint to the usage error that these arguments may cause. */
+function explainMistakes(program: Command, args: readonly string[]): void {
+  const flags = args.slice(0, args.includes('--') ? args.indexOf('--') : undefined).map((word) => word.split('=')[0]);
+  if (flags[0]?.startsWith('--')) program.showHelpAfterError('(options go after the command; add --help for usage)');
+  const named = program.commands.find((command) => command.name() === args[0]);
+  const has = (flag: string): boolean => named?.options.some(({ long }) => long === flag) === true;
+  for (const [flag, [instead, hint]] of Object.entries(otherFlags)) {
+    if (has(instead) && flags.includes(flag) && !has(flag))
+      named?.showSuggestionAfterError(false).showHelpAfterError(`(${hint})`);
+  }
+}
+
 /** Runs one command line (without program and script name) and resolves with its exit code. */
 export async function runCli(args: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
   let code: number = exitCodes.ok;
@@ -100,13 +123,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
       .helpGroup('A node:'),
   );
   finish(program.commands);
-  // `mode` is an option of `createMesh`, but not a flag. Commander would wrongly suggest `--zone`.
-  if (args.some((word) => /^--mode(=|$)/.test(word))) {
-    program.commands
-      .find((command) => command.name() === up.name)
-      ?.showSuggestionAfterError(false)
-      .showHelpAfterError("(use --hybrid for mode 'hybrid'; without it, the mode is 'cluster')");
-  }
+  explainMistakes(program, args);
   try {
     const [first, second = ''] = args;
     const told = first === 'help' ? errorHelp(second) : undefined;

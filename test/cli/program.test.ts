@@ -374,12 +374,23 @@ describe('quorate', () => {
   it.each([
     ['up --mode hybrid', '--hybrid'],
     ['up --mode=hybrid', '--hybrid'],
+    ['up --network-key abc', '--network-key-file'],
+    ['status --mesh shop', '--node'],
+    ['--json status', 'after the command'],
+    ['lock deploy echo -n hi', "put '--' before the command"],
     ['dashboard', 'quorate up --dashboard'],
     ['health', 'quorate doctor'],
   ])('points from %s to %s', async (typed, meant) => {
     const { err } = await run(...typed.split(' '));
     expect(err).toContain(meant);
     expect(err).not.toContain('--zone');
+  });
+
+  it('says that the file of --load is missing', async () => {
+    expect(await run('up', '--ephemeral', '--load', 'missing.ts')).toMatchObject({
+      code: exitCodes.usage,
+      err: expect.stringContaining('--load: there is no file'),
+    });
   });
 
   it.each([[['fly']], [['members', '--wings']], [['query']]])('%j is wrong usage', async (args) => {

@@ -7,6 +7,7 @@ import { heldHelp, killAfterMs, runHolding } from '../holding.ts';
 export const claim = command({
   name: 'claim',
   summary: operation.summary,
+  hint: "put '--' before the command that is to run",
   input: { ...operation.input, killAfterMs },
   usage: '[options] <paths...> -- command args…\n       quorate claims [path]',
   help: heldHelp,

@@ -9,6 +9,7 @@ import { heldHelp, killAfterMs, runHolding } from '../holding.ts';
 export const lock = command({
   name: 'lock',
   summary: operation.summary,
+  hint: "put '--' before the command that is to run",
   input: {
     ...operation.input,
     program: argument('[command...]', 'the command, after --', words),

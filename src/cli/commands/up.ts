@@ -1,4 +1,5 @@
 /** `quorate up`: one node in the foreground, until Ctrl-C. */
+import { existsSync } from 'node:fs';
 import { join, resolve as resolvePath } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import * as v from 'valibot';
@@ -283,7 +284,9 @@ interface Loaded {
 }
 
 async function load(path: string): Promise<Loaded> {
-  const loaded = (await import(pathToFileURL(resolvePath(path)).href)) as Loaded;
+  const file = resolvePath(path);
+  if (!existsSync(file)) throw new QuorateError('INVALID_ARGUMENT', `--load: there is no file ${file}.`, { path });
+  const loaded = (await import(pathToFileURL(file).href)) as Loaded;
   if (typeof loaded.default === 'function' || (loaded.default === undefined && loaded.machines !== undefined)) {
     return loaded;
   }
