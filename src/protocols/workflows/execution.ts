@@ -267,6 +267,7 @@ export class Execution {
       await this.#enter(slots, unwanted);
       let blocked: QuorateError | undefined;
       let limitedMs: number | undefined;
+      let hasReturned = false;
       try {
         using late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
         const signal = firstOf(unwanted, late?.signal);
@@ -284,7 +285,9 @@ export class Execution {
         });
         const tried = untilAborted(running, late?.signal);
         void hasLeft(clock, tried, unwanted).then(() => slots?.leave());
-        const value = encodedWithin(maxValueBytes, 'The result of a step', await tried);
+        const result = await tried;
+        hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
+        const value = encodedWithin(maxValueBytes, 'The result of a step', result);
         return { kind: 'done', value, tries: attempt };
       } catch (error) {
         // The step blocked the event loop until the lease was lost. A retry would do the same.
@@ -294,7 +297,7 @@ export class Execution {
         unwanted.throwIfAborted();
         limitedMs = limitedForMs(error);
         if (limitedMs !== undefined) attempt -= 1;
-        else if (attempt > retries || isQuorateError(error, 'PAYLOAD_TOO_LARGE')) {
+        else if (attempt > retries || hasReturned || isQuorateError(error, 'PAYLOAD_TOO_LARGE')) {
           return { kind: 'failed', value: encodeFailure(error), tries: attempt };
         }
       }

@@ -293,7 +293,7 @@ export interface StepOptions<T> {
   readonly timeoutMs?: number;
   /**
    * The number of retries. Default 0. An attempt that throws `RATE_LIMITED` does not count, and is retried when the
-   * limit allows it.
+   * limit allows it. A step whose result cannot be stored fails without a retry.
    */
   readonly retries?: number;
   /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */

@@ -444,3 +444,21 @@ it('a run that reuses the id of a forgotten run gets none of its step results', 
   expect(result).toBe('tuesday');
   await workflows.stop();
 });
+
+/** Lets time pass until the promise settles, and returns its value or its error. */
+async function outcomeOf(shared: SharedOrder, promise: Promise<unknown>): Promise<unknown> {
+  const outcomes: unknown[] = [];
+  void promise.catch((error: unknown) => error).then((outcome) => outcomes.push(outcome));
+  await until(shared, () => outcomes.length > 0);
+  return outcomes[0];
+}
+
+it('a step is not repeated because its result cannot be stored', async () => {
+  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const workflows = new MeshWorkflows(shared.node());
+  const pay = vi.fn(() => new Set(['receipt']));
+  const run = await workflows.define('pay', (flow) => flow.step('pay', pay, { retries: 3 })).start();
+  expect(await outcomeOf(shared, run.result())).toMatchObject({ message: expect.stringContaining('a Set') });
+  expect(pay).toHaveBeenCalledTimes(1);
+  await workflows.stop();
+});
