@@ -1,7 +1,9 @@
 /** Implements `Agents`: validates each request, writes a spec, and waits until the supervisors have carried it out. */
+
 import * as v from 'valibot';
 import { checkCall, checked, text as textUpTo } from '../../arguments.ts';
 import type { Rng } from '../../clock.ts';
+import { openedLater } from '../../closable.ts';
 import { encodeValue } from '../../codec.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry-criteria.ts';
 import { agentIdProblem } from '../../crdt/registry-record.ts';
@@ -192,9 +194,8 @@ export class MeshAgents implements Agents, AgentKeeper {
       cast: neverUnhandled((_, message, options) =>
         this.#startAndSend(kind, id, message, options, (...sent) => messaging.cast(id, ...sent)),
       ),
-      async *stream<Item>(_: unknown, message: unknown, options?: StreamOptions) {
-        yield* await open<Item>(message, options);
-      },
+      stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) =>
+        openedLater(async () => (await open<Item>(message, options))[Symbol.asyncIterator]()),
     };
     const open = <Item>(message: unknown, options?: StreamOptions) =>
       this.#startAndSend(kind, id, message, options, async (sent) => messaging.stream<Item>(id, sent, options));

@@ -2,7 +2,9 @@
  * Messaging within one process: agent selection, deadlines, retries and running handlers. `ClusterMessaging` adds
  * delivery to agents on other nodes.
  */
+
 import type { Clock, Rng } from '../../clock.ts';
+import { openedLater } from '../../closable.ts';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import type { ResolveOptions } from '../../crdt/registry-queries.ts';
 import { neverUnhandled } from '../../emitter.ts';
@@ -359,12 +361,7 @@ export class LocalMessaging implements Messaging {
     };
     if (this.seek === undefined) return { [Symbol.asyncIterator]: () => open(message) };
     const seekAndOpen = () => this.#sought(target, message, options, async (sent) => open(sent));
-    return {
-      async *[Symbol.asyncIterator]() {
-        const items = await seekAndOpen();
-        yield* { [Symbol.asyncIterator]: () => items };
-      },
-    };
+    return { [Symbol.asyncIterator]: () => openedLater(seekAndOpen) };
   }
 
   /**

@@ -1,6 +1,8 @@
 /** The handle of a run. It works on any node. */
+
 import * as v from 'valibot';
 import { checkCall, checked } from '../../arguments.ts';
+import { closable } from '../../closable.ts';
 import { encodeValue } from '../../codec.ts';
 import { duration } from '../../duration.ts';
 import { QuorateError } from '../../errors.ts';
@@ -72,20 +74,21 @@ export function runHandle<Result>(
       checkCall('status', orderingArguments, options);
       return statusOf((await find(options)).head);
     },
-    async *watch(options = {}) {
-      checkCall('watch', signalArguments, options);
-      const states = client.watch({
-        topic: runTopic(id),
-        read: async (within) => statusOf((await find({ signal: within })).head),
-        isNews: (now, last) => isUnlike({ ...now, steps: 0 }, { ...last, steps: 0 }),
-        signal: options.signal,
-        stopping,
-      });
-      for await (const status of states) {
-        yield status;
-        if (status.endedAt !== undefined) return;
-      }
-    },
+    watch: (options = {}) =>
+      closable(async function* (closed) {
+        checkCall('watch', signalArguments, options);
+        const states = client.watch({
+          topic: runTopic(id),
+          read: async (within) => statusOf((await find({ signal: within })).head),
+          isNews: (now, last) => isUnlike({ ...now, steps: 0 }, { ...last, steps: 0 }),
+          signal: firstOf(closed, options.signal),
+          stopping,
+        });
+        for await (const status of states) {
+          yield status;
+          if (status.endedAt !== undefined) return;
+        }
+      }),
     async history(options) {
       checkCall('history', orderingArguments, options);
       await find(options); // Throws a helpful error if the id is unknown.

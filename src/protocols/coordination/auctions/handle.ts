@@ -1,8 +1,11 @@
 /** The caller's handle for one auction. */
+
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
+import { closable } from '../../../closable.ts';
 import { duration } from '../../../duration.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
+import { firstOf } from '../../../waiting.ts';
 import { accepted, refusalError, understood } from '../answers.ts';
 import { orderingArguments, orderingOptions, signalArguments } from '../arguments.ts';
 import type { Certificate } from '../certificates/certificate.ts';
@@ -75,7 +78,11 @@ export class AuctionHandle implements Auction {
     });
   }
 
-  async *watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterable<AuctionState> {
+  watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterable<AuctionState> {
+    return closable((closed) => this.#watch(options, closed));
+  }
+
+  async *#watch(options: { readonly signal?: AbortSignal }, closed: AbortSignal): AsyncGenerator<AuctionState, void> {
     checkCall('watch', signalArguments, options);
     const shown = ({ phase, endsAt, minimum, bids }: AuctionView): string =>
       JSON.stringify([phase, endsAt, minimum, bids]);
@@ -83,7 +90,7 @@ export class AuctionHandle implements Auction {
       topic: topics.auction(this.id),
       read: (signal) => this.#inspect(signal),
       isNews: (view, last) => shown(view) !== shown(last),
-      signal: options.signal,
+      signal: firstOf(closed, options.signal),
     });
     for await (const view of views) {
       yield stateFrom(view, this.terms);

@@ -1,7 +1,10 @@
 /** Elections: reads the current leader, and watches the terms in order. */
+
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
+import { closable } from '../../../closable.ts';
 import { decodeValue } from '../../../codec.ts';
+import { firstOf } from '../../../waiting.ts';
 import { understood } from '../answers.ts';
 import { readArguments, signalArguments } from '../arguments.ts';
 import type { ReadOptions } from '../ordering.ts';
@@ -28,19 +31,20 @@ export function orderedElection(
       checkCall('leader', readArguments, options);
       return leaderOf(await read(options));
     },
-    async *watch(options = {}) {
-      checkCall('watch', signalArguments, options);
-      const { signal } = options;
-      const states = client.watch<LeaderState>({
-        topic: topicOf(name),
-        fromEvent: stateIn,
-        isNews: isAfter,
-        signal,
-        stopping,
-        read: (over) => read({ signal: over }),
-      });
-      for await (const state of states) yield leaderOf(state);
-    },
+    watch: (options = {}) =>
+      closable(async function* (closed) {
+        checkCall('watch', signalArguments, options);
+        const signal = firstOf(closed, options.signal);
+        const states = client.watch<LeaderState>({
+          topic: topicOf(name),
+          fromEvent: stateIn,
+          isNews: isAfter,
+          signal,
+          stopping,
+          read: (over) => read({ signal: over }),
+        });
+        for await (const state of states) yield leaderOf(state);
+      }),
   };
 }
 

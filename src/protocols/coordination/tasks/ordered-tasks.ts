@@ -1,6 +1,8 @@
 /** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
+
 import * as v from 'valibot';
 import { checkCall, functionOf, oneOf, wholeFrom } from '../../../arguments.ts';
+import { closable } from '../../../closable.ts';
 import { compileCriteria } from '../../../crdt/registry-criteria.ts';
 import type { AgentRecord } from '../../../crdt/registry-record.ts';
 import { duration } from '../../../duration.ts';
@@ -199,7 +201,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   worker(options: WorkerOptions = {}): AsyncIterable<Task<Input, Result>> {
     checkCall('tasks.worker', workerArguments, options);
-    return this.#work(options);
+    return closable((closed) => this.#work({ ...options, signal: firstOf(closed, options.signal) }));
   }
 
   async take(options: Parameters<Tasks['take']>[0] = {}): Promise<Task<Input, Result> | undefined> {
@@ -253,7 +255,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   watch(options: Abortable = {}): AsyncIterable<TaskInfo<Input, Result>> {
     checkCall('tasks.watch', signalArguments, options);
-    return this.#watch(options.signal);
+    return closable((closed) => this.#watch(firstOf(closed, options.signal)));
   }
 
   async answer(key: string, answer: Value, options?: OrderingOptions): Promise<void> {
