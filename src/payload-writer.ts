@@ -373,6 +373,11 @@ export function fieldsOf(value: object): Record<string, unknown> {
   if (value instanceof Set) throw unsupported('a Set; send an array');
   if (value instanceof Promise) throw unsupported('a Promise; await it first');
   if (value instanceof Error) throw unsupported('an Error; send its message, or throw it');
+  // Others, such as a URL, name their type and have no fields. They would arrive as an empty object.
+  const tag = Object.prototype.toString.call(value);
+  if (tag !== '[object Object]' && Object.keys(value).length === 0) {
+    throw unsupported(`an object of the type ${tag.slice('[object '.length, -1)}; send its text or its data`);
+  }
   return value as Record<string, unknown>;
 }
 

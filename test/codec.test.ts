@@ -295,3 +295,11 @@ describe('frames', () => {
     expect(() => reader.text(256)).toThrow(MalformedFrame);
   });
 });
+
+it.each([new URL('https://example.org/'), /a/, new Headers({ a: 'b' }), new Blob([]).stream(), new WeakMap()])(
+  'a built-in object is refused instead of arriving empty: %#',
+  (value) => {
+    expect(quorateError(() => encodeValue({ value })).code).toBe('UNSUPPORTED_VALUE');
+    expect(quorateError(() => copyPayload({ value })).code).toBe('UNSUPPORTED_VALUE');
+  },
+);
