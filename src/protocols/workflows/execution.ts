@@ -343,7 +343,7 @@ export class Execution {
     }
     this.#isDelivering = false;
     const isAtEnd = this.#delivered === this.#journal.entries.length;
-    if (isAtEnd) this.#stall.cancel();
+    if (isAtEnd || this.#over.signal.aborted) this.#stall.cancel();
     else this.#stall.setBy(this.#parts.tools.clock.now() + stallMs);
     if (this.#end === undefined || this.#isFrozen || this.#over.signal.aborted) return;
     if (!isAtEnd) this.#refuseNext();

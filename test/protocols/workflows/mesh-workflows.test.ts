@@ -1,7 +1,9 @@
 /** Workflows whose connection to the validators fails in every way, and a journal without room. */
 import { describe, expect, it, vi } from 'vitest';
+import { Alarm } from '../../../src/alarm.ts';
 import { seededRng } from '../../../src/clock.ts';
 import { QuorateError } from '../../../src/errors.ts';
+import { createMesh } from '../../../src/mesh.ts';
 import { JournalReducer } from '../../../src/protocols/coordination/journal/reducer.ts';
 import type { AnyReducer } from '../../../src/protocols/coordination/machine/reducer.ts';
 import { MeshWorkflows } from '../../../src/protocols/workflows/mesh-workflows.ts';
@@ -461,4 +463,14 @@ it('a step is not repeated because its result cannot be stored', async () => {
   expect(await outcomeOf(shared, run.result())).toMatchObject({ message: expect.stringContaining('a Set') });
   expect(pay).toHaveBeenCalledTimes(1);
   await workflows.stop();
+});
+
+it('a run that has ended leaves no alarm, which would keep its journal in memory', async () => {
+  await using mesh = await createMesh();
+  using set = vi.spyOn(Alarm.prototype, 'set');
+  const work = mesh.workflows.define('work', (flow) => flow.step('one', () => 1));
+  for (let count = 0; count < 40; count++) await (await work.start()).result();
+  await settle();
+  const waiting = new Set((set.mock.contexts as Alarm[]).filter(({ at }) => Number.isFinite(at)));
+  expect(waiting.size).toBeLessThan(10);
 });
