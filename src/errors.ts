@@ -101,10 +101,17 @@ export function isQuorateError(error: unknown, code?: ErrorCode): error is Quora
 /** Returns the message of any thrown value, even one that is not an `Error`. */
 export function messageOf(thrown: unknown): string {
   try {
-    return String(thrown instanceof Error ? thrown.message : thrown);
+    // Node reports a refused connection to a host with several addresses like this.
+    if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(ownMessageOf).join('; ');
+    return ownMessageOf(thrown);
   } catch {
     return 'something that cannot be read'; // An object without a prototype, for example.
   }
+}
+
+function ownMessageOf(thrown: unknown): string {
+  const text = String(thrown instanceof Error ? thrown.message : thrown);
+  return text === '[object Object]' && !(thrown instanceof Error) ? String(JSON.stringify(thrown)) : text;
 }
 
 export const stopped = (): QuorateError => new QuorateError('STOPPED', 'This mesh has stopped; create another.');

@@ -2,7 +2,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { duration } from '../../duration.ts';
-import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../errors.ts';
+import { type ErrorCode, type ErrorData, isQuorateError, messageOf, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { pathOf } from '../../schema-issues.ts';
 import type { AgentId } from '../../value.ts';
@@ -187,7 +187,7 @@ export function describeThrown(thrown: unknown): ThrownDescription {
     }
     if (thrown instanceof Error) {
       const code = (thrown as { code?: unknown }).code;
-      const base = { name: cut(String(thrown.name)), message: cut(String(thrown.message)) };
+      const base = { name: cut(String(thrown.name)), message: cut(messageOf(thrown)) };
       return typeof code === 'string' ? { ...base, code: cut(code) } : base;
     }
     const isObject = typeof thrown === 'object' && thrown !== null;

@@ -6,3 +6,8 @@ it('what a handler throws can travel, also when it is cut within a character', (
   const told = describeThrown(new Error(`${'x'.repeat(1_022)}😀😀`));
   expect(() => encodePayload(told, 10_000)).not.toThrow();
 });
+
+it('an AggregateError without a message, as from a refused connection, is told by its errors', () => {
+  const refused = new AggregateError([new Error('refused at ::1'), new Error('refused at 127.0.0.1')]);
+  expect(describeThrown(refused).message).toBe('refused at ::1; refused at 127.0.0.1');
+});

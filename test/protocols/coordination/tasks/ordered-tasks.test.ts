@@ -197,3 +197,13 @@ it('a pending result is not replaced by a second finish, or by disposal', async 
   await Promise.all(ends);
   expect(await queue.get('a')).toMatchObject({ state: 'done', result: 2 });
 });
+
+it.each([
+  [{ status: 429 }, '{"status":429}'],
+  [new AggregateError([new Error('refused')]), 'refused'],
+])('a failed task is told by what its worker threw: %#', async (thrown, error) => {
+  const { queue } = worker();
+  await queue.add({ key: 'a', input: 1, attempts: 1 });
+  await (await queue.take())?.fail(thrown);
+  expect(await queue.get('a')).toMatchObject({ state: 'failed', error });
+});
