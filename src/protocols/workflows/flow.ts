@@ -6,7 +6,7 @@ import { neverUnhandled } from '../../emitter.ts';
 import { QuorateError } from '../../errors.ts';
 import type { Value } from '../../value.ts';
 import { encodedWithin, givenName } from '../coordination/arguments.ts';
-import { maxValueBytes } from '../coordination/machine/limits.ts';
+import { maxNameLength, maxValueBytes } from '../coordination/machine/limits.ts';
 import type { Execution } from './execution.ts';
 import type { Failure } from './failures.ts';
 import type { Approval, Flow, StepOptions, WorkflowRun } from './workflows.ts';
@@ -137,8 +137,11 @@ export function flowOver(execution: Execution, { version, startChild }: FlowPart
     }),
     child: neverUnhandled(async (workflow, input, options = {}) => {
       checkCall('flow.child', childArguments, options, { workflow });
-      const run: Parameters<Flow['step']>[1] = async ({ key, signal }) =>
-        (await startChild(workflow, input, { id: options.id ?? key, signal })).result({ signal });
+      const run: Parameters<Flow['step']>[1] = async ({ key, signal }) => {
+        const childId = options.id ?? key;
+        if (childId.length > maxNameLength) throw childIdTooLong();
+        return (await startChild(workflow, input, { id: childId, signal })).result({ signal });
+      };
       return (await step(`run ${workflow}`, run, {}, true)) as never;
     }),
   };
@@ -147,6 +150,11 @@ export function flowOver(execution: Execution, { version, startChild }: FlowPart
 function stepFailed(id: string, step: string, { name, message, code }: Failure): QuorateError {
   const text = `Step '${step}' of run '${id}' failed: ${name}${message === '' ? '' : `: ${message}`}`;
   return new QuorateError('HANDLER_FAILED', text, { id, step, name, message, ...(code !== undefined && { code }) });
+}
+
+function childIdTooLong(): QuorateError {
+  const text = `The id of a child begins with that of its parent, and would exceed ${maxNameLength} characters. Pass a shorter id to flow.child.`;
+  return new QuorateError('INVALID_ARGUMENT', text, { limit: maxNameLength });
 }
 
 function notApproved(id: string, name: string, { by, note }: Approval): QuorateError {

@@ -123,7 +123,7 @@ export class MeshWorkflows implements Workflows {
     options: StartRunOptions = {},
   ): Promise<WorkflowRun<Result>> {
     checkCall('start', startArguments, options, { workflow });
-    const { id = `${workflow.slice(0, 200)}-${newId(this.#tools).slice(0, 12)}`, ...patience } = options;
+    const { id = `${workflow.slice(0, 200).toWellFormed()}-${newId(this.#tools).slice(0, 12)}`, ...patience } = options;
     return this.#start(workflow, input, id, patience);
   }
 

@@ -474,3 +474,15 @@ it('a run that has ended leaves no alarm, which would keep its journal in memory
   const waiting = new Set((set.mock.contexts as Alarm[]).filter(({ at }) => Number.isFinite(at)));
   expect(waiting.size).toBeLessThan(10);
 });
+
+it('a made-up id of a run is valid, or the error says what to do', async () => {
+  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const workflows = new MeshWorkflows(shared.node());
+  const name = `a${'😀'.repeat(110)}`;
+  const child = workflows.define(name, () => 1);
+  const parent = workflows.define('parent', (flow) => flow.child(name));
+  const run = await parent.start(undefined, { id: 'x'.repeat(256) });
+  expect(await outcomeOf(shared, run.result())).toMatchObject({ message: expect.stringContaining('a shorter id') });
+  expect(await outcomeOf(shared, (await child.start()).result())).toBe(1);
+  await workflows.stop();
+});
