@@ -38,6 +38,8 @@ interface Gathering {
   /** The number of relay commands that have no reply yet. */
   inFlight: number;
   outcome: Outcome | undefined;
+  /** True once the aggregator has begun to forward the outcome. */
+  isConcluded: boolean;
   share: number;
   timer: Timer | undefined;
   /** When `timer` is due. */
@@ -88,7 +90,7 @@ export class ZoneAggregator {
   #admit(from: NodeId, frame: ArriveFrame): Gathering | undefined {
     if (frame.zone !== this.#parts.tools.zone) return undefined;
     const known = this.#gatherings.get(keyOf(frame.at));
-    // The outcome waits for the relay commands in flight. Further arrivals could hold it back without end.
+    // Further arrivals could hold the outcome back without end, or be mistaken for ones that it counted.
     if (known?.outcome !== undefined) return undefined;
     if (known === undefined && this.#gatherings.size >= maxGatherings) return undefined;
     if (known !== undefined && !known.entries.has(`${from}/${frame.as}`)) {
@@ -107,6 +109,7 @@ export class ZoneAggregator {
       unsent: new Set(),
       inFlight: 0,
       outcome: undefined,
+      isConcluded: false,
       share: 0,
       timer: undefined,
       flushAt: 0,
@@ -182,17 +185,22 @@ export class ZoneAggregator {
    */
   async #conclude(gathering: Gathering, outcome: Outcome): Promise<void> {
     gathering.outcome = outcome;
-    if (gathering.inFlight > 0 || this.#gatherings.get(keyOf(gathering.at)) !== gathering) return;
-    this.#drop(gathering);
+    const isDropped = this.#gatherings.get(keyOf(gathering.at)) !== gathering;
+    if (gathering.inFlight > 0 || gathering.isConcluded || isDropped) return;
+    gathering.isConcluded = true;
     for (const key of gathering.unsent) this.#refuse(gathering, gathering.entries.get(key));
+    gathering.unsent.clear();
     const { tools, send } = this.#parts;
     const nodes = new Set([...gathering.entries.values()].map(({ node }) => node));
     const frame = { t: 'over', at: gathering.at, outcome } as const;
     // This node received the outcome from the validators, so it needs no certificate for itself.
     if (nodes.delete(tools.self)) send(tools.self, { ...frame, certificate: null });
-    if (nodes.size === 0) return;
-    const certificate = await this.#certificate(gathering.at);
-    for (const node of nodes) send(node, { ...frame, certificate });
+    if (nodes.size > 0) {
+      const certificate = await this.#certificate(gathering.at);
+      for (const node of nodes) send(node, { ...frame, certificate });
+    }
+    // Only now, so that arrivals are refused until the outcome is sent.
+    this.#drop(gathering);
   }
 
   /**

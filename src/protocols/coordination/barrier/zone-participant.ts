@@ -39,6 +39,8 @@ export type ZoneNews = Outcome | 'taken' | 'alone';
 export interface RelayedTry extends Try {
   readonly by: NodeId;
   readonly bell: Bell<ZoneNews>;
+  /** True once the aggregator has accepted the arrival. */
+  isTaken: boolean;
 }
 
 export interface ParticipantParts {
@@ -83,7 +85,7 @@ export class ZoneParticipant {
   async arrive(arrival: Try, barrier: KnownBarrier, signal: AbortSignal): Promise<RelayedTry | undefined> {
     const by = this.#parts.aggregator(arrival.at.id);
     if ((this.#distrusted.get(by) ?? 0) > this.#clock.now()) return undefined;
-    const relayed: RelayedTry = { ...arrival, by, bell: new Bell(this.#clock) };
+    const relayed: RelayedTry = { ...arrival, by, bell: new Bell(this.#clock), isTaken: false };
     this.#waiting.add(relayed);
     let isTaken = false;
     try {
@@ -105,6 +107,7 @@ export class ZoneParticipant {
     for (const waiting of this.#waiting) {
       if (waiting.by !== from || waiting.as !== as || waiting.attempt !== attempt || keyOf(waiting.at) !== keyOf(at))
         continue;
+      waiting.isTaken = t === 'taken';
       waiting.bell.ring(t === 'taken' ? 'taken' : 'alone');
       // An outcome that follows is for the node's other participants. It must not replace the refusal.
       if (t === 'refused') this.leave(waiting);
@@ -112,16 +115,19 @@ export class ZoneParticipant {
   }
 
   onOver(from: NodeId, frame: OverFrame): void {
-    const concerned = [...this.#waiting].some(({ at, by }) => by === from && keyOf(at) === keyOf(frame.at));
-    if (!concerned) return;
+    // The outcome is only for the arrivals that this aggregator took before. Others may have come after the end.
+    const concerned = [...this.#waiting].filter(({ at, by, isTaken }) => {
+      return isTaken && by === from && keyOf(at) === keyOf(frame.at);
+    });
+    if (concerned.length === 0) return;
     // If this node is the aggregator, the outcome came directly from the validators.
     const outcome = from === this.#parts.tools.self ? frame.outcome : this.#certified(frame);
     if (outcome === undefined) {
-      void this.#ask(frame.at);
+      void this.#ask(frame.at, concerned);
       return;
     }
     this.#doubted.delete(from);
-    this.#tell(frame.at, outcome);
+    this.#tell(concerned, outcome);
   }
 
   onGone(node: NodeId): void {
@@ -153,17 +159,17 @@ export class ZoneParticipant {
     return undefined;
   }
 
-  async #ask(at: GenerationRef): Promise<void> {
+  async #ask(at: GenerationRef, concerned: readonly RelayedTry[]): Promise<void> {
     const key = keyOf(at);
     if (this.#asking.has(key)) return;
     this.#asking.add(key);
     const outcome = await this.#parts.group.outcome(at);
     this.#asking.delete(key);
-    if (outcome !== undefined) this.#tell(at, outcome);
+    if (outcome !== undefined) this.#tell(concerned, outcome);
   }
 
-  #tell(at: GenerationRef, outcome: Outcome): void {
-    for (const waiting of this.#waiting) if (keyOf(waiting.at) === keyOf(at)) waiting.bell.ring(outcome);
+  #tell(concerned: readonly RelayedTry[], outcome: Outcome): void {
+    for (const waiting of concerned) if (this.#waiting.has(waiting)) waiting.bell.ring(outcome);
   }
 }
 

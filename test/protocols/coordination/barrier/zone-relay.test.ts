@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/node-id.ts';
 import type { Channel } from '../../../../src/p2p/network.ts';
 import { encodePayload } from '../../../../src/payload.ts';
-import type { Barrier } from '../../../../src/protocols/coordination/barrier/barrier.ts';
+import type { Barrier, BarrierPassage } from '../../../../src/protocols/coordination/barrier/barrier.ts';
 import { zoneProtocol } from '../../../../src/protocols/coordination/barrier/network-zone-link.ts';
 import {
   decodeZoneFrame,
@@ -123,6 +123,26 @@ describe('a hierarchical barrier', () => {
     const arrivals = ['a', 'b', 'c', 'd'].map((as) => (barriers[1] as Barrier).arrive({ as }));
     const passages = await zones.world.settled(Promise.all(arrivals));
     expect(passages.map(({ generation }) => generation).sort()).toEqual([1, 1, 2, 2]);
+  });
+
+  test.each([
+    { when: 'the aggregator waits for the certificate', waitMs: 50 },
+    { when: 'the outcome is on its way', waitMs: 0 },
+  ])('a participant that arrives while $when does not pass with the others of its node', async ({ waitMs }) => {
+    const zones = await Zones.make({ north: 2 });
+    const barrier = (await zones.open({ perZone: { north: 2 }, strategy: 'hierarchical' }))[1] as Barrier;
+    const { ordering, clock } = (zones.nodes[0] as ZoneNode).tools;
+    const certify = ordering.certify.bind(ordering);
+    const late = Promise.withResolvers<BarrierPassage>();
+    ordering.certify = async (...given) => {
+      ordering.certify = certify;
+      late.resolve(barrier.arrive({ as: 'late' }));
+      if (waitMs > 0) await new Promise<void>((resolve) => clock.after(waitMs, resolve));
+      return certify(...given);
+    };
+    await zones.world.settled(Promise.all(['a', 'b'].map((as) => barrier.arrive({ as }))));
+    void barrier.arrive({ as: 'last' }).catch(() => undefined);
+    expect(await zones.world.settled(late.promise)).toMatchObject({ generation: 2 });
   });
 
   test('alone in its zone, a node is its own aggregator', async () => {
