@@ -58,6 +58,8 @@ export class ValidatorSeat {
   #isStopped = false;
   /** The change that wins among the recent votes, and the monotonic time until which it prevails. */
   #leading: { readonly change: string; readonly until: number } | undefined;
+  /** The last outranked vote. It is seconded later, unless its voter votes again or a change is decided. */
+  #outranked: { readonly voter: NodeId; readonly timer: Timer } | undefined;
   /** The change that this node seconded last. That vote may still be in flight, and then replaces its current one. */
   #seconded: string | undefined;
 
@@ -82,6 +84,7 @@ export class ValidatorSeat {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#retry?.cancel();
+    this.#outranked?.timer.cancel();
     await this.#starting;
     this.#validator?.stop();
     await this.#log?.close();
@@ -106,7 +109,7 @@ export class ValidatorSeat {
       ...{ tools, definition, machine, log, submit },
       onEvent: (event) => {
         if (event.kind === 'epoch') this.#onValidators(definition);
-        if (event.kind === 'executed') this.#second(event);
+        if (event.kind === 'executed') this.#onExecuted(event);
         onEvent({ kind: 'replica', event });
       },
       onFailed: (error) => this.#fail(error, definition),
@@ -138,6 +141,7 @@ export class ValidatorSeat {
 
   #onValidators(definition: GroupDefinition): void {
     this.#leading = undefined;
+    this.#outranked?.timer.cancel();
     this.#seconded = undefined;
     const succession = this.#validator?.catchUp();
     if (succession !== undefined) this.#parts.onSuccession(succession);
@@ -157,36 +161,39 @@ export class ValidatorSeat {
     else rivals.withdraw();
   }
 
-  #second({ results }: Extract<ReplicaEvent, { kind: 'executed' }>): void {
-    const { tools, trustChanges, reconfigure } = this.#parts;
-    const self = tools.identity.id;
-    if (!trustChanges) return;
+  #onExecuted({ results }: Extract<ReplicaEvent, { kind: 'executed' }>): void {
+    if (!this.#parts.trustChanges) return;
     for (const { request, result } of results) {
       const { operation, client } = request;
-      if (operation.kind !== 'reconfigure') continue;
-      const group = this.#validator?.group;
-      const isOpen = group !== undefined && this.#validator?.nextGroup === undefined;
-      if (!isOpen || !isValidator(group, client) || !isValidator(group, self)) continue;
-      // The others second this node's votes in turn. Seconding a refused or an equal vote would never end.
-      const change = `${operation.f} ${operation.validators.join(' ')}`;
-      if (decodeOutcome(result)?.kind !== 'voted' || !this.#takesLead(change)) continue;
-      if (this.#validator?.votesLike(client) && (this.#seconded ?? change) === change) continue;
-      this.#seconded = change;
-      reconfigure(operation.validators, operation.f).catch((error: unknown) => {
-        tools.onError(error, 'seconding a change of validators');
-      });
+      // The others second this node's votes in turn. Seconding a refused vote would never end.
+      if (operation.kind !== 'reconfigure' || decodeOutcome(result)?.kind !== 'voted') continue;
+      if (this.#outranked?.voter === client) this.#outranked.timer.cancel();
+      this.#second(client, operation.validators, operation.f);
     }
   }
 
   /**
-   * Records a vote, and returns false if a recent vote for another change prevails. All validators rank changes alike,
+   * Seconds a vote. If a recent vote for another change outranks it, it must wait. All validators rank changes alike,
    * by their text. Otherwise two validators that vote at once would keep swapping their votes.
    */
-  #takesLead(change: string): boolean {
-    const now = this.#parts.tools.clock.now();
-    if (this.#leading !== undefined && now < this.#leading.until && change < this.#leading.change) return false;
+  #second(voter: NodeId, validators: readonly NodeId[], f: number): void {
+    const { tools, reconfigure } = this.#parts;
+    const validator = this.#validator;
+    if (this.#isStopped || validator === undefined || validator.nextGroup !== undefined) return;
+    if (!isValidator(validator.group, voter) || !isValidator(validator.group, tools.identity.id)) return;
+    const change = `${f} ${validators.join(' ')}`;
+    const now = tools.clock.now();
+    if (this.#leading !== undefined && now < this.#leading.until && change < this.#leading.change) {
+      this.#outranked?.timer.cancel();
+      const timer = tools.clock.after(this.#leading.until - now, () => this.#second(voter, validators, f));
+      this.#outranked = { voter, timer };
+      return;
+    }
     this.#leading = { change, until: now + contestMs };
-    return true;
+    // Seconding an equal vote would never end either.
+    if (validator.votesLike(voter) && (this.#seconded ?? change) === change) return;
+    this.#seconded = change;
+    reconfigure(validators, f).catch((error: unknown) => tools.onError(error, 'seconding a change of validators'));
   }
 }
 

@@ -210,11 +210,31 @@ describe('a group of validators', () => {
     for (let n = 0; n < 10; n++) await group.world.settled(add(voters[0], 1));
     isBusy = false;
     await group.world.settled(Promise.all(loads));
+    await group.world.run(12_000); // Nor do they when an outranked vote gets its turn.
     const votes = voters[0].events
       .flatMap((one) => (one.kind === 'replica' && one.event.kind === 'executed' ? one.event.results : []))
       .filter(({ request }) => request.operation.kind === 'reconfigure');
     expect(votes.length).toBeLessThanOrEqual(5);
     expect(voters[0].ordering.validator?.votesLike(voters[1].id)).toBe(true);
+  });
+
+  test.each([
+    [1, 2],
+    [2, 1],
+  ])('a vote that is corrected at once is seconded too (%i, then %i)', async (first, second) => {
+    const group = new GroupWorld({ seed: 10, reducers });
+    for (let n = 1; n <= 4; n++) {
+      const identity = createIdentity(new Uint8Array(32).fill(n));
+      await group.start(identity, { founder: true, options: { trustChanges: n === 2 } });
+    }
+    const [voter, trusting, third] = group.nodes as [GroupNode, GroupNode, GroupNode];
+    const vote = ({ ordering }: GroupNode, from: number) =>
+      group.world.settled(ordering.reconfigure(group.founders.slice(from), 0));
+    await vote(voter, first);
+    await vote(voter, second);
+    await vote(third, second);
+    await group.world.until(() => trusting.ordering.validator?.nextGroup !== undefined, 20_000);
+    expect(trusting.ordering.validator?.nextGroup?.validators).toEqual(group.founders.slice(second));
   });
 
   test('a validator that fails while it replays its log does not count as running', async () => {
