@@ -5,7 +5,7 @@
 import type { NodeId } from '../../node-id.ts';
 import { noteAgreed } from './agreed-time.ts';
 import { makeCheckpoint } from './checkpoints.ts';
-import { primaryOf } from './group.ts';
+import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
 import {
   type Batch,
@@ -103,7 +103,8 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   // A request for an unknown session is ordered only if its client sent it: other peers could replay it forever.
   if (standing.kind === 'unknown-session' && from !== request.client) return;
   // Forwarded requests have more room: each backup may hold a window of them, and blames the primary if it drops one.
-  const windows = from === request.client ? 1 : state.group.validators.length;
+  const isForwarded = from !== request.client && isValidator(state.group, from);
+  const windows = isForwarded ? state.group.validators.length : 1;
   if (request.operation.kind !== 'open' && hasFilled(state.pending, request.client, windows, parametersOf(state)))
     return;
   if (!admit(state.pending, request, standing, state.options, now.monotonicMs)) return;

@@ -29,6 +29,15 @@ it('cannot take the room of other clients by acknowledging requests that have no
   expect(table.toClients.filter(({ to }) => to === other)).toHaveLength(4);
 });
 
+it('gets no more room by sending its requests through a node that is not a validator', () => {
+  const table = new Table({ n: 4, f: 1, options: { maxInFlight: 1, maxPending: 20 } }).open();
+  for (let number = 1; number <= 40; number++) table.hand(0, nodeNumber(102), table.request(number, 'flood'));
+  const other = nodeNumber(101);
+  table.hand(0, other, table.request(1, { kind: 'open' }, { client: other }));
+  table.settle();
+  expect(table.toClients.filter(({ to }) => to === other)).toHaveLength(4);
+});
+
 it('cannot make the primary drop a request that a backup waits for', () => {
   const table = new Table({ n: 4, f: 1, options: { maxInFlight: 1 } }).open();
   for (let number = 1; number <= 20; number++) table.hand(0, clientNode, table.request(number, 'flood'));
