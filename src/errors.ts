@@ -109,9 +109,13 @@ export function messageOf(thrown: unknown): string {
   }
 }
 
+/** The fields of a thrown object that are shown. Others may hold secrets, and messages reach logs and other nodes. */
+const reasonFields = ['name', 'type', 'code', 'status', 'statusCode', 'statusText', 'message', 'reason', 'error'];
+
 function ownMessageOf(thrown: unknown): string {
-  const text = String(thrown instanceof Error ? thrown.message : thrown);
-  return text === '[object Object]' && !(thrown instanceof Error) ? String(JSON.stringify(thrown)) : text;
+  if (thrown instanceof Error) return String(thrown.message);
+  const text = String(thrown);
+  return text === '[object Object]' ? String(JSON.stringify(thrown, reasonFields)) : text;
 }
 
 export const stopped = (): QuorateError => new QuorateError('STOPPED', 'This mesh has stopped; create another.');

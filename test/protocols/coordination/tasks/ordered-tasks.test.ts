@@ -200,6 +200,7 @@ it('a pending result is not replaced by a second finish, or by disposal', async 
 
 it.each([
   [{ status: 429 }, '{"status":429}'],
+  [{ error: { message: 'no', token: 'secret' }, headers: { authorization: 'secret' } }, '{"error":{"message":"no"}}'],
   [new AggregateError([new Error('refused')]), 'refused'],
 ])('a failed task is told by what its worker threw: %#', async (thrown, error) => {
   const { queue } = worker();
