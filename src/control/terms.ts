@@ -56,7 +56,13 @@ function addTerm(criteria: Record<string, unknown>, path: readonly string[], ope
     throw refuse(`cannot be combined with the earlier term ${key}=…; remove one of them`);
   };
   if (operator !== 'eq') {
-    path.reduce(inner, criteria)[operator] = parseValue(typed);
+    const conditions = path.reduce(inner, criteria);
+    if (Object.hasOwn(conditions, operator)) {
+      throw refuse(
+        `has the same operator twice; give one JSON list instead, such as [["${path.join('.')}", …, "${operator}"], …]`,
+      );
+    }
+    conditions[operator] = parseValue(typed);
     return;
   }
   const at = path.slice(0, -1).reduce(inner, criteria);

@@ -17,12 +17,14 @@ describe('criteria as typed', () => {
     expect(parseTerms(terms)).toEqual(criteria);
   });
 
-  it.each([[['zone=a', 'zone!=b']], [['capacity=1', 'capacity.cpu=2']], [['__proto__.polluted=1']]])(
-    '%j is refused, not misread',
-    (terms) => {
-      expect(() => parseTerms(terms)).toThrow(expect.toSatisfy((error) => isQuorateError(error, 'INVALID_CRITERIA')));
-    },
-  );
+  it.each([
+    [['zone=a', 'zone!=b']],
+    [['capacity=1', 'capacity.cpu=2']],
+    [['zone!=a', 'zone!=b']],
+    [['__proto__.polluted=1']],
+  ])('%j is refused, not misread', (terms) => {
+    expect(() => parseTerms(terms)).toThrow(expect.toSatisfy((error) => isQuorateError(error, 'INVALID_CRITERIA')));
+  });
 
   it('no terms are no criteria', () => {
     expect(parseTerms([])).toBeUndefined();
