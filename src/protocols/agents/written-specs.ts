@@ -72,6 +72,8 @@ export class WrittenSpecs {
   readonly #interrupted = new Set<AgentId>();
   /** A cache of `newest`. */
   readonly #counting = new Map<AgentId, Remembered>();
+  /** The earliest `born` of the specs that were ignored because it is too far ahead. */
+  #firstIgnored = Number.POSITIVE_INFINITY;
   /** The last save of each agent by this process, while this node has a spec of the agent. */
   readonly #lastSaves = new Map<AgentId, Saved>();
   /** Parent → agents that end with it. */
@@ -120,11 +122,16 @@ export class WrittenSpecs {
 
   /** Returns the specs that live nodes have written. */
   of(id: AgentId): readonly WrittenSpec[] {
-    return this.#specs(this.#entries.of(agentPrefix + id));
+    return this.#specs(id, this.#entries.of(agentPrefix + id));
   }
 
   /** Returns the current spec, selected from those of live and lost nodes. */
   newest(id: AgentId): Remembered | undefined {
+    // No entry changes when the clock is set, or catches up with an ignored spec.
+    if (Number.isFinite(this.#firstIgnored) && this.#firstIgnored <= this.#latestBorn()) {
+      this.#firstIgnored = Number.POSITIVE_INFINITY;
+      this.#counting.clear();
+    }
     const newest = this.#counting.get(id) ?? this.#findNewest(id);
     // Misses are not cached: callers can ask for arbitrary ids.
     if (newest !== undefined) this.#counting.set(id, newest);
@@ -150,7 +157,7 @@ export class WrittenSpecs {
 
   /** Returns the specs of live and lost nodes. */
   #published(id: AgentId): readonly WrittenSpec[] {
-    return [...this.of(id), ...this.#specs(this.#entries.hiddenOf(agentPrefix + id))];
+    return [...this.of(id), ...this.#specs(id, this.#entries.hiddenOf(agentPrefix + id))];
   }
 
   /** Returns the first term that outranks all runs in this life, also the run that a stand-in replaces. */
@@ -178,7 +185,7 @@ export class WrittenSpecs {
     for (const { author, store, entries } of feeds) {
       for (const [key, value] of store === 'counters' ? entries : []) {
         const id = this.agentOf(key);
-        const spec = id === undefined ? undefined : this.#readOf(author, value);
+        const spec = id === undefined ? undefined : this.#readOf(id, author, value);
         if (id !== undefined && spec !== undefined) written.set(id, [...(written.get(id) ?? []), { author, spec }]);
       }
     }
@@ -366,16 +373,23 @@ export class WrittenSpecs {
     this.#entries.delete(agentPrefix + id);
   }
 
-  #readOf(author: NodeId, value: Value): Spec | undefined {
+  #readOf(id: AgentId, author: NodeId, value: Value): Spec | undefined {
     const spec = this.#readSpec(value);
     if (spec === undefined || author === this.self) return spec;
-    return spec.born <= msToStamp(this.#clock.wallNow() + furthestAheadMs) ? spec : undefined;
+    // A node whose clock was set back must still follow the agents that it knows.
+    if (spec.born <= this.#latestBorn() || spec.born === this.#remembered.get(id)?.spec.born) return spec;
+    this.#firstIgnored = Math.min(this.#firstIgnored, spec.born);
+    return undefined;
   }
 
-  #specs(written: Iterable<readonly [NodeId, Value]>): readonly WrittenSpec[] {
+  #latestBorn(): number {
+    return msToStamp(this.#clock.wallNow() + furthestAheadMs);
+  }
+
+  #specs(id: AgentId, written: Iterable<readonly [NodeId, Value]>): readonly WrittenSpec[] {
     const specs: WrittenSpec[] = [];
     for (const [author, value] of written) {
-      const spec = this.#readOf(author, value);
+      const spec = this.#readOf(id, author, value);
       if (spec !== undefined) specs.push({ author, spec });
     }
     return specs;

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import type { FormerFeed } from '../../../src/crdt/feed-file.ts';
 import { HybridClock } from '../../../src/hlc.ts';
 import { createIdentity } from '../../../src/identity.ts';
@@ -48,4 +48,29 @@ it('reads the agents of other nodes as soon as the clock is set', () => {
   expect(stateRead(reader, host)).toBeUndefined();
   reader.clock.now = today;
   expect(stateRead(reader, host)).toBe(1);
+});
+
+/** Lets the reader see the host's spec as that of a lost node, from now on. */
+function show(reader: Node, host: Node): void {
+  vi.spyOn(reader.entries, 'hiddenOf').mockImplementation((key) => new Map([[host.self, host.entries.own(key)]]));
+}
+
+it('revises the current spec when the clock is set', () => {
+  const [host, reader] = [hostOfAda(), node(0)];
+  show(reader, host);
+  reader.specs.create('ada', undefined, { kind: 'counter' });
+  expect(reader.specs.newest('ada')?.author).toBe(reader.self);
+  reader.clock.now = today;
+  expect(reader.specs.newest('ada')?.author).toBe(host.self);
+});
+
+it('follows an agent that it knows after its clock was set back', () => {
+  const [host, reader] = [hostOfAda(), node(today)];
+  const spec = host.specs.newest('ada')?.spec as Spec;
+  reader.specs.restore('ada', [{ author: host.self, spec }]);
+  reader.clock.now = today - year;
+  host.specs.write('ada', spec, { term: 1 });
+  show(reader, host);
+  reader.specs.restore('ada', [{ author: host.self, spec }]);
+  expect(reader.specs.newest('ada')?.spec.term).toBe(1);
 });
