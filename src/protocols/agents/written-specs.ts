@@ -148,7 +148,8 @@ export class WrittenSpecs {
     const newest = newestOf(all, (host) => this.#entries.standing(host) === 'live');
     if (newest === undefined) return undefined;
     const { author, spec } = newest;
-    const rivals = ofLatestAgent([...all, ...(remembered?.rivals ?? [])]).filter((other) => isRival(other.spec, spec));
+    const others = [...ofLatestAgent([...all, ...(remembered?.rivals ?? [])]), ...this.#ignored(id)];
+    const rivals = others.filter((other) => isRival(other.spec, spec));
     const isOwnNeeded = rivals.some((rival) => rival.author === this.self && published.includes(rival));
     const found = { author, spec, rivals: latestOf(rivals), isOwnNeeded };
     this.#remember(id, found);
@@ -158,6 +159,19 @@ export class WrittenSpecs {
   /** Returns the specs of live and lost nodes. */
   #published(id: AgentId): readonly WrittenSpec[] {
     return [...this.of(id), ...this.#specs(id, this.#entries.hiddenOf(agentPrefix + id))];
+  }
+
+  /**
+   * Returns the specs that were born too far ahead. Their states count: if this node's clock is the wrong one, and it
+   * starts the agent again, its run outranks theirs.
+   */
+  #ignored(id: AgentId): readonly WrittenSpec[] {
+    if (!Number.isFinite(this.#firstIgnored)) return [];
+    const key = agentPrefix + id;
+    return [...this.#entries.of(key), ...this.#entries.hiddenOf(key)].flatMap(([author, value]) => {
+      const spec = this.#readSpec(value);
+      return spec === undefined || this.#readOf(id, author, value) !== undefined ? [] : [{ author, spec }];
+    });
   }
 
   /** Returns the first term that outranks all runs in this life, also the run that a stand-in replaces. */

@@ -74,3 +74,12 @@ it('follows an agent that it knows after its clock was set back', () => {
   reader.specs.restore('ada', [{ author: host.self, spec }]);
   expect(reader.specs.newest('ada')?.spec.term).toBe(1);
 });
+
+it('a node in 1970 that starts an existing agent again gets its saved state', () => {
+  const [host, reader] = [hostOfAda(), node(0)];
+  const spec = host.specs.newest('ada')?.spec as Spec;
+  host.specs.write('ada', spec, host.specs.nextSave('ada', spec, spec, 2));
+  show(reader, host);
+  reader.specs.create('ada', undefined, { kind: 'counter', host: reader.self });
+  expect(reader.specs.newest('ada')?.rivals.map((rival) => rival.spec.state)).toEqual([2]);
+});
