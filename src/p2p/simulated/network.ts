@@ -227,7 +227,7 @@ export class SimulatedNetwork implements Network {
       },
       probeRival: () => this.#probe(this.#liveEndpoint(endpoint.peer)),
       dropRival: () => {
-        for (const old of this.#endpointsOf(endpoint.peer)) if (old !== endpoint) this.#lost(old, false);
+        for (const old of this.#endpointsOf(endpoint.peer)) if (old !== endpoint) this.#reset(old);
       },
       onAdmitted: () => {
         if (outcome?.signal.aborted === true) return this.#closeConnection(endpoint);
@@ -250,7 +250,7 @@ export class SimulatedNetwork implements Network {
 
   /** Drops an older connection if it is dead. A peer that reconnects may have lost it without this side noticing. */
   async #dropSilent(endpoint: Endpoint): Promise<void> {
-    if (!(await this.#probe(endpoint))) this.#lost(endpoint, false);
+    if (!(await this.#probe(endpoint)) && endpoint.alive) this.#reset(endpoint);
   }
 
   async #probe(endpoint: Endpoint | undefined): Promise<boolean> {
@@ -277,10 +277,13 @@ export class SimulatedNetwork implements Network {
   }
 
   hangUp(peer: NodeId): void {
-    for (const endpoint of this.#endpointsOf(peer)) {
-      endpoint.transmit(() => endpoint.other.network.#lost(endpoint.other, false));
-      this.#lost(endpoint, false);
-    }
+    for (const endpoint of this.#endpointsOf(peer)) this.#reset(endpoint);
+  }
+
+  /** Ends the connection without a goodbye. As in TCP, the peer gets a reset if it can still be reached. */
+  #reset(endpoint: Endpoint): void {
+    endpoint.transmit(() => endpoint.other.network.#lost(endpoint.other, false));
+    this.#lost(endpoint, false);
   }
 
   ban(peer: NodeId, forMs: number, reason: string): void {
