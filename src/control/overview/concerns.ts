@@ -213,7 +213,9 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
     const [one, many] = hadNode
       ? ['lost its node, and waits for one', 'lost their nodes, and wait for others']
       : ['fits on no node', 'fit on no node'];
-    const start = hadNode ? 'After a restart, the mesh waits up to 17 s for that node. If this lasts longer, start' : 'Start';
+    const start = hadNode
+      ? 'After a restart, the mesh waits up to 17 s for that node. If this lasts longer, start'
+      : 'Start';
     yield {
       sort: 'stuck',
       what: `${few(ids, maxNamed)} ${ids.length === 1 ? one : many}`,
