@@ -7,15 +7,22 @@ import type { InboundBudget } from '../../../p2p/inbound-budget.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import type { CoordinationMachine, MachineEvent } from '../machine/machine.ts';
 
+/** Created once, because a flood throws it many times. */
+const overShare = new Error('This peer has used up its share of the processor.');
+
+type Budget = Pick<InboundBudget, 'allows' | 'measure'>;
+
 export class EventfulApplication implements Application {
   readonly machine: CoordinationMachine;
-  readonly #budget: Pick<InboundBudget, 'measure'>;
+  readonly #budget: Budget;
+  readonly #self: NodeId;
   readonly #events = new Map<number, MachineEvent[]>();
   #replaced = false;
 
-  constructor(machine: CoordinationMachine, budget: Pick<InboundBudget, 'measure'>) {
+  constructor(machine: CoordinationMachine, budget: Budget, self: NodeId) {
     this.machine = machine;
     this.#budget = budget;
+    this.#self = self;
   }
 
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
@@ -33,8 +40,11 @@ export class EventfulApplication implements Application {
     return this.machine.work;
   }
 
+  /** Throws if `asker` has used up its share, so that the replica drops the read. */
   query(query: Uint8Array, asker?: NodeId): Uint8Array {
     if (asker === undefined) return this.machine.query(query);
+    // A read that waited for a commit cost nothing when it arrived, and up to a thousand of them become due at once.
+    if (asker !== this.#self && !this.#budget.allows(asker)) throw overShare;
     return this.#budget.measure(asker, () => this.machine.query(query));
   }
 

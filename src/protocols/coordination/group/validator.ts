@@ -51,7 +51,7 @@ export class Validator {
     this.#parts = parts;
     const { definition, log, onFailed } = parts;
     const { identity, sign, clock, verifier, traffic } = parts.tools;
-    this.#application = new EventfulApplication(parts.machine, traffic.budget);
+    this.#application = new EventfulApplication(parts.machine, traffic.budget, identity.id);
     this.#events = new EventServer((to, frame) => traffic.tell(to, frame));
     const { name, founders, parameters } = definition;
     this.replica = new ReplicaDriver({

@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { createIdentity } from '../../../../src/identity.ts';
+import { InboundBudget } from '../../../../src/p2p/inbound-budget.ts';
+import { EventfulApplication } from '../../../../src/protocols/coordination/group/eventful-application.ts';
+import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
+
+it('when many costly reads become due at once, their client gets its share of time, and others are still answered', () => {
+  const [self, greedy, modest] = [createIdentity().id, createIdentity().id, createIdentity().id];
+  let now = 0;
+  const clock = { now: () => now, wallNow: () => now, after: () => ({ cancel: () => undefined }) };
+  const machine = new (class extends CoordinationMachine {
+    override query(query: Uint8Array): Uint8Array {
+      now += 10;
+      return query;
+    }
+  })([]);
+  const application = new EventfulApplication(machine, new InboundBudget(clock), self);
+  const query = Uint8Array.of(1);
+  const readAll = (): void => {
+    for (let read = 0; read < 1_024; read++) application.query(query, greedy);
+  };
+  expect(readAll).toThrow('used up its share');
+  expect(now).toBeLessThan(500);
+  expect(application.query(query, modest)).toBe(query);
+  for (let read = 0; read < 1_024; read++) expect(application.query(query, self)).toBe(query);
+});
