@@ -1,11 +1,11 @@
 /**
- * `npm run newest [-- TESTS]` checks types and runs tests (default: `test/p2p`) with the newest versions that the ranges in
- * package.json allow. It works on a copy, so the versions installed here stay as they are.
+ * `npm run newest [-- CHECKS]` runs `npm test` with the newest versions that the ranges in package.json allow. It works
+ * on a copy, so the versions installed here stay as they are.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { basename, join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 const leftOut = ['.git', 'dist', 'node_modules', 'package-lock.json'];
@@ -15,10 +15,10 @@ const npm = (...args: readonly string[]): void => {
 };
 
 try {
-  cpSync(root, copy, { recursive: true, filter: (path) => !leftOut.includes(relative(root, path)) });
+  cpSync(root, copy, { recursive: true, filter: (path) => !leftOut.includes(basename(path)) });
   npm('install', '--no-audit', '--no-fund');
-  npm('run', 'types');
-  npm('run', 'tests', '--', ...(process.argv.length > 2 ? process.argv.slice(2) : ['test/p2p']));
+  npm('ls', '--depth=0');
+  npm('test', '--', ...process.argv.slice(2));
 } finally {
   rmSync(copy, { recursive: true, force: true });
 }
