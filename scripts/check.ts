@@ -45,9 +45,19 @@ const all: Rows = [
       command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
     },
     { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
+  ],
+  // Not beside the tests: an example fails if it logs a warning, and nodes warn when the machine is overloaded.
+  [
+    { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
+    {
+      name: 'package',
+      what: 'the packed package, as users get it',
+      command: ['node', 'scripts/check-package.ts'],
+      usesBuild: true,
+    },
     { name: 'docs', what: 'the site, and its links', command: ['npm', 'run', 'docs'] },
   ],
-  // Most of these wait for other processes much of the time. The tests keep the processor busy meanwhile.
+  // Tests of processes wait much of the time. The other tests keep the processor busy meanwhile.
   [
     {
       // These tests stop and kill processes, and watch how others notice. A test that fails runs once more, and vitest
@@ -63,13 +73,6 @@ const all: Rows = [
       what: 'vitest, all but real processes',
       command: ['vitest', 'run', '--exclude', 'test/process/**'],
       output: 'live',
-      usesBuild: true,
-    },
-    { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
-    {
-      name: 'package',
-      what: 'the packed package, as users get it',
-      command: ['node', 'scripts/check-package.ts'],
       usesBuild: true,
     },
   ],
