@@ -57,6 +57,7 @@ export class Joiner {
   /** Resolves when the first dials of former members have ended. */
   #formerDialled: Promise<unknown> = Promise.resolve();
   #hasSynced = false;
+  #exchanges = 0;
 
   constructor(host: JoinerHost, options: JoinOptions) {
     const { network, clock, rng, membership } = host;
@@ -88,6 +89,11 @@ export class Joiner {
   /** The members from the previous run that are not known to have ended. Empty once this node has joined. */
   get former(): ReadonlyMap<NodeId, SelfEntry> {
     return this.#former;
+  }
+
+  /** True while the first exchange of feeds is in progress. The node then knows only some of the members. */
+  get isFetching(): boolean {
+    return !this.#hasSynced && this.#exchanges > 0;
   }
 
   start(): void {
@@ -143,7 +149,9 @@ export class Joiner {
   /** Completes the join once the first exchange of feeds with that member is done. */
   #joinThrough(peer: NodeId): void {
     const { synced, logger } = this.#options;
-    synced?.(peer).then(
+    if (synced === undefined) return;
+    this.#exchanges += 1;
+    synced(peer).then(
       () => {
         this.bootstrap.forgetNeighbours();
         this.#former.clear(); // The member's information is more recent.
@@ -154,6 +162,7 @@ export class Joiner {
         this.#joined.resolve();
       },
       (error: unknown) => {
+        this.#exchanges -= 1;
         const name = this.#host.membership.nameOf(peer);
         logger.debug(`The first exchange of feeds with ${name} failed. This node keeps trying to join.`, { error });
         // The peer may have just ended. A retry drops its address or tries another one.

@@ -1,11 +1,12 @@
 /**
  * Decides which connections to keep: those to ring neighbours (about ten, and symmetric), those used for calls, and a
- * minimum number overall. Surplus connections are closed slowly. Otherwise a forming mesh, in which neighbours change
- * constantly, would keep opening and closing the same connections.
+ * minimum number overall. Surplus connections are closed slowly, because two nodes can briefly disagree about the rings.
+ * Each connection has its own delay. A rule that waits for stable rings would close nothing in a large mesh, in which
+ * some node is always joining or leaving.
  */
 import type { NodeId } from '../../node-id.ts';
 
-/** A connection is closed only if it has been surplus, and the rings unchanged, for this long. */
+/** A connection is closed only if it has been surplus for this long. */
 const surplusMs = 10_000;
 /** A connection that carried calls is kept this long after the last one. */
 const idleMs = 60_000;
@@ -21,11 +22,6 @@ interface Link {
 
 export class Links {
   readonly #links = new Map<NodeId, Link>();
-  #ringsChangedAt: number;
-
-  constructor(now: number) {
-    this.#ringsChangedAt = now;
-  }
 
   get size(): number {
     return this.#links.size;
@@ -49,10 +45,6 @@ export class Links {
     if (link !== undefined) link.usedAt = now;
   }
 
-  ringsChanged(now: number): void {
-    this.#ringsChangedAt = now;
-  }
-
   /** Returns the connections to close now, starting with the one that has been surplus longest. */
   takeSurplus(needed: ReadonlySet<NodeId>, now: number): NodeId[] {
     const surplus: { peer: NodeId; since: number }[] = [];
@@ -65,7 +57,6 @@ export class Links {
       if (now - link.surplusSince < surplusMs || now - link.usedAt < idleMs) continue;
       surplus.push({ peer, since: link.surplusSince });
     }
-    if (now - this.#ringsChangedAt < surplusMs) return [];
     const most = Math.min(prunePerRound, this.#links.size - minLinks);
     surplus.sort((a, b) => a.since - b.since || (a.peer < b.peer ? -1 : 1));
     return surplus.slice(0, Math.max(0, most)).map(({ peer }) => peer);

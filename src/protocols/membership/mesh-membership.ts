@@ -73,7 +73,7 @@ export class MeshMembership implements Membership {
   readonly #dialer: Dialer;
   readonly #joiner: Joiner;
   readonly #healer: Healer;
-  readonly #links: Links;
+  readonly #links = new Links();
   readonly #watchList: WatchList;
   readonly #own: OwnMember;
   readonly #accuser: Accuser;
@@ -139,9 +139,8 @@ export class MeshMembership implements Membership {
       beforeSettling: () => this.#accuser.publish(),
       onChange: (change) => this.#onViewChange(change),
       onRound: () => this.#refuteIfAccused(),
-      onSettled: () => this.#watchList.refresh(),
+      onSettled: () => this.#watchList.refresh(this.#joiner.isFetching),
     });
-    this.#links = new Links(clock.now());
     this.#joiner = new Joiner(
       {
         ...{ network, clock, rng },
@@ -351,7 +350,6 @@ export class MeshMembership implements Membership {
     // Callers wait for the full dial timeout again.
     if (isBack) this.#dialer.found(id);
     if (id !== this.self && previous !== state) {
-      this.#links.ringsChanged(this.#clock.now());
       if (state === 'unreachable' || previous === 'unreachable' || previous === 'removed') this.#healer.hurry();
       // The lost member may be one that listens at a bootstrap address.
       if (state !== 'alive' && state !== 'suspect') this.#joiner.bootstrap.hurry();

@@ -33,7 +33,8 @@ export class WatchList {
   /** The last reported subjects as text, so that only changes are reported. */
   #told = '';
   #unrestSince: number | undefined;
-  #wanted = '';
+  /** The nodes that this node observes according to the rings. */
+  #wanted: readonly NodeId[] = [];
   #ringsVersion = -1;
   #timer: Timer | undefined;
   #stopped = false;
@@ -45,23 +46,24 @@ export class WatchList {
     this.#onSubjects = onSubjects;
   }
 
-  /** Updates the watched nodes. Call it after each change of the view. */
-  refresh(): void {
+  /**
+   * Updates the watched nodes. Call it after each change of the view. While the view is `partial`, no node is watched
+   * immediately: all joining nodes receive the same members first, and would all dial them.
+   */
+  refresh(partial: boolean): void {
     if (this.#stopped) return;
     if (this.#view.rings.version !== this.#ringsVersion) this.#onRingChange();
+    if (!partial) for (const id of this.#wanted) if (this.#watched.size < atOnce) this.#watched.add(id);
     this.#tell();
   }
 
   #onRingChange(): void {
     const wanted = this.#view.rings.subjectsOf(this.#self);
     this.#ringsVersion = this.#view.rings.version;
-    const key = wanted.join();
-    if (key !== this.#wanted) {
-      this.#wanted = key;
-      this.#await();
-      for (const id of this.#watched) if (!this.#view.rings.has(id) && !this.#isDue(id)) this.#watched.delete(id);
-      for (const id of wanted) if (this.#watched.size < atOnce) this.#watched.add(id);
-    }
+    if (wanted.join() === this.#wanted.join()) return;
+    this.#wanted = wanted;
+    this.#await();
+    for (const id of this.#watched) if (!this.#view.rings.has(id) && !this.#isDue(id)) this.#watched.delete(id);
   }
 
   stop(): void {

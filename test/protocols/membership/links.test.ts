@@ -6,7 +6,7 @@ const ids = Array.from({ length: 20 }, (_, n) => createIdentity(new Uint8Array(3
 
 describe('Links', () => {
   const connected = (): Links => {
-    const links = new Links(0);
+    const links = new Links();
     for (const id of ids) links.connected(id);
     return links;
   };
@@ -25,14 +25,6 @@ describe('Links', () => {
     }
     expect(links.size).toBe(minLinks);
     for (const id of needed) expect(links.has(id)).toBe(true);
-  });
-
-  test('nothing is closed while the rings change', () => {
-    const links = connected();
-    for (let now = 0; now < 100_000; now += 5_000) {
-      links.ringsChanged(now);
-      expect(links.takeSurplus(needed, now + 4_000)).toEqual([]);
-    }
   });
 
   test('a link in use stays, and for a minute after; one that is needed again starts anew', () => {

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { QuorateError } from '../../../src/errors.ts';
 import { MembersWorld, type TestNode } from './members-world.ts';
 
@@ -24,6 +24,31 @@ test('100 nodes join at once through one seed, know each other, and keep few lin
   await mesh.world.until(() => mesh.seenAs(others, victim, 'unreachable'), 5_000);
   expect(mesh.falseVerdicts(others, [victim])).toEqual([]);
 }, 1_200_000);
+
+test('surplus connections are closed although nodes never stop joining', async () => {
+  mesh = new MembersWorld({ seed: 1 });
+  for (let i = 0; i < 32; i++) {
+    await mesh.start();
+    await mesh.world.run(3_000);
+  }
+  // Every node joined through the first one.
+  expect(mesh.nodes[0]!.network.peers().length).toBeLessThanOrEqual(20);
+  expect(mesh.falseVerdicts(mesh.nodes, [])).toEqual([]);
+});
+
+test('a joining node dials its neighbours only when it has received all members', async () => {
+  mesh = new MembersWorld({ seed: 1 });
+  const nodes = await mesh.formed(8);
+  const exchange = Promise.withResolvers<void>();
+  const late = await mesh.start({ synced: () => exchange.promise });
+  const dials = vi.spyOn(late.network, 'connect');
+  const dialled = (): number => dials.mock.calls.filter(([address]) => !address.endsWith(nodes[0]!.identity.id)).length;
+  await mesh.world.until(() => late.membership.members().length === 9, 5_000);
+  expect(dialled()).toBe(0);
+  exchange.resolve();
+  await mesh.world.run(10);
+  expect(dialled()).toBeGreaterThan(0);
+});
 
 describe.each([1, 2])('seed %i', (seed) => {
   test('islands that started without their common seed become one mesh when it comes up', async () => {
