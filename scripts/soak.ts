@@ -4,7 +4,7 @@
  * names its seed, and `--first THAT --seeds 1` repeats it.
  *
  * Other soak tests:
- * - `pbft --seeds 20000 [--from 1]` simulates the agreement protocol without a test runner (soak-pbft.ts).
+ * - `pbft --seeds 20000` or `pbft --minutes 60` simulates the agreement protocol without a test runner (soak-pbft.ts).
  * - `linearizability --minutes 5` kills, stops and partitions real processes (soak-linearizability.ts).
  * - `network --minutes 10` does the same on hosts with their own addresses, and with more kinds of network fault.
  * - `terminals --rounds 50` runs `quorate up` in several terminals, kills all, and repeats (soak-terminals.ts).
@@ -30,7 +30,7 @@ const scripts: Readonly<Record<string, readonly string[]>> = {
 };
 const [script, ...fixed] = scripts[own ?? ''] ?? [];
 if (script !== undefined) {
-  const args = [join(import.meta.dirname, script), ...fixed, ...process.argv.slice(3)];
+  const args = ['--expose-gc', join(import.meta.dirname, script), ...fixed, ...process.argv.slice(3)];
   const soak = spawnSync(process.execPath, args, { stdio: 'inherit' });
   process.exit(soak.status ?? 1);
 }
