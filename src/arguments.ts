@@ -72,8 +72,10 @@ export function checkCall<const Entries extends v.ObjectEntries, Options extends
   options: Known<Options, Entries> | undefined,
   beside: { readonly [Name in keyof Entries]?: unknown } = {},
 ): v.InferOutput<typeof schema> {
-  const names = Object.keys(schema.entries).filter((name) => !Object.hasOwn(beside, name));
-  refuseUnknown(call, options, Object.fromEntries(names.map((name) => [name, true] as const)));
+  if (options === undefined) return checked(schema, beside);
+  const known: Record<string, true> = {};
+  for (const name in schema.entries) if (!Object.hasOwn(beside, name)) known[name] = true;
+  refuseUnknown(call, options, known);
   return checked(schema, { ...options, ...beside });
 }
 

@@ -92,13 +92,18 @@ export class Attempts {
     const { target, options } = request;
     const byDefault = typeof target === 'string' && options?.idempotencyKey === undefined ? 0 : 1;
     const retries = options?.retries ?? byDefault;
-    const send: Send<Reply> = async (outgoing, end) => {
-      const reply = await new Promise<Reply>((resolve, reject) => {
-        this.#host.sendCall(outgoing, resolve as (value: never) => void, reject);
+    const send: Send<Reply> = (outgoing, end) =>
+      new Promise((resolve, reject) => {
+        const succeed = (reply: Reply): void => {
+          end?.(undefined);
+          resolve(reply);
+        };
+        this.#host.sendCall(outgoing, succeed, reject);
       });
-      end?.(undefined);
-      return reply;
-    };
+    // The common case saves a promise, which is a large part of what a closed breaker costs.
+    if (retries === 0 && typeof target === 'string') {
+      return this.#once(request, target, true, send, new Answerer(request, this.#host));
+    }
     return this.#repeat(request, retries, send);
   }
 
