@@ -23,26 +23,22 @@ test.each(seeds(3))(
 
     const work = async (mesh: Mesh): Promise<void> => {
       const own = mesh.coordination.tasks<number, number>('work');
-      try {
-        await own.work(
-          async (task) => {
-            const { key, token, input } = task;
-            const before = sink.get(key);
-            if (before?.task?.signal.aborted === false && !crashed.has(before.by)) together += 1;
-            sink.set(key, { guard: before?.guard ?? new TokenGuard(), task, by: mesh });
-            await simulation.advance(rng.below(1_500));
-            try {
-              sink.get(key)?.guard.check(token);
-            } catch (error) {
-              if (!isQuorateError(error, 'STALE_TOKEN')) throw error;
-            }
-            return input;
-          },
-          { concurrency: 2, leaseMs },
-        );
-      } catch (error) {
-        if (!isQuorateError(error, 'STOPPED')) throw error;
-      }
+      await own.work(
+        async (task) => {
+          const { key, token, input } = task;
+          const before = sink.get(key);
+          if (before?.task?.signal.aborted === false && !crashed.has(before.by)) together += 1;
+          sink.set(key, { guard: before?.guard ?? new TokenGuard(), task, by: mesh });
+          await simulation.advance(rng.below(1_500));
+          try {
+            sink.get(key)?.guard.check(token);
+          } catch (error) {
+            if (!isQuorateError(error, 'STALE_TOKEN')) throw error;
+          }
+          return input;
+        },
+        { concurrency: 2, leaseMs },
+      );
     };
 
     const keys = await tasks.add(Array.from({ length: count }, (_, input) => ({ key: `t${input}`, input })));

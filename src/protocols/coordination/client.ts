@@ -4,10 +4,11 @@ import type * as v from 'valibot';
 import { Alarm } from '../../alarm.ts';
 import { Backoff } from '../../backoff.ts';
 import { type Clock, pause, type Rng } from '../../clock.ts';
-import { type ErrorCode, isQuorateError, QuorateError } from '../../errors.ts';
+import { endsNormally } from '../../closable.ts';
+import { type ErrorCode, isQuorateError, QuorateError, stopped } from '../../errors.ts';
 import { decodePayload, encodePayload } from '../../payload.ts';
 import type { Value } from '../../value.ts';
-import { firstOf, untilAborted } from '../../waiting.ts';
+import { untilAborted } from '../../waiting.ts';
 import { accepted, otherVersion, understood } from './answers.ts';
 import type { Certificate } from './certificates/certificate.ts';
 import type { Answer } from './machine/context.ts';
@@ -78,8 +79,6 @@ export interface Watch<T> extends Pick<Wait<T>, 'topic' | 'fromEvent'> {
   read(signal: AbortSignal): Promise<T>;
   isNews(state: T, last: T): boolean;
   readonly signal: AbortSignal | undefined;
-  /** Also ends the watch, but throws its abort reason. */
-  readonly stopping?: AbortSignal;
 }
 
 interface ClientParts {
@@ -95,9 +94,23 @@ interface ClientParts {
 export class CommandClient {
   readonly #parts: ClientParts;
   readonly #latencyListeners = new Set<(ms: number) => void>();
+  /** For each `follow` in progress, the function that tells it of the stop. */
+  readonly #followers = new Set<() => void>();
+  #hasStopped = false;
 
   constructor(parts: ClientParts) {
     this.#parts = parts;
+  }
+
+  /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
+  stop(): void {
+    this.#hasStopped = true;
+    for (const tell of [...this.#followers]) tell();
+  }
+
+  /** Throws `STOPPED` after `stop`. */
+  assertRunning(): void {
+    if (this.#hasStopped) throw stopped();
   }
 
   /** Reports each answered command's latency in milliseconds, until unsubscribed. The listener must not throw. */
@@ -220,11 +233,14 @@ export class CommandClient {
     };
     const subscriber = { onEvent: onEvent ?? look, onGap: onGap ?? look };
     const unsubscribe = topics.map((topic) => this.subscribe(topic, subscriber));
+    const onStop = (): void => onError(stopped());
+    this.#followers.add(onStop);
     alarm.set(clock.now() + everyMs);
     look();
     return {
       read: look,
       stop: () => {
+        this.#followers.delete(onStop);
         over.abort();
         alarm.cancel();
         for (const remove of unsubscribe) remove();
@@ -260,8 +276,7 @@ export class CommandClient {
   }
 
   /** Yields the current state, then each new one. A slow reader skips to the newest. */
-  async *watch<T>({ topic, fromEvent, read, isNews, signal, stopping }: Watch<T>): AsyncGenerator<T, void> {
-    const either = firstOf(stopping, signal);
+  async *watch<T>({ topic, fromEvent, read, isNews, signal }: Watch<T>): AsyncGenerator<T, void> {
     let last: { readonly state: T } | undefined;
     const ifNews = (state: T | undefined): { readonly state: T } | undefined =>
       state !== undefined && (last === undefined || isNews(state, last.state)) ? { state } : undefined;
@@ -269,12 +284,12 @@ export class CommandClient {
       try {
         last = await this.until({
           topic,
-          signal: either,
+          signal,
           fromEvent: fromEvent && ((payload) => ifNews(fromEvent(payload))),
           read: async (over) => ifNews(await read(over)),
         });
       } catch (error) {
-        if (signal?.aborted) return;
+        if (endsNormally(error, signal)) return;
         throw error;
       }
       yield last.state;

@@ -93,6 +93,7 @@ export function coordinationOver(
     drain: () => tasks.drain(),
     async stop() {
       await Promise.all([grants, barriers, proposals, auctions, tasks, names, quotas].map((one) => one.stop()));
+      tools.client.stop();
     },
   };
 }

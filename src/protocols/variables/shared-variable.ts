@@ -234,11 +234,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   #refuseUnusable(): void {
-    if (this.hasEnded) {
-      throw new QuorateError('STOPPED', `Variable "${this.name}" was disposed of, or its mesh has stopped.`, {
-        variable: this.name,
-      });
-    }
+    this.refuseEnded();
     if (this.#ownDefinition.conflict !== undefined) throw this.#ownDefinition.conflict;
   }
 

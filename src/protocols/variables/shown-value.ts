@@ -6,6 +6,7 @@
  */
 import { Alarm } from '../../alarm.ts';
 import { Cursor } from '../../cursor.ts';
+import { QuorateError } from '../../errors.ts';
 import { defaultMaxAheadMs, stampToMs } from '../../hlc.ts';
 import { refuseUnknown } from '../../known-names.ts';
 import type { NodeId } from '../../node-id.ts';
@@ -93,6 +94,7 @@ export abstract class ShownValue<T> {
 
   watch(options: { readonly signal?: AbortSignal | undefined } = {}): AsyncIterable<VariableChange<T>> {
     refuseUnknown('watch', options, { signal: true });
+    this.refuseEnded();
     const { signal } = options;
     const onAbort = (): void => cursor.end();
     const cursor = new ChangeCursor<VariableChange<T>>(() => {
@@ -101,7 +103,7 @@ export abstract class ShownValue<T> {
     });
     this.#cursors.add(cursor);
     signal?.addEventListener('abort', onAbort);
-    if (this.hasEnded || signal?.aborted === true) cursor.end();
+    if (signal?.aborted === true) cursor.end();
     return cursor;
   }
 
@@ -153,6 +155,14 @@ export abstract class ShownValue<T> {
     this.#others.stop();
     this.#alarm.cancel();
     for (const cursor of [...this.#cursors]) cursor.end();
+  }
+
+  protected refuseEnded(): void {
+    if (!this.hasEnded) return;
+    const { name } = this.definition;
+    throw new QuorateError('STOPPED', `Variable "${name}" was disposed of, or its mesh has stopped.`, {
+      variable: name,
+    });
   }
 
   /** Deletes this node's entry. Call it after `stop`. */

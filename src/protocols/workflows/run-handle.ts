@@ -74,21 +74,22 @@ export function runHandle<Result>(
       checkCall('status', orderingArguments, options);
       return statusOf((await find(options)).head);
     },
-    watch: (options = {}) =>
-      closable(async function* (closed) {
-        checkCall('watch', signalArguments, options);
+    watch(options = {}) {
+      checkCall('watch', signalArguments, options);
+      client.assertRunning();
+      return closable(options.signal, async function* (signal) {
         const states = client.watch({
           topic: runTopic(id),
           read: async (within) => statusOf((await find({ signal: within })).head),
           isNews: (now, last) => isUnlike({ ...now, steps: 0 }, { ...last, steps: 0 }),
-          signal: firstOf(closed, options.signal),
-          stopping,
+          signal,
         });
         for await (const status of states) {
           yield status;
           if (status.endedAt !== undefined) return;
         }
-      }),
+      });
+    },
     async history(options) {
       checkCall('history', orderingArguments, options);
       await find(options); // Throws a helpful error if the id is unknown.

@@ -112,7 +112,7 @@ export interface WorkflowRun<Result = Value> {
   status(options?: Patience): Promise<WorkflowStatus>;
   /**
    * Yields the current status, and a new one whenever the run begins to wait, changes state or moves to another node.
-   * Ends with the run, or when `signal` aborts.
+   * Ends with the run, or when `signal` aborts or the mesh stops.
    *
    * @example
    * for await (const { waitsFor } of run.watch()) for (const { name, question } of waitsFor) ask(name, question);

@@ -116,7 +116,7 @@ export interface StrongMap<V = Value> {
   /**
    * Watches all entries, those whose key starts with `prefix`, or the entry `key`. Yields the existing entries first,
    * then every change in order. After missing changes, it yields the latest state of each changed entry, marked
-   * `skipped`. The watch survives the loss of a quorum. It ends when `signal` aborts or you leave the loop.
+   * `skipped`. The watch survives the loss of a quorum. It ends when `signal` aborts or the mesh stops.
    *
    * @example
    * for await (const { key, value, deleted } of flags.watch({ prefix: 'beta/', signal })) {

@@ -6,6 +6,7 @@
  * and compared with what the reader has seen, and the chain resumes from there.
  */
 import type * as v from 'valibot';
+import { closable, endsNormally } from '../../../closable.ts';
 import { ignorePromise } from '../../../emitter.ts';
 import type { Value } from '../../../value.ts';
 import { untilAborted } from '../../../waiting.ts';
@@ -29,23 +30,11 @@ export interface WatchTarget {
 }
 
 export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
-  return {
-    [Symbol.asyncIterator]() {
-      const source = new MapSource(target);
-      const changes = changesFrom<V>(source);
-      return {
-        next: () => changes.next(),
-        return() {
-          // This also ends a pending `next`. A generator alone would wait for it before returning.
-          source.stop();
-          return changes.return();
-        },
-      };
-    },
-  };
+  target.client.assertRunning();
+  return closable(target.signal, (signal) => changesFrom<V>(new MapSource({ ...target, signal }), signal));
 }
 
-async function* changesFrom<V>(source: MapSource): AsyncGenerator<MapChange<V>, void> {
+async function* changesFrom<V>(source: MapSource, signal: AbortSignal): AsyncGenerator<MapChange<V>, void> {
   /** The version of each key that the reader has seen. */
   const told = new Map<string, number>();
   let skipped = false;
@@ -74,7 +63,7 @@ async function* changesFrom<V>(source: MapSource): AsyncGenerator<MapChange<V>, 
       }
     }
   } catch (error) {
-    if (!source.isOver) throw error;
+    if (!endsNormally(error, signal)) throw error;
   } finally {
     source.stop();
   }
@@ -125,10 +114,6 @@ class MapSource {
     signal?.addEventListener('abort', () => this.stop(), { once: true, signal: this.#over.signal });
     this.#reading = this.#readMap();
     ignorePromise(this.#reading);
-  }
-
-  get isOver(): boolean {
-    return this.#over.signal.aborted;
   }
 
   stop(): void {

@@ -157,8 +157,8 @@ export interface Auction {
    */
   result(options?: OrderingOptions): Promise<AuctionResult>;
   /**
-   * Yields the current state and each later one, until the auction is over or `signal` aborts. A slow reader skips to
-   * the newest state.
+   * Yields the current state and each later one, until the auction is over, `signal` aborts or the mesh stops. A slow
+   * reader skips to the newest state.
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<AuctionState>;
   /**

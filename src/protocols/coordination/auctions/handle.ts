@@ -5,7 +5,6 @@ import { checkCall } from '../../../arguments.ts';
 import { closable } from '../../../closable.ts';
 import { duration } from '../../../duration.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
-import { firstOf } from '../../../waiting.ts';
 import { accepted, refusalError, understood } from '../answers.ts';
 import { orderingArguments, orderingOptions, signalArguments } from '../arguments.ts';
 import type { Certificate } from '../certificates/certificate.ts';
@@ -79,18 +78,19 @@ export class AuctionHandle implements Auction {
   }
 
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterable<AuctionState> {
-    return closable((closed) => this.#watch(options, closed));
+    checkCall('watch', signalArguments, options);
+    this.#tools.client.assertRunning();
+    return closable(options.signal, (over) => this.#watch(over));
   }
 
-  async *#watch(options: { readonly signal?: AbortSignal }, closed: AbortSignal): AsyncGenerator<AuctionState, void> {
-    checkCall('watch', signalArguments, options);
+  async *#watch(signal: AbortSignal): AsyncGenerator<AuctionState, void> {
     const shown = ({ phase, endsAt, minimum, bids }: AuctionView): string =>
       JSON.stringify([phase, endsAt, minimum, bids]);
     const views = this.#tools.client.watch<AuctionView>({
       topic: topics.auction(this.id),
-      read: (signal) => this.#inspect(signal),
+      read: (over) => this.#inspect(over),
       isNews: (view, last) => shown(view) !== shown(last),
-      signal: firstOf(closed, options.signal),
+      signal,
     });
     for await (const view of views) {
       yield stateFrom(view, this.terms);

@@ -4,7 +4,6 @@ import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { closable } from '../../../closable.ts';
 import { decodeValue } from '../../../codec.ts';
-import { firstOf } from '../../../waiting.ts';
 import { understood } from '../answers.ts';
 import { readArguments, signalArguments } from '../arguments.ts';
 import type { ReadOptions } from '../ordering.ts';
@@ -16,7 +15,6 @@ import type { Election, Leader } from './grants.ts';
 export function orderedElection(
   { client, nameOf }: CoordinationTools,
   name: string,
-  stopping: AbortSignal,
   campaign: Election['campaign'],
 ): Election {
   const read = async (options: ReadOptions): Promise<LeaderState> => {
@@ -31,20 +29,20 @@ export function orderedElection(
       checkCall('leader', readArguments, options);
       return leaderOf(await read(options));
     },
-    watch: (options = {}) =>
-      closable(async function* (closed) {
-        checkCall('watch', signalArguments, options);
-        const signal = firstOf(closed, options.signal);
+    watch(options = {}) {
+      checkCall('watch', signalArguments, options);
+      client.assertRunning();
+      return closable(options.signal, async function* (signal) {
         const states = client.watch<LeaderState>({
           topic: topicOf(name),
           fromEvent: stateIn,
           isNews: isAfter,
           signal,
-          stopping,
           read: (over) => read({ signal: over }),
         });
         for await (const state of states) yield leaderOf(state);
-      }),
+      });
+    },
   };
 }
 

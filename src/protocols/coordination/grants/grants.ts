@@ -135,7 +135,7 @@ export interface Election {
   leader(options?: ReadOptions): Promise<Leader | undefined>;
   /**
    * Yields the current leader, then each new one, and undefined while there is none. A slow reader skips to the newest.
-   * The watch survives the loss of a quorum. It ends when `signal` aborts, and throws `STOPPED` when the mesh stops.
+   * The watch survives the loss of a quorum. It ends when `signal` aborts or the mesh stops.
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
 }

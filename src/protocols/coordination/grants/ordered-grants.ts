@@ -55,7 +55,7 @@ export class OrderedGrants implements Grants {
 
   election(name: string): Election {
     checkNames({ name });
-    return orderedElection(this.#tools, name, this.#stopping.signal, (options) => this.#campaign(name, options));
+    return orderedElection(this.#tools, name, (options) => this.#campaign(name, options));
   }
 
   async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {

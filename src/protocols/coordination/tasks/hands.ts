@@ -6,12 +6,13 @@
  * the validators without blocking the others.
  */
 import { type Clock, pause } from '../../../clock.ts';
+import { endsNormally } from '../../../closable.ts';
 import { untilAborted } from '../../../waiting.ts';
 
 /** Takes a task and returns a function that processes it. Returns undefined if none is ready and `waits` is false. */
 export type TakeWork = (waits: boolean, signal: AbortSignal) => Promise<(() => Promise<void>) | undefined>;
 
-/** Runs `count` loops until `signal` aborts and all their tasks have ended. Rejects if taking a task fails. */
+/** Runs `count` loops until `signal` aborts or the mesh stops, and their tasks have ended. Rejects if taking fails. */
 export async function workWithHands(
   count: number,
   take: TakeWork,
@@ -37,7 +38,7 @@ export async function workWithHands(
   };
   const hands = Array.from({ length: count }, () => work().catch((error: unknown) => failed.abort(error)));
   await Promise.all(hands);
-  if (!signal?.aborted) throw failed.signal.reason;
+  if (!endsNormally(failed.signal.reason, signal)) throw failed.signal.reason;
 }
 
 /**

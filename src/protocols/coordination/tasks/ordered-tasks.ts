@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { checkCall, functionOf, oneOf, wholeFrom } from '../../../arguments.ts';
-import { closable } from '../../../closable.ts';
+import { closable, endsNormally } from '../../../closable.ts';
 import { compileCriteria } from '../../../crdt/registry-criteria.ts';
 import type { AgentRecord } from '../../../crdt/registry-record.ts';
 import { duration } from '../../../duration.ts';
@@ -179,6 +179,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     options: WorkerOptions = {},
   ): Promise<void> {
     checkCall('tasks.work', workArguments, options, { handler });
+    this.#draining.throwIfAborted();
     const { concurrency = 1, signal, ...rest } = options;
     const { leaseMs = defaultLeaseMs } = rest;
     const take: TakeWork = async (waits, over) => {
@@ -201,7 +202,8 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   worker(options: WorkerOptions = {}): AsyncIterable<Task<Input, Result>> {
     checkCall('tasks.worker', workerArguments, options);
-    return closable((closed) => this.#work({ ...options, signal: firstOf(closed, options.signal) }));
+    this.#draining.throwIfAborted();
+    return closable(options.signal, (signal) => this.#work({ ...options, signal }));
   }
 
   async take(options: Parameters<Tasks['take']>[0] = {}): Promise<Task<Input, Result> | undefined> {
@@ -255,7 +257,8 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   watch(options: Abortable = {}): AsyncIterable<TaskInfo<Input, Result>> {
     checkCall('tasks.watch', signalArguments, options);
-    return closable((closed) => this.#watch(firstOf(closed, options.signal)));
+    this.#tools.client.assertRunning();
+    return closable(options.signal, (over) => this.#watch(over));
   }
 
   async answer(key: string, answer: Value, options?: OrderingOptions): Promise<void> {
@@ -305,7 +308,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
         await rest();
       }
     } catch (error) {
-      if (!signal?.aborted) throw error;
+      if (!endsNormally(error, signal)) throw error;
     } finally {
       await Promise.all(open);
     }
@@ -423,7 +426,6 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
       },
       isNews: ({ tasks }) => tasks.length > 0,
       signal,
-      stopping: this.#stopping,
     });
     for await (const { tasks } of pages) {
       for (const record of tasks) {

@@ -190,8 +190,8 @@ export interface Tasks<Input = Value, Result = Value> {
   add(tasks: readonly NewTask<Input>[], options?: OrderingOptions): Promise<string[]>;
   /**
    * Calls `handler` for each task, up to `concurrency` at a time. The return value becomes the task's result. An error
-   * fails that attempt and does not affect other tasks. Resolves when `signal` has aborted and the running tasks have
-   * ended. Throws `STOPPED` when the mesh stops.
+   * fails that attempt and does not affect other tasks. Resolves when `signal` has aborted or the mesh stops, and the
+   * running tasks have ended.
    */
   work(handler: (task: Task<Input, Result>) => Result | PromiseLike<Result>, options?: WorkerOptions): Promise<void>;
   /**
@@ -233,7 +233,7 @@ export interface Tasks<Input = Value, Result = Value> {
   list(options?: ReadOptions & { readonly state?: TaskState | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
   /**
    * Yields every task, and then each change. A slow reader gets the newest state of each task. Ends when `signal`
-   * aborts.
+   * aborts or the mesh stops.
    */
   watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
   /** Answers the question of a task. Throws `NOT_FOUND` if the task has no open question. */

@@ -47,7 +47,7 @@ it.each(['work', 'worker'] as const)(
     const stopped = tasks.stop();
     await shared.clock.advance(20_000);
     await stopped;
-    expect(await working).toBe('STOPPED');
+    expect(await working).toBeUndefined();
   },
 );
 
@@ -80,7 +80,7 @@ it.each([1, 3])(
     const stopped = tasks.stop();
     await shared.clock.advance(20_000);
     await stopped;
-    expect(await working).toBe('STOPPED');
+    expect(await working).toBeUndefined();
   },
 );
 
