@@ -21,7 +21,7 @@ import { type MeshOptions, type ResolvedOptions, resolveOptions } from './option
 import type { Agents } from './protocols/agents/agents.ts';
 import type { Coordination } from './protocols/coordination/coordination.ts';
 import type { Infrastructure } from './protocols/infrastructure/infrastructure.ts';
-import type { Member, MemberState, Membership } from './protocols/membership/membership.ts';
+import type { Member, MemberState, Members } from './protocols/membership/membership.ts';
 import type {
   CallAllOptions,
   CallOptions,
@@ -47,7 +47,7 @@ export type { MeshEvents } from './composition/parts.ts';
 export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDisposable {
   readonly id: NodeId;
   readonly registry: Registry<Custom>;
-  readonly membership: Membership;
+  readonly membership: Members;
   /**
    * Operations on which the whole mesh must agree: locks, elections, barriers, votes, auctions, shared counters and
    * maps, and your own state machines.
@@ -274,7 +274,7 @@ class Node<Custom> implements Mesh<Custom> {
     return this.#running.registry;
   }
 
-  get membership(): Membership {
+  get membership(): Members {
     return this.#running.membership;
   }
 

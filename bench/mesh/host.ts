@@ -63,7 +63,7 @@ async function start(message: Extract<ToHost, { type: 'start' }>): Promise<void>
   const calledAt = machineNow();
   const mesh = await createMesh({ mode: 'cluster', mesh: 'bench', bootstrap: message.bootstrap });
   meshes.push(mesh);
-  mesh.membership.on('change', ({ member }) => {
+  mesh.on('member', ({ member }) => {
     if (member.state === 'unreachable' || member.state === 'removed') {
       send({ type: 'verdict', observer: mesh.id, accused: member.id, state: member.state, at: machineNow() });
     }

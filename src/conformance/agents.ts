@@ -203,7 +203,7 @@ export const agentsConformance = suite<Subject>({
       tokens.push(token);
       return { fail: () => fail(new Error('again')) };
     };
-    await define(subject, 'writer', factory, { exclusive: 'strong' });
+    await define(subject, 'writer', factory, { consistency: 'strong' });
     const writer = await one.agents.start<{ fail(): void }>('writer', { id: 'ada', timeoutMs: generousMs });
     await writer.fail();
     await eventually('it runs again', () => tokens.length === 2);

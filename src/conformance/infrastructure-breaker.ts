@@ -131,7 +131,7 @@ export const breakerConformance = suite<MeshSubject<BreakerNode>>({
     assert.equal(await outcome(node), 'REJECTED circuit-open');
     breaker.reset();
     assert.equal(await outcome(node), 'done');
-    breaker.trip({ ms: 50 });
+    breaker.trip({ durationMs: 50 });
     assert.equal(breaker.state(), 'open');
     await is(breaker, 'closed');
   },

@@ -6,7 +6,6 @@ import { allShow, type Defined, define, type VariablesSubject } from './variable
 
 const terms = { min: 0, max: 100, default: 10 } as const;
 const patient = { timeoutMs: generousMs } as const;
-const strong = { consistency: 'strong', ...patient } as const;
 
 const quotas = (subject: VariablesSubject, sync: 'eventual' | 'strong'): Defined<number> =>
   define(subject, (variables) => variables.integer('quota', { ...terms, sync }));
@@ -52,12 +51,12 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
     const last = all.at(-1) as Variable<number>;
     await first.set(40);
     await allShow(all, 40);
-    const { version } = await last.coordinate({ ...strong, value: 60 });
+    const { version } = await last.coordinate({ ...patient, value: 60 });
     await allShow(all, 60);
     for (const { agreed } of all) assert.deepEqual(agreed, { value: 60, version });
     assert.equal(first.explain().source, 'agreed');
     assert.deepEqual(first.contributions(), []);
-    await failure('CONFLICT', last.coordinate({ ...strong, value: 1, ifVersion: 0 }));
+    await failure('CONFLICT', last.coordinate({ ...patient, value: 1, ifVersion: 0 }));
     await first.set(80);
     await allShow(all, 80);
     assert.equal(first.explain().source, 'contributions');
@@ -68,11 +67,11 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
   'coordinate defaults to the current value, and rejects values out of range': async (subject) => {
     const [first] = quotas(subject, 'eventual');
     await first.set(40);
-    await first.coordinate(strong);
+    await first.coordinate(patient);
     assert.equal(first.agreed?.value, 40);
-    await failure('INVALID_ARGUMENT', first.coordinate({ consistency: 'weak' } as never));
+    await failure('INVALID_ARGUMENT', first.coordinate({ consistency: 'strong' } as never));
     const [{ variables }] = subject.nodes;
     const strict = variables.integer('strict', { ...terms, outOfRange: 'reject' });
-    await failure('OUT_OF_RANGE', strict.coordinate({ consistency: 'strong', value: 101 }));
+    await failure('OUT_OF_RANGE', strict.coordinate({ value: 101 }));
   },
 });

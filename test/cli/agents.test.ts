@@ -138,7 +138,7 @@ describe('quorate up', () => {
     const module = join(runtime.path, 'exclusive.mjs');
     writeFileSync(
       module,
-      "export default (mesh) => mesh.agents.define('one', () => () => 1, { count: 1, exclusive: 'strong' });",
+      "export default (mesh) => mesh.agents.define('one', () => () => 1, { count: 1, consistency: 'strong' });",
     );
     const interrupt = new AbortController();
     const onOut = (text: string): void => {

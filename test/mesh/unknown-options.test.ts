@@ -56,7 +56,10 @@ const calls: Readonly<Record<string, readonly [option: string, ask: Asked]>> = {
     'leaseMs',
     ({ coordination }, wrong) => coordination.barrier(Object.assign({ id: 'b', participants: 1 }, wrong)),
   ],
-  barrier: ['timeoutMs', ({ coordination }, wrong) => coordination.barrier({ id: 'barrier', participants: 1 }, wrong)],
+  barrier: [
+    'timeoutMs',
+    ({ coordination }, wrong) => coordination.barrier(Object.assign({ id: 'barrier', participants: 1 }, wrong)),
+  ],
   'barrier.arrive': ['timeoutMs', async (mesh, wrong) => (await barrier(mesh)).arrive(wrong)],
   'barrier.status': ['timeoutMs', async (mesh, wrong) => (await barrier(mesh)).status(wrong)],
   propose: [
@@ -67,6 +70,12 @@ const calls: Readonly<Record<string, readonly [option: string, ask: Asked]>> = {
     'reason',
     ({ coordination }, wrong) => coordination.vote('p', Object.assign({ as: 'agent', accept: true }, wrong)),
   ],
+  'vote, timeout': [
+    'timeoutMs',
+    ({ coordination }, wrong) => coordination.vote('p', Object.assign({ as: 'agent', accept: true }, wrong)),
+  ],
+  'openProposals, timeout': ['timeoutMs', ({ coordination }, wrong) => coordination.openProposals(wrong)],
+  'agents.move': ['timeoutMs', ({ agents }, wrong) => agents.move('agent', wrong)],
   openProposals: ['agent', ({ coordination }, wrong) => coordination.openProposals(wrong)],
   decision: ['timeoutMs', ({ coordination }, wrong) => coordination.decision('p', wrong)],
   auction: [
@@ -117,10 +126,7 @@ const calls: Readonly<Record<string, readonly [option: string, ask: Asked]>> = {
     ({ variables }, wrong) => variables.composite('c', Object.assign({ schema: v.object({}), default: {} }, wrong)),
   ],
   'variable.set': ['weight', ({ variables }, wrong) => variables.float('t', number).set(0.5, wrong)],
-  'variable.coordinate': [
-    'ifVersion',
-    ({ variables }, wrong) => variables.float('t', number).coordinate(Object.assign({ consistency: 'strong' }, wrong)),
-  ],
+  'variable.coordinate': ['ifVersion', ({ variables }, wrong) => variables.float('t', number).coordinate(wrong)],
   'variable.watch': ['signal', ({ variables }, wrong) => first(variables.float('t', number).watch(wrong))],
   circuitBreaker: [
     'slowCallMs',

@@ -16,17 +16,17 @@ test('in one process: agents hear each change, and who coordinates knows that th
   for (const value of [0.8, 0.9, 1]) await temperature.set(value);
   await pollUntil(() => told.at(-1)?.value === 1);
   expect(told.map(({ value }) => value).slice(-3)).toEqual([0.8, 0.9, 1]);
-  const agreed = await temperature.coordinate({ consistency: 'strong', value: 0.5 });
+  const agreed = await temperature.coordinate({ value: 0.5 });
   expect(agreed).toMatchObject({ value: 0.5, acknowledged: ['a'], unacknowledged: [] });
   expect(told.at(-1)).toMatchObject({ value: 0.5, agreed: true });
-  await failure(temperature.coordinate({ consistency: 'strong', ifVersion: agreed.version + 1 }), 'CONFLICT');
+  await failure(temperature.coordinate({ ifVersion: agreed.version + 1 }), 'CONFLICT');
   const strong = mesh.variables.integer('limit', { min: 0, max: 9, default: 1, sync: 'strong', affects: ['a'] });
   const write = await strong.set(5, { ifVersion: 0 });
   expect(write).toMatchObject({ value: 5, acknowledged: ['a'] });
   expect(strong.value).toBe(5);
   expect(told.at(-1)).toMatchObject({ variable: 'limit', value: 5, agreed: true });
   const ghostly = mesh.variables.float('haunted', { ...options, affects: ['a', 'ghost'] });
-  expect(await ghostly.coordinate({ consistency: 'strong', value: 1 })).toMatchObject({
+  expect(await ghostly.coordinate({ value: 1 })).toMatchObject({
     acknowledged: ['a'],
     unacknowledged: [{ agent: 'ghost', reason: 'no agent has this id' }],
   });

@@ -45,7 +45,7 @@ class Definer {
       definers: () => [...definers].filter(live),
       present: () => this.present,
     });
-    mesh.membership.on('change', () => this.audience.definersChanged());
+    mesh.on('member', () => this.audience.definersChanged());
     const { coordination } = mesh;
     this.agreements = new MapAgreements({ coordination, clock: realClock, hlc: this.hlc, onError: rethrow });
   }

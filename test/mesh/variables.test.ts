@@ -75,7 +75,7 @@ test('agents anywhere hear of each change in order, and acknowledge what is agre
   await pollUntil(() => heard.at(-1)?.value === 0.3);
   const versions = heard.map(({ version }) => version);
   expect([...versions].sort((a, b) => a - b)).toEqual(versions);
-  const agreed = await variable.coordinate({ consistency: 'strong', value: 1.5 });
+  const agreed = await variable.coordinate({ value: 1.5 });
   expect(agreed).toMatchObject({ value: 1.5, acknowledged: ['writer'], unacknowledged: [] });
   expect(heard.at(-1)).toMatchObject({ value: 1.5, agreed: true });
   const other = worker.variables.float('temperature', { ...temperature, affects: { capabilities: 'llm' } });

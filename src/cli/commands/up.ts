@@ -354,7 +354,7 @@ function announce(
 /** Prints membership, validator, health and agent events until `signal` aborts. */
 async function followEvents(mesh: Mesh, report: Report, signal: AbortSignal): Promise<void> {
   const nameOf = (node: string): string => mesh.membership.nameOf(node);
-  const off = mesh.membership.on('change', ({ member, previous }) => {
+  const off = mesh.on('member', ({ member, previous }) => {
     if (member.id === mesh.id || member.state === previous) return;
     report('member', { member, previous }, (change) => describeEvent({ type: 'member', ...change }, nameOf));
   });

@@ -191,7 +191,7 @@ class Demo {
   async #untilQuiet(mesh: Mesh): Promise<void> {
     for (;;) {
       const changed = new AbortController();
-      const off = mesh.membership.on('change', () => changed.abort());
+      const off = mesh.on('member', () => changed.abort());
       try {
         await sleep(quietMs, undefined, { signal: AbortSignal.any([changed.signal, this.#signal]) });
         return;
@@ -241,7 +241,7 @@ class Demo {
         view.event(`${what}, with all that it had finished`);
       },
     });
-    mesh.membership.on('change', ({ member }) => {
+    mesh.on('member', ({ member }) => {
       if (member.state !== 'unreachable' || member.id !== this.#killed?.victim.node) return;
       this.#noticedMs ??= performance.now() - this.#killed.at;
       view.event(`the others have noticed, ${Math.round(this.#noticedMs)} ms after the kill`);

@@ -55,7 +55,7 @@ export const barrier = operation({
       strategy: hierarchical ? 'hierarchical' : 'flat',
       ...(perZone && { perZone: Object.fromEntries(perZone) }),
     };
-    const met = await mesh.coordination.barrier(options, { signal });
+    const met = await mesh.coordination.barrier({ ...options, signal });
     // If the barrier has a deadline, wait beyond it, so that the caller learns how the barrier ended.
     const waitMs = timeoutMs ?? (terms.deadlineMs && !status ? terms.deadlineMs + 10_000 : undefined);
     const patience = { ...(waitMs && { timeoutMs: waitMs }), signal };

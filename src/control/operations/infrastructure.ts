@@ -44,9 +44,9 @@ export const infrastructure: readonly Operation[] = [
     name: 'breakers trip',
     summary: 'open a breaker on all nodes in its scope',
     input: { ...breaker, ms: option('--ms <n>', 'for this long (default: until it is reset)', wholeFrom(1)) },
-    async run(mesh, { id, ...options }) {
+    async run(mesh, { id, agent, ms }) {
       const found = breakerOf(mesh, id);
-      found.trip(options);
+      found.trip({ agent, durationMs: ms });
       return found.status();
     },
     text: (status, reader) => describeBreakers([status], reader),

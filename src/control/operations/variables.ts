@@ -117,12 +117,7 @@ export const variables: readonly Operation[] = [
     check: checkValue,
     async run(mesh, { name: wanted, value, ...options }, { signal }): Promise<WriteAnswer> {
       const written = await change(mesh, { name: wanted, value }, (variable, chosen) =>
-        variable.coordinate({
-          consistency: 'strong',
-          ...options,
-          ...(chosen !== undefined && { value: chosen }),
-          signal,
-        }),
+        variable.coordinate({ ...options, ...(chosen !== undefined && { value: chosen }), signal }),
       );
       return { ...written, isAgreed: true };
     },

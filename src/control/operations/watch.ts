@@ -34,7 +34,7 @@ export const watch = operation({
     try {
       if (input.members || (isAll && !isOnlyAgents)) {
         for (const member of mesh.membership.members()) backlog.push({ type: 'member', member, previous: undefined });
-        offs.push(mesh.membership.on('change', (change) => backlog.push({ type: 'member', ...change })));
+        offs.push(mesh.on('member', (change) => backlog.push({ type: 'member', ...change })));
       }
       if (input.events || (isAll && !isOnlyAgents)) offs.push(...followEvents(mesh, backlog));
       if (input.agents || isAll) void backlog.follow(mesh.registry.watch(input.criteria, { signal }));

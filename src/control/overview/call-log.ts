@@ -28,7 +28,7 @@ export class CallLog {
     this.#window = { from: now, agents: new Map() };
   }
 
-  add({ agent, method, ms, error }: EndedCall, now: number): void {
+  add({ agent, method, durationMs: ms, error }: EndedCall, now: number): void {
     const { agents } = this.#window;
     const seen = agents.get(agent) ?? { calls: 0, failed: 0, ms: 0 };
     if (agents.size < maxAgents) agents.set(agent, seen);

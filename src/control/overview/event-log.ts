@@ -32,7 +32,7 @@ export class EventLog implements Disposable {
   constructor(mesh: Mesh) {
     const nameOf = (node: string): string => mesh.membership.nameOf(node);
     this.#offs = [
-      mesh.membership.on('change', ({ member, previous }) => {
+      mesh.on('member', ({ member, previous }) => {
         const { id, state, zone } = member;
         // Suspicions are skipped, because a single neighbour is sometimes wrong.
         const isDoubt = state === 'suspect' || (state === 'alive' && previous === 'suspect');

@@ -36,8 +36,8 @@ export function nodeOf({ id, name, mesh, mode, version, startedAt, lag }: Status
  * Returns the member rows. A missing validator stays listed as unreachable, because the group still counts on it.
  * `before` holds the previous rows.
  */
-export function membersOf({ membership }: Mesh, before: readonly MemberRow[], agreement?: Agreement): MemberRow[] {
-  const rows = knownMembers(membership);
+export function membersOf(mesh: Mesh, before: readonly MemberRow[], agreement?: Agreement): MemberRow[] {
+  const rows = knownMembers(mesh);
   const missing = agreement?.validators.filter(({ view }) => view === undefined) ?? [];
   for (const { id } of missing) {
     const at = rows.findIndex((row) => row.id === id);
@@ -49,7 +49,7 @@ export function membersOf({ membership }: Mesh, before: readonly MemberRow[], ag
   return rows;
 }
 
-function knownMembers(membership: Mesh['membership']): MemberRow[] {
+function knownMembers({ id: self, membership }: Mesh): MemberRow[] {
   return membership
     .members()
     .slice(0, maxRows)
@@ -62,7 +62,7 @@ function knownMembers(membership: Mesh['membership']): MemberRow[] {
       roles,
       version,
       rttMs: rttMs === undefined ? undefined : rounded(rttMs),
-      unready: id === membership.self ? [] : unready,
+      unready: id === self ? [] : unready,
     }));
 }
 

@@ -28,7 +28,7 @@ export interface AgentContext<State = Value, Input = Value> {
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
   readonly signal: AbortSignal;
   /**
-   * The fencing token, with `exclusive: 'strong'`. It is higher than that of every earlier run.
+   * The fencing token, with `consistency: 'strong'`. It is higher than that of every earlier run.
    * Send it with each write, so that a database can reject an older run.
    */
   readonly token: number | undefined;
@@ -88,9 +88,9 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
   /**
    * With `strong`, an agent runs only while the validators grant its id to its node. If the node is lost, the agent
    * starts elsewhere when the grant expires, after about half a minute.
-   * By default it starts elsewhere at once, and both sides of a partition may run it.
+   * With `eventual`, the default, it starts elsewhere at once, and both sides of a partition may run it.
    */
-  readonly exclusive?: 'strong';
+  readonly consistency?: 'eventual' | 'strong';
   /**
    * Combines two states when both sides of a partition have saved. `state` is that of the larger side.
    * The states may share a past, so combine them like the union of sets. The result may have at most 16 KiB.
@@ -184,7 +184,7 @@ export interface Agents {
    * Moves an agent and its state to the node `to`, by default to the best other node. Calls wait during the move,
    * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.
    */
-  move(id: AgentId, options?: { readonly to?: NodeId; readonly signal?: AbortSignal }): Promise<void>;
+  move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
   /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. */
   list(): readonly AgentStatus[];
   /**

@@ -40,7 +40,7 @@ const own = {
   count: v.optional(wholeFrom(0, 10_000)),
   perZone: v.optional(wholeFrom(0, 1_000)),
   onEveryNode: flag,
-  exclusive: v.optional(oneOf('strong')),
+  consistency: v.optional(oneOf('eventual', 'strong')),
   merge: v.optional(functionOf<NonNullable<AgentKindOptions['merge']>>()),
 };
 /** The application cannot set an agent's kind, zone or health. */

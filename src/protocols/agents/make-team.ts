@@ -80,7 +80,7 @@ export async function makeTeam<Reply>(
         members: () => members.all(),
       };
     },
-    { restart: 'temporary', exclusive: 'strong', startTimeoutMs: assemblyMs, description: `The team ${name}` },
+    { restart: 'temporary', consistency: 'strong', startTimeoutMs: assemblyMs, description: `The team ${name}` },
   );
   const dissolve = async (): Promise<void> => {
     // Another node may have a team of that name.

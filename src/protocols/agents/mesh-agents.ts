@@ -76,7 +76,7 @@ const rebalanceArguments = v.object({
   dryRun: v.optional(v.boolean('must be true or false'), false),
   ...signalArguments.entries,
 });
-const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...signalArguments.entries });
+const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...orderingOptions });
 const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
 /** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);

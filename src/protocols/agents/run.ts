@@ -87,7 +87,7 @@ export class Run {
     const registration = await this.#register({
       metadata: terms.metadata,
       at: claimStamp(this.#spec),
-      isStrong: terms.exclusive === 'strong',
+      isStrong: terms.consistency === 'strong',
       signal: this.#over.signal,
       make: (token) => this.#make(token),
     });

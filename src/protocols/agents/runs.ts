@@ -280,7 +280,7 @@ export class Runs {
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
     // A stand-in or a run that waits for a grant cannot take it.
-    const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.terms.exclusive === 'strong';
+    const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.terms.consistency === 'strong';
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.leave();
     this.#parts.lookAt(id);

@@ -56,10 +56,10 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
       const name = inScope(given, scope);
       return ask(method, name, name, rest);
     }),
-    ...each(byId, (method) => async (options, ...more) => {
+    ...each(byId, (method) => async (options) => {
       const { scope, rest } = split(method, options as Options);
       const id = inScope(rest?.['id'] ?? (scope === 'zone' ? newId({ rng }) : undefined), scope);
-      return ask(method, id, id === undefined ? rest : { ...rest, id }, ...more);
+      return ask(method, id, id === undefined ? rest : { ...rest, id });
     }),
     ...each(lists, (method) => async (options) => {
       const { scope, rest } = split(method, options as Options);

@@ -67,7 +67,7 @@ export interface EndedCall {
   readonly agent: AgentId;
   /** Empty if the caller named no method. */
   readonly method: string;
-  readonly ms: number;
+  readonly durationMs: number;
   /** Undefined if the attempt succeeded. */
   readonly error: unknown;
 }

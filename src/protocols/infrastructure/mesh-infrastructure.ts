@@ -119,7 +119,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     const { clock, onError } = this.#parts;
     const startedAt = clock.now();
     return (error) => {
-      const call = { agent, method, ms: clock.now() - startedAt, error };
+      const call = { agent, method, durationMs: clock.now() - startedAt, error };
       for (const listener of this.#onCall) tell(listener, [call], onError);
     };
   }

@@ -73,8 +73,8 @@ export interface Checkup {
   readonly addresses: readonly { readonly address: string; readonly problem: string | undefined }[];
 }
 
-export interface Membership {
-  readonly self: NodeId;
+/** The members of the mesh, as this node sees them. The event `member` of `mesh.on` reports changes. */
+export interface Members {
   get(id: NodeId): Member | undefined;
   /**
    * Returns the display name of a node. If several nodes share the name, the end of the id is appended. If the name is
@@ -90,6 +90,11 @@ export interface Membership {
    * if they cannot. Never rejects.
    */
   checkups(): Promise<readonly Checkup[]>;
+}
+
+/** What the other parts of a node use. */
+export interface Membership extends Members {
+  readonly self: NodeId;
   on<K extends keyof MembershipEvents>(type: K, listener: (event: MembershipEvents[K]) => void): () => void;
 }
 

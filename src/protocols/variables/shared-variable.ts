@@ -20,7 +20,6 @@ const setNames: OptionNames<SetOptions> = { signal: true, timeoutMs: true, weigh
 const coordinateNames: OptionNames<CoordinateOptions<unknown>> = {
   signal: true,
   timeoutMs: true,
-  consistency: true,
   value: true,
   ifVersion: true,
 };
@@ -115,10 +114,9 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     );
   }
 
-  async coordinate(options: CoordinateOptions<T>): Promise<VariableWrite<T>> {
+  async coordinate(options: CoordinateOptions<T> = {}): Promise<VariableWrite<T>> {
     this.#refuseUnusable();
     refuseUnknown('coordinate', options, coordinateNames);
-    if (options?.consistency !== 'strong') throw this.#wrong('consistency', "must be 'strong'");
     if (this.definition.scope !== 'cluster') throw this.#wrong('scope', "of the variable must be 'cluster'");
     const { value = this.value } = options;
     return this.#agree(this.definition.kind.accept(value), options);

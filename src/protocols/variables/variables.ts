@@ -59,7 +59,6 @@ export interface VariableWrite<T> {
 
 /** The value to agree on, and how long to wait (`timeoutMs`, `signal`). */
 export interface CoordinateOptions<T> extends OrderingOptions {
-  readonly consistency: 'strong';
   /** The value to agree on. Default: this node's current value. */
   readonly value?: T | undefined;
   /** Throws `CONFLICT` unless this is the current `agreed.version` (0 if there is none). Default: no condition. */
@@ -151,7 +150,7 @@ export interface Variable<T> extends Disposable {
    * Throws `CONFLICT`, `OUT_OF_RANGE`, `INVALID_ARGUMENT`, `NO_VALIDATORS`, `NO_QUORUM`, `UNKNOWN_OUTCOME`,
    * `DEFINITION_CONFLICT`, `STOPPED`.
    */
-  coordinate(options: CoordinateOptions<T>): Promise<VariableWrite<T>>;
+  coordinate(options?: CoordinateOptions<T>): Promise<VariableWrite<T>>;
   /** Removes this node's contribution and definition. The handle keeps its last value. */
   [Symbol.dispose](): void;
 }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { CallLog } from '../../../src/control/overview/call-log.ts';
 
-const call = (agent: string, ms: number, error?: unknown) => ({ agent, method: '', ms, error });
+const call = (agent: string, durationMs: number, error?: unknown) => ({ agent, method: '', durationMs, error });
 
 it('has the rates of the last ten seconds, which stand still in between', () => {
   const log = new CallLog(0);

@@ -110,7 +110,7 @@ describe('MeshInfrastructure as a policy', () => {
     const end = infrastructure.admit(attempt) as AttemptEnd;
     end('late');
     // The clock of this test counts the lines of the log: two more while the call ran.
-    expect(heard).toEqual([{ agent: 'a', method: '', ms: 2, error: 'late' }]);
+    expect(heard).toEqual([{ agent: 'a', method: '', durationMs: 2, error: 'late' }]);
     off();
     expect(policies).toEqual([infrastructure, undefined]);
   });

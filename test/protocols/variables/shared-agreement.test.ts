@@ -48,7 +48,7 @@ it('nobody asks the validators before somebody has agreed; then all do, and newc
   await first?.set(50);
   await meshes.settle();
   expect(meshes.followed).toEqual([]);
-  await first?.coordinate({ consistency: 'strong', value: 70 });
+  await first?.coordinate({ value: 70 });
   await meshes.settle();
   expect([first?.value, second?.value]).toEqual([70, 70]);
   expect(meshes.followed).toEqual(['quota', 'quota']);
@@ -90,7 +90,7 @@ it('a node shows the agreed value although its store has no room for the hint', 
   one.shared.set = () => {
     throw full;
   };
-  await variable.coordinate({ consistency: 'strong', value: 70 });
+  await variable.coordinate({ value: 70 });
   expect([variable.value, errors]).toEqual([70, [full]]);
 });
 
@@ -98,7 +98,7 @@ it('after being disposed of nothing is heard, and nothing is hinted at', async (
   const meshes = new Meshes();
   const one = meshes.join();
   const variable = one.variables.integer('quota', options);
-  await variable.coordinate({ consistency: 'strong', value: 70 });
+  await variable.coordinate({ value: 70 });
   expect([...one.shared.keys()].sort()).toEqual(['a/quota', 'd/quota']);
   variable[Symbol.dispose]();
   expect([...one.shared.keys()]).toEqual([]);

@@ -171,7 +171,7 @@ describe('after all nodes have ended at once', () => {
     await using mesh = await simulateMesh({ nodes: 4, validators: 4, seed: 1 });
     const define = (node: Mesh) => node.variables.integer('quota', { min: 0, max: 100, default: 10 });
     const [first] = mesh.nodes.map(define);
-    await first?.coordinate({ consistency: 'strong', value: 60 });
+    await first?.coordinate({ value: 60 });
     await mesh.advance(1_000);
     const former = [...mesh.nodes];
     for (const node of former) mesh.crash(node);

@@ -35,7 +35,7 @@ it.each(seeds(3))(
           signal.addEventListener('abort', () => holders.delete(token));
           return { write: () => store.write(token) };
         },
-        { exclusive: 'strong' },
+        { consistency: 'strong' },
       );
     };
     for (const node of mesh.nodes) define(node);
@@ -67,7 +67,7 @@ it.each(seeds(3))(
 it('does not give up an exclusive agent because the validators were out of reach', async () => {
   await using mesh = await simulateMesh({ nodes: 2, seed: 1, validators: 1 });
   const [validator, host] = mesh.nodes;
-  host.agents.define('leader', () => () => 'here', { exclusive: 'strong', maxFailures: 0 });
+  host.agents.define('leader', () => () => 'here', { consistency: 'strong', maxFailures: 0 });
   await host.agents.start('leader', { id: 'boss' });
   mesh.partition([validator]);
   await mesh.advance(40_000);

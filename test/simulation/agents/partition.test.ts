@@ -126,10 +126,10 @@ it.each([1, 2, 3])('seed %i: `merge` gets the state of a cut-off host, whatever 
 it('an exclusive agent keeps what it saved while a node without it was cut off', async () => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: 6, validators: 4, seed: 1 });
   const [a, , , , e, f] = mesh.nodes as readonly Mesh[] as [Mesh, Mesh, Mesh, Mesh, Mesh, Mesh];
-  hostLists(e, { exclusive: 'strong' });
+  hostLists(e, { consistency: 'strong' });
   await mesh.advance(1_000);
   await a.agents.start('list', { id: 'x' });
-  hostLists(f, { exclusive: 'strong' });
+  hostLists(f, { consistency: 'strong' });
   await add(a, 'before');
   mesh.partition([f]);
   await mesh.advance(10_000);

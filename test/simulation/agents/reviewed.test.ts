@@ -30,8 +30,8 @@ const seeds = Array.from({ length: 8 }, (_, index) => index + 1);
 const stateOf = (node: Mesh, id: string) => node.agents.list().find((agent) => agent.id === id);
 
 it.each([
-  ['an exclusive agent', { exclusive: 'strong' }, 'pause'],
-  ['an exclusive agent', { exclusive: 'strong' }, 'partition'],
+  ['an exclusive agent', { consistency: 'strong' }, 'pause'],
+  ['an exclusive agent', { consistency: 'strong' }, 'partition'],
   ['an agent', {}, 'partition'],
 ] as const)('%s keeps what it did elsewhere when its old host comes back (%j, %s)', async (_, options, fault) => {
   await using mesh = await bank(4, options);

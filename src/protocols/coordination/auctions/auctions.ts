@@ -32,12 +32,12 @@ export interface Auctions {
    * Returns a handle for an existing auction, to bid or to watch. This node then also reveals its sealed bids,
    * including those made before a restart. Rejects with `NOT_FOUND`, and like any read.
    */
-  joinAuction(id: string, options?: OrderingOptions): Promise<Auction>;
+  joinAuction(id: string, options?: OrderingOptions & InScope): Promise<Auction>;
   /**
    * Returns the state of an auction. A finished auction is kept for an hour. Rejects with `NOT_FOUND`, and like any
    * read.
    */
-  inspectAuction(id: string, options?: OrderingOptions): Promise<AuctionState>;
+  inspectAuction(id: string, options?: OrderingOptions & InScope): Promise<AuctionState>;
   /** Lists the auctions that are not over, oldest first. Rejects like any read. */
   openAuctions(options?: OrderingOptions & InScope): Promise<readonly AuctionSummary[]>;
   /**

@@ -12,7 +12,8 @@ import type { InScope, OrderingOptions } from '../ordering.ts';
  */
 export type LossRule = 'wait' | 'break' | 'proceed';
 
-export interface BarrierOptions {
+/** `timeoutMs` and `signal` apply only to creating the barrier. `arrive` has its own. */
+export interface BarrierOptions extends OrderingOptions {
   /** Unique in the mesh. Callers that give the same id and terms share one barrier. 1 to 256 bytes of UTF-8. */
   readonly id: string;
   /**
@@ -150,5 +151,5 @@ export interface Barriers {
    * });
    * await ready.arrive();
    */
-  barrier(options: BarrierOptions & InScope, how?: OrderingOptions): Promise<Barrier>;
+  barrier(options: BarrierOptions & InScope): Promise<Barrier>;
 }

@@ -35,6 +35,8 @@ const barrierNames: OptionNames<BarrierOptions> = {
   deadlineMs: true,
   minimum: true,
   leaseMs: true,
+  timeoutMs: true,
+  signal: true,
 };
 
 export class OrderedBarriers implements Barriers {
@@ -60,8 +62,9 @@ export class OrderedBarriers implements Barriers {
     this.#relay = zone && new ZoneRelay({ ...zone, tools, group: this.#group, counters });
   }
 
-  async barrier(options: BarrierOptions, how: OrderingOptions = {}): Promise<Barrier> {
+  async barrier(options: BarrierOptions): Promise<Barrier> {
     refuseUnknown('barrier', options, barrierNames);
+    const how = { timeoutMs: options.timeoutMs, signal: options.signal };
     checkCall('barrier', orderingArguments, how);
     checkId(options.id);
     const known = new KnownBarrier(options.id, termsFromOptions(options), this.#group, this.#tools);

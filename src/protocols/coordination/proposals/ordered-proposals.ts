@@ -7,7 +7,15 @@ import { isNodeId } from '../../../node-id.ts';
 import { during, type Work } from '../../../telemetry.ts';
 import type { AgentId, Value } from '../../../value.ts';
 import { accepted, refusalError } from '../answers.ts';
-import { checkNames, encodedWithin, givenName, namesIn, waitingOptions } from '../arguments.ts';
+import {
+  checkNames,
+  encodedWithin,
+  givenName,
+  namesIn,
+  orderingArguments,
+  orderingOptions,
+  waitingOptions,
+} from '../arguments.ts';
 import type { Sent } from '../client.ts';
 import { maxValueBytes } from '../machine/limits.ts';
 import { type CoordinationTools, newId } from '../tools.ts';
@@ -35,7 +43,7 @@ import type {
 import { fetchRecord, listOpen, sentences } from './reading.ts';
 import { castBallot, checkBallot, Voters } from './voters.ts';
 
-const voteNames = { as: true, accept: true, value: true, reason: true, signal: true } as const;
+const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;
 
 /** The zone of a participant that is not in the registry. */
 const unknownZone = 'default';
@@ -90,18 +98,19 @@ export class OrderedProposals implements Proposals {
 
   async vote(id: string, given: Parameters<Proposals['vote']>[1]): Promise<void> {
     refuseUnknown('vote', given, voteNames);
-    const { as, signal, ...ballot } = given;
+    const { as, timeoutMs, signal, ...ballot } = given;
+    checkCall('vote', orderingArguments, { timeoutMs, signal });
     checkNames({ id, as });
-    await castBallot(this.#tools, id, as, checkBallot(ballot), { signal });
+    await castBallot(this.#tools, id, as, checkBallot(ballot), { timeoutMs, signal });
   }
 
   async openProposals(
     options: Omit<NonNullable<Parameters<Proposals['openProposals']>[0]>, 'scope'> = {},
   ): Promise<readonly Proposal[]> {
-    const { agent, limit, signal } = checkCall('openProposals', openArguments, options);
+    const { agent, limit, ...how } = checkCall('openProposals', openArguments, options);
     const proposals: Proposal[] = [];
-    for (const id of await listOpen(this.#tools, { agent }, limit, { signal })) {
-      const record = await fetchRecord(this.#tools, id, { signal });
+    for (const id of await listOpen(this.#tools, { agent }, limit, how)) {
+      const record = await fetchRecord(this.#tools, id, how);
       if (record?.state === 'open') proposals.push(toProposal(record)); // It may have been decided since the listing.
     }
     return proposals;
@@ -216,7 +225,7 @@ const proposalSchema = v.object({
 const openArguments = v.object({
   agent: v.optional(givenName),
   limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 100),
-  signal: waitingOptions.signal,
+  ...orderingOptions,
 });
 const decisionArguments = v.object({ id: givenName, ...waitingOptions });
 const proposeNames = { ...namesIn(proposalSchema), proposal: true, signal: true } as const;

@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId, Value } from '../../../value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
-import type { InScope } from '../ordering.ts';
+import type { InScope, OrderingOptions } from '../ordering.ts';
 
 /**
  * The rule for accepting a proposal. Votes are counted per value, and the first value to meet the rule wins.
@@ -183,14 +183,10 @@ export interface Proposals {
    * Throws `NOT_FOUND`, `PAYLOAD_TOO_LARGE`, `NO_QUORUM`, `UNKNOWN_OUTCOME` (safe to repeat), or `NOT_PERMITTED` with
    * the `data.reason` `not-a-participant`, `lives-elsewhere`, `voted-already` or `decided`.
    */
-  vote(id: string, ballot: Ballot & { readonly as: AgentId; readonly signal?: AbortSignal | undefined }): Promise<void>;
+  vote(id: string, ballot: Ballot & OrderingOptions & InScope & { readonly as: AgentId }): Promise<void>;
   /** Lists up to `limit` (default 100) open proposals, oldest first. With `agent`, only those that it may vote on. */
   openProposals(
-    options?: InScope & {
-      readonly agent?: AgentId | undefined;
-      readonly limit?: number | undefined;
-      readonly signal?: AbortSignal | undefined;
-    },
+    options?: OrderingOptions & InScope & { readonly agent?: AgentId | undefined; readonly limit?: number | undefined },
   ): Promise<readonly Proposal[]>;
   /**
    * Waits for the decision on a proposal from any node. With `wait: false` it returns or throws immediately. Decisions
@@ -200,10 +196,6 @@ export interface Proposals {
    */
   decision<Chosen = Value>(
     id: string,
-    options?: {
-      readonly timeoutMs?: number | undefined;
-      readonly wait?: boolean | undefined;
-      readonly signal?: AbortSignal | undefined;
-    },
+    options?: OrderingOptions & InScope & { readonly wait?: boolean | undefined },
   ): Promise<Decision<Chosen>>;
 }

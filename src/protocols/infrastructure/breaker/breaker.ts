@@ -52,7 +52,10 @@ export interface BreakerOptions {
    * the caller's side are ignored: an unknown method, an invalid message, cancellation, or the caller's own limits.
    */
   readonly classify?:
-    | ((error: unknown, call: { readonly agent: AgentId; readonly method: string; readonly ms: number }) => CallVerdict)
+    | ((
+        error: unknown,
+        call: { readonly agent: AgentId; readonly method: string; readonly durationMs: number },
+      ) => CallVerdict)
     | undefined;
 }
 
@@ -107,11 +110,11 @@ export interface CircuitBreaker extends Disposable {
    */
   reset(agent?: AgentId): void;
   /**
-   * Opens the breaker on this node until `reset`, or for `ms` milliseconds. It opens in the whole scope if the agent
+   * Opens the breaker on this node until `reset`, or for `durationMs`. It opens in the whole scope if the agent
    * runs on this node, or once more than `membership.liars` nodes have tripped it.
    * Pass `agent` if the breaker uses criteria.
    */
-  trip(options?: { readonly agent?: AgentId | undefined; readonly ms?: number | undefined }): void;
+  trip(options?: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined }): void;
   onChange(listener: (change: BreakerChange) => void): () => void;
   /** Stops protecting calls and withdraws this node's reports. */
   [Symbol.dispose](): void;

@@ -86,15 +86,19 @@ export class MeshBreaker implements CircuitBreaker {
     this.#named(agent).reset();
   }
 
-  trip(options: { readonly agent?: AgentId | undefined; readonly ms?: number | undefined } = {}): void {
-    refuseUnknown('trip', options, { agent: true, ms: true });
-    const { agent, ms } = options;
-    if (ms !== undefined && !(Number.isFinite(ms) && ms > 0)) {
-      throw new QuorateError('INVALID_ARGUMENT', 'Cannot trip the breaker: ms must be a finite number above 0.', {
-        ms,
-      });
+  trip(options: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } = {}): void {
+    refuseUnknown('trip', options, { agent: true, durationMs: true });
+    const { agent, durationMs } = options;
+    if (durationMs !== undefined && !(Number.isFinite(durationMs) && durationMs > 0)) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        'Cannot trip the breaker: durationMs must be a finite number above 0.',
+        {
+          durationMs,
+        },
+      );
     }
-    this.#named(agent).trip(ms ?? Infinity);
+    this.#named(agent).trip(durationMs ?? Infinity);
   }
 
   onChange(listener: (change: BreakerChange) => void): () => void {
@@ -158,10 +162,10 @@ export class MeshBreaker implements CircuitBreaker {
   #verdict(error: unknown, { agent, method }: AttemptInfo, startedAt: number): CallVerdict {
     const { classify, slowCallMs } = this.#host.options;
     let verdict = classifyOutcome(error);
-    const ms = this.#host.tools.clock.now() - startedAt;
+    const durationMs = this.#host.tools.clock.now() - startedAt;
     if (classify !== undefined) {
       try {
-        const own = classify(error, { agent, method, ms });
+        const own = classify(error, { agent, method, durationMs });
         ignorePromise(own);
         if (own === 'success' || own === 'failure' || own === 'ignore') verdict = own;
         else throw wrongVerdict(own);
@@ -169,7 +173,7 @@ export class MeshBreaker implements CircuitBreaker {
         this.#host.tools.onError(thrown, `classify of breaker '${this.id}'`);
       }
     }
-    return verdict === 'success' && ms > slowCallMs ? 'failure' : verdict;
+    return verdict === 'success' && durationMs > slowCallMs ? 'failure' : verdict;
   }
 
   #refusal(breaker: AgentBreaker): QuorateError {

@@ -98,8 +98,8 @@ describe('outcomes', () => {
       agent,
       failureThreshold: 2,
       slowCallMs: 100,
-      classify: (error, { method, ms }) => {
-        seen.push([error, method, ms]);
+      classify: (error, { method, durationMs }) => {
+        seen.push([error, method, durationMs]);
         if (method === 'throws') throw new Error('classify');
         if (method === 'odd') return 'maybe' as never;
         return error === failed ? 'ignore' : 'success';
@@ -210,7 +210,7 @@ describe('what is protected', () => {
     const lax = breakers.circuitBreaker({ agent, id: 'lax', failureThreshold: 3, recoveryTimeMs: 10 });
     fail(breakers, 1);
     expect([strict.state(), lax.state()]).toEqual(['open', 'closed']);
-    lax.trip({ ms: 10 });
+    lax.trip({ durationMs: 10 });
     await world.run(11);
     expect(call(breakers, undefined)).toBe(false);
     expect(lax.status().agents[0]).toMatchObject({ failures: 1, successes: 0, state: 'closed' });
@@ -281,7 +281,7 @@ describe('options', () => {
     // The former one protects nothing and touches nothing.
     expect(breaker.state()).toBe('closed');
     expect(codeOf(() => breaker.trip())).toBe('STOPPED');
-    expect(codeOf(() => next.trip({ ms: -1 }))).toBe('INVALID_ARGUMENT');
+    expect(codeOf(() => next.trip({ durationMs: -1 }))).toBe('INVALID_ARGUMENT');
     expect(codeOf(() => next.state('somebody else'))).toBe('INVALID_ARGUMENT');
     breakers.stop();
     expect(codeOf(() => breakers.circuitBreaker({ agent }))).toBe('STOPPED');
@@ -331,7 +331,7 @@ describe('with other nodes', () => {
     expect([one.state(), other.state()]).toEqual(['open', 'closed']);
     one.reset();
     world.register(agent, { node: world.shared.nodes[0]?.self as AgentRecord['node'] });
-    one.trip({ ms: 1_000 });
+    one.trip({ durationMs: 1_000 });
     await world.run(50);
     expect([one.state(), other.state()]).toEqual(['open', 'open']);
     await world.run(1_000);
