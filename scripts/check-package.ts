@@ -116,6 +116,35 @@ step('a program in TypeScript compiles, declarations checked', () => {
   run('tsc', ['--noEmit', '--target', 'es2024', '--module', 'nodenext', ...settings, 'use.mts'], folder);
 });
 
+/** Imports only `quorate`, although some of the inferred types are exported by other entry points. */
+const library = `import { createMesh } from 'quorate';
+export const mesh = await createMesh();
+export const { registry, membership, coordination, agents, workflows, outbox, variables, infrastructure } = mesh;
+export const status = mesh.status();
+export const { peers, feeds, coordination: { zone, replica } } = status;
+export const { findings } = mesh.health();
+export const members = membership.members();
+export const checkups = await membership.checkups();
+export const strong = registry.lookup('ada')?.strong;
+export const lock = await mesh.coordination.lock('deploy');
+export const holders = (await mesh.coordination.inspect('deploy'))?.holders;
+export const criteria = (await mesh.coordination.tasks('builds').get('one'))?.for;
+export const auction = await mesh.coordination.joinAuction('gpu');
+export const { terms } = auction;
+export const certificate = await auction.certificate();
+export const ada = await agents.start('researcher');
+export const plan = agents.plan('researcher');
+export const history = await workflows.get('release').history();
+export const explanation = variables.boolean('on').explain();
+export const answers = mesh.callAll({}, null);
+`;
+
+step('a library can emit declarations for what it gets from a mesh', () => {
+  writeFileSync(join(folder, 'library.mts'), library);
+  const settings = ['--strict', '--declaration', '--emitDeclarationOnly', '--lib', 'es2024,esnext.disposable'];
+  run('tsc', ['--target', 'es2024', '--module', 'nodenext', '--types', 'node', ...settings, 'library.mts'], folder);
+});
+
 /** A member that keeps its identity, and so locks its data directory, and listens in all ways. Prints the version that it says it has. */
 const member = `import { createMesh } from 'quorate';
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];

@@ -1,5 +1,6 @@
 /** `quorate/certificates`: stores and verifies the signed results of votes and auctions. Needs no running mesh. */
 export { type AuctionStatement, verifyAuction } from './protocols/coordination/auctions/statement.ts';
+export type { Certificate } from './protocols/coordination/certificates/certificate.ts';
 export {
   type CertificateJson,
   certificateFromJson,

@@ -1,24 +1,20 @@
 /** The public interface of `quorate`, and nothing else. */
-export { ensureNodeKey } from './composition/node-key.ts';
-export type { FeedStatus, MeshStatus, PeerStatus } from './composition/status.ts';
+
+// These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
+export type {} from './admin.ts';
+export type {} from './certificates.ts';
+
+export type { Criteria, CriteriaObject, Criterion } from './crdt/registry-criteria.ts';
+export type { QueryOptions, ResolveContext, ResolveOptions, ResolveStrategy } from './crdt/registry-queries.ts';
 export type {
-  AgentPath,
-  Criteria,
-  CriteriaObject,
-  Criterion,
-  Operator,
-  OperatorObject,
-} from './crdt/registry-criteria.ts';
-export type {
-  BuiltInStrategy,
-  QueryOptions,
-  ResolveContext,
-  ResolveOptions,
-  ResolveStrategy,
-} from './crdt/registry-queries.ts';
-export type { AgentMetadata, AgentRecord, Health, JsonSchema, MethodMetadata } from './crdt/registry-record.ts';
+  AgentMetadata,
+  AgentRecord,
+  Health,
+  JsonSchema,
+  MethodMetadata,
+  StrongClaim,
+} from './crdt/registry-record.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './errors.ts';
-export type { Finding, NodeHealth } from './finding.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './log.ts';
 export { createMesh, type Mesh, type MeshEvents } from './mesh.ts';
 export { isNodeId, type NodeId } from './node-id.ts';
@@ -28,24 +24,15 @@ export type {
   AgentFactory,
   AgentKind,
   AgentKindOptions,
-  AgentState,
-  AgentStatus,
   Agents,
   AnyApi,
   FailedAgent,
-  RebalanceOptions,
   StartedAgent,
   StartOptions,
 } from './protocols/agents/agents.ts';
-export type {
-  Placement,
-  PlacementRules,
-  PlacementStrategy,
-  Rebalancing,
-} from './protocols/agents/placement/placement.ts';
+export type { PlacementRules, PlacementStrategy } from './protocols/agents/placement/placement.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './protocols/agents/team.ts';
 export type {
-  Atoms,
   Counter,
   MapChange,
   MapEntry,
@@ -63,7 +50,6 @@ export type {
   AuctionPhase,
   AuctionResult,
   AuctionState,
-  AuctionSummary,
   AuctionTerms,
   BidAnswer,
   Bidder,
@@ -76,28 +62,13 @@ export type {
   Barrier,
   BarrierOptions,
   BarrierPassage,
-  BarrierStatus,
-  LossRule,
 } from './protocols/coordination/barrier/barrier.ts';
-export type { Certificate } from './protocols/coordination/certificates/certificate.ts';
-export type {
-  Claim,
-  ClaimOptions,
-  ClaimStatus,
-  Claims,
-  ClaimsOptions,
-} from './protocols/coordination/claims/claims.ts';
-export type { Coordination, CoordinationStatus, ReplicaHealth } from './protocols/coordination/coordination.ts';
+export type { Claim, ClaimOptions, ClaimStatus, ClaimsOptions } from './protocols/coordination/claims/claims.ts';
+export type { Coordination } from './protocols/coordination/coordination.ts';
 export type {
   CampaignOptions,
   Election,
   Grant,
-  GrantHolder,
-  GrantInspection,
-  GrantOptions,
-  GrantSort,
-  Grants,
-  GrantWaiter,
   Leader,
   Leadership,
   Lock,
@@ -106,7 +77,7 @@ export type {
   SemaphoreOptions,
 } from './protocols/coordination/grants/grants.ts';
 export { TokenGuard } from './protocols/coordination/grants/token-guard.ts';
-export type { OrderingOptions, ReadConsistency, ReadOptions } from './protocols/coordination/ordering.ts';
+export type { OrderingOptions, ReadOptions } from './protocols/coordination/ordering.ts';
 export type {
   Ballot,
   Decision,
@@ -132,37 +103,23 @@ export type {
   TakeOptions,
   Task,
   TaskInfo,
-  TaskQuestion,
-  TaskQueueStatus,
-  TaskQueues,
   TaskState,
   Tasks,
   WorkerOptions,
 } from './protocols/coordination/tasks/tasks.ts';
 export type {
-  ValidatorChange,
-  ValidatorChangeOptions,
-  ValidatorHealth,
-  ValidatorSet,
-  Validators,
-} from './protocols/coordination/validators.ts';
-export type {
-  AgentBreakerStatus,
   BreakerChange,
   BreakerOptions,
   BreakerState,
-  BreakerStatus,
   CallVerdict,
   CircuitBreaker,
 } from './protocols/infrastructure/breaker/breaker.ts';
-export type { EndedCall, Infrastructure, InfrastructureStatus } from './protocols/infrastructure/infrastructure.ts';
+export type { Infrastructure } from './protocols/infrastructure/infrastructure.ts';
 export type {
   RateDecision,
   RateLimiter,
   RateLimiterOptions,
-  RateLimiterStatus,
   Reservation,
-  SharedLimit,
 } from './protocols/infrastructure/limiter/limiter.ts';
 export type {
   Aggregation,
@@ -171,18 +128,9 @@ export type {
   BuiltInMetric,
   Monitor,
   MonitorOptions,
-  MonitorStatus,
 } from './protocols/infrastructure/monitor/monitor.ts';
-export type {
-  Accusation,
-  Member,
-  MemberInfo,
-  MemberState,
-  Membership,
-  MembershipEvents,
-} from './protocols/membership/membership.ts';
+export type { Member, MemberState, Members } from './protocols/membership/membership.ts';
 export {
-  type AnswersOf,
   type Candidate,
   firstGood,
   type JointAnswer,
@@ -211,13 +159,12 @@ export type {
   Answers,
   CallContext,
   CastResult,
-  MailboxStatus,
   Messaging,
   MethodHandler,
   Unanswered,
 } from './protocols/messaging/messaging.ts';
 export type { AgentRef } from './protocols/messaging/ref.ts';
-export type { Kept, Outbox, OutboxEntry, OutboxOptions, Undelivered } from './protocols/outbox/outbox.ts';
+export type { Kept, Outbox, OutboxOptions, Undelivered } from './protocols/outbox/outbox.ts';
 export type {
   BatchOperation,
   BatchResult,
@@ -241,29 +188,22 @@ export type {
   VariableOptions,
 } from './protocols/variables/variable-options.ts';
 export type {
-  AnnouncedVariable,
   CoordinateOptions,
-  ObservedVariable,
   SetOptions,
   Variable,
   VariableChange,
-  VariableExplanation,
   VariableNotice,
-  VariableStatus,
   Variables,
   VariableWrite,
 } from './protocols/variables/variables.ts';
 export type {
   Approval,
-  ConcurrencyOptions,
   Flow,
   ListRunsOptions,
   StartRunOptions,
   StepContext,
   StepOptions,
-  WaitOptions,
   Workflow,
-  WorkflowEvent,
   WorkflowOptions,
   WorkflowRun,
   WorkflowStatus,

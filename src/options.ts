@@ -171,7 +171,7 @@ export interface MeshOptions<Custom = Record<string, Value>> {
 export interface CoordinationOptions {
   /**
    * The node ids of the initial validators, which found the group of this mesh. Give the same list to each of them.
-   * `'self'` stands for this node, and `ensureNodeKey` returns the id for a data directory.
+   * `'self'` stands for this node, and `ensureNodeKey` of `quorate/admin` returns the id for a data directory.
    *
    * On a node that is not in the list, this option pins the founders, so that a peer cannot substitute others.
    */

@@ -6,7 +6,8 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { ensureNodeKey, type Mesh, type NodeId } from '../../src/index.ts';
+import { ensureNodeKey } from '../../src/admin.ts';
+import type { Mesh, NodeId } from '../../src/index.ts';
 import type { FromReplica, ReplicaConfig } from './replica.ts';
 
 const healthyWithinMs = 60_000;

@@ -3,8 +3,8 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { backupDataDir, restoreDataDir } from '../../src/admin.ts';
-import { type AgentContext, createMesh, ensureNodeKey, type Mesh } from '../../src/index.ts';
+import { backupDataDir, ensureNodeKey, restoreDataDir } from '../../src/admin.ts';
+import { type AgentContext, createMesh, type Mesh } from '../../src/index.ts';
 import { beside, node } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 

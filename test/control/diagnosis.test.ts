@@ -4,9 +4,10 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { MeshStatus } from '../../src/admin.ts';
 import { checkDataDir, checkNodeVersion, diagnose, dial } from '../../src/control/diagnosis/diagnosis.ts';
 import { createIdentity } from '../../src/identity.ts';
-import { createMesh, type Mesh, type MeshStatus, QuorateError } from '../../src/index.ts';
+import { createMesh, type Mesh, QuorateError } from '../../src/index.ts';
 
 let folder: string;
 beforeEach(() => {

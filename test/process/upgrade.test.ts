@@ -5,7 +5,8 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { createMesh, ensureNodeKey } from '../../src/index.ts';
+import { ensureNodeKey } from '../../src/admin.ts';
+import { createMesh } from '../../src/index.ts';
 import { cliSource } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 

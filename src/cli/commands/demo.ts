@@ -1,11 +1,11 @@
 /** `quorate demo`, which is `npm start`. */
 import { once } from 'node:events';
+import type { MeshStatus } from '../../admin.ts';
 import { argument, flag, numberFrom, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { paint } from '../../control/text.ts';
 import { QuorateError } from '../../errors.ts';
-import type { MeshStatus } from '../../index.ts';
 import { type CommandContext, command } from '../command.ts';
 import type { DemoOptions } from '../demo/demo.ts';
 import { printPlan, printSummary } from '../demo/summary.ts';

@@ -42,7 +42,7 @@ export const keygen = command({
     const print = (facts: object, line: string): void => terminal.out(json ? `${toJson(facts)}\n` : line);
     if (dataDir === undefined) makeNetworkKey(out, print);
     else {
-      const { ensureNodeKey } = await import('../../index.ts');
+      const { ensureNodeKey } = await import('../../admin.ts');
       const node = await ensureNodeKey(dataDir);
       print({ node, dataDir }, `${node}\n`);
     }

@@ -1,6 +1,6 @@
 /** `quorate verify`: verifies a certificate file offline, against the validators that the user trusts. */
 
-import type { CertificateTrust } from '../../certificates.ts';
+import type { Certificate, CertificateTrust } from '../../certificates.ts';
 import { argument, names, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
@@ -8,7 +8,7 @@ import { describeResult } from '../../control/operations/auctions.ts';
 import { describeDecision } from '../../control/operations/proposals.ts';
 import { paint, plural } from '../../control/text.ts';
 import { isQuorateError, QuorateError } from '../../errors.ts';
-import type { Certificate, NodeId } from '../../index.ts';
+import type { NodeId } from '../../index.ts';
 import { endOfId, isNodeId } from '../../node-id.ts';
 import { readCertificate } from '../certificate-file.ts';
 import { command } from '../command.ts';

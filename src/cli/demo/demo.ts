@@ -3,9 +3,9 @@
  * mesh restarts its agent in another process. The result must equal that of a single process.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ControlServer, serveControl } from '../../admin.ts';
+import { type Accusation, type ControlServer, serveControl } from '../../admin.ts';
 import { paint, plural } from '../../control/text.ts';
-import { type Accusation, createMesh, isQuorateError, type Logger, type Mesh } from '../../index.ts';
+import { createMesh, isQuorateError, type Logger, type Mesh } from '../../index.ts';
 import { printable } from '../../printable.ts';
 import { exitCodes } from '../exit-codes.ts';
 import type { Terminal } from '../output.ts';

@@ -1,10 +1,12 @@
 /** Reads the board from a node and formats it. It shows held claims, waiting claims and open questions for the user. */
+
+import type { TaskQuestion } from '../../admin.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { parseJson } from '../../control/field.ts';
 import { plainValue } from '../../control/json.ts';
 import { few, paint, table } from '../../control/text.ts';
 import { QuorateError } from '../../errors.ts';
-import type { ClaimStatus, TaskQuestion, Value, WorkflowStatus } from '../../index.ts';
+import type { ClaimStatus, Value, WorkflowStatus } from '../../index.ts';
 import { overlap, parsePatterns } from '../../path-patterns.ts';
 import { readable } from '../readable.ts';
 import type { Checkout } from './checkout.ts';

@@ -1,9 +1,10 @@
 /** What a node serves over HTTP: how it is, on every port. */
 import { afterEach, expect, it } from 'vitest';
+import type { NodeHealth } from '../../../src/admin.ts';
 import type { WebServer } from '../../../src/cli/web/server.ts';
 import { place, type Site, serveSites } from '../../../src/cli/web/sites.ts';
 import { unready } from '../../../src/finding.ts';
-import { createMesh, type Mesh, type NodeHealth } from '../../../src/index.ts';
+import { createMesh, type Mesh } from '../../../src/index.ts';
 
 let servers: readonly WebServer[] = [];
 afterEach(async () => {

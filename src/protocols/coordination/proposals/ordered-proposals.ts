@@ -118,7 +118,7 @@ export class OrderedProposals implements Proposals {
 
   async decision<Chosen = Value>(
     id: string,
-    options: Parameters<Proposals['decision']>[1] = {},
+    options: Omit<NonNullable<Parameters<Proposals['decision']>[1]>, 'scope'> = {},
   ): Promise<Decision<Chosen>> {
     const { wait = true, signal } = options;
     checkCall('decision', decisionArguments, options, { id });
