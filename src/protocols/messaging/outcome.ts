@@ -190,8 +190,7 @@ export function describeThrown(thrown: unknown): ThrownDescription {
       const base = { name: cut(String(thrown.name)), message: cut(messageOf(thrown)) };
       return typeof code === 'string' ? { ...base, code: cut(code) } : base;
     }
-    const isObject = typeof thrown === 'object' && thrown !== null;
-    return { name: 'Error', message: cut(isObject ? JSON.stringify(thrown) : String(thrown)) };
+    return { name: 'Error', message: cut(messageOf(thrown)) };
   } catch (_unreadable) {
     return { name: 'Error', message: 'it threw something that cannot be read' };
   }

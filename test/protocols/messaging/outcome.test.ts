@@ -11,3 +11,9 @@ it('an AggregateError without a message, as from a refused connection, is told b
   const refused = new AggregateError([new Error('refused at ::1'), new Error('refused at 127.0.0.1')]);
   expect(describeThrown(refused).message).toBe('refused at ::1; refused at 127.0.0.1');
 });
+
+it('of a thrown object, the caller gets only the fields that give the reason', () => {
+  const request = { headers: { authorization: 'Bearer secret' } };
+  expect(describeThrown({ status: 401, request }).message).toBe('{"status":401}');
+  expect(describeThrown([request]).message).not.toContain('secret');
+});
