@@ -88,6 +88,8 @@ const stallMs = 30_000;
 
 export class Execution {
   readonly id: string;
+  /** The ids of the child runs that this run waits for. */
+  readonly awaited = new Set<string>();
   readonly #parts: ExecutionParts;
   /** Aborts when this node stops executing the run. */
   readonly #over = new AbortController();

@@ -42,9 +42,11 @@ export interface FlowParts {
     input: unknown,
     options: { readonly id: string; readonly signal: AbortSignal },
   ) => Promise<WorkflowRun<Value>>;
+  /** Returns the execution of a run, if this node has it. */
+  readonly executionOf: (id: string) => Execution | undefined;
 }
 
-export function flowOver(execution: Execution, { version, startChild }: FlowParts): Flow {
+export function flowOver(execution: Execution, { version, startChild, executionOf }: FlowParts): Flow {
   const { id } = execution;
 
   function step<T>(
@@ -140,11 +142,30 @@ export function flowOver(execution: Execution, { version, startChild }: FlowPart
       const run: Parameters<Flow['step']>[1] = async ({ key, signal }) => {
         const childId = options.id ?? key;
         if (childId.length > maxNameLength) throw childIdTooLong();
-        return (await startChild(workflow, input, { id: childId, signal })).result({ signal });
+        execution.awaited.add(childId);
+        try {
+          const child = await startChild(workflow, input, { id: childId, signal });
+          if (withAwaited(childId, executionOf).has(id)) throw waitsForItself(id, childId);
+          return await child.result({ signal });
+        } finally {
+          execution.awaited.delete(childId);
+        }
       };
       return (await step(`run ${workflow}`, run, {}, true)) as never;
     }),
   };
+}
+
+/** Returns `id`, and the ids of all runs that it waits for through runs of this node. */
+function withAwaited(id: string, executionOf: FlowParts['executionOf']): ReadonlySet<string> {
+  const found = new Set([id]);
+  for (const run of found) for (const child of executionOf(run)?.awaited ?? []) found.add(child);
+  return found;
+}
+
+function waitsForItself(id: string, child: string): QuorateError {
+  const text = `Run '${id}' would wait for itself through its child '${child}'. Pass another id to flow.child.`;
+  return new QuorateError('INVALID_ARGUMENT', text, { id, child });
 }
 
 function stepFailed(id: string, step: string, { name, message, code }: Failure): QuorateError {

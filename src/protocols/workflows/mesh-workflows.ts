@@ -284,6 +284,7 @@ export class MeshWorkflows implements Workflows {
       version,
       startChild: (child, input, { id: as, signal }) =>
         this.#start(child, input, as, { signal, ...patience }, [id, token]),
+      executionOf: (run) => this.#executions.get(run),
     };
     const execution = new Execution({
       ...{ tools: this.#tools, id, workflow, token, slots: definition.slots, leaseMs },

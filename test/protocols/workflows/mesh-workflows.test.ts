@@ -196,6 +196,16 @@ describe('a child run', () => {
     await Promise.all([parents.stop(), children.stop()]);
   });
 
+  it.each([1, 3])('is refused if it would close a circle of %i', async (length) => {
+    await using mesh = await createMesh();
+    const circle = mesh.workflows.define('circle', (flow, at: number) => {
+      const next = (at + 1) % length;
+      return flow.child('circle', next, { id: `run-${next}` });
+    });
+    const run = await circle.start(0, { id: 'run-0' });
+    await expect(run.result()).rejects.toThrow(`Run 'run-${length - 1}' would wait for itself`);
+  });
+
   it('is started however long the validators are away', async () => {
     const { parents, children, child, isIn } = await family((flow, cut) => {
       cut();
