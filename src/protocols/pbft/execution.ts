@@ -128,7 +128,17 @@ export function onRead(turn: Turn, from: NodeId, read: Read): void {
   const { state } = turn;
   const waiting = { from, read, after: state.promised };
   if (waiting.after <= executedBy(state)) answerRead(turn, from, read);
-  else if (state.reads.length < state.options.maxWaitingReads) state.reads.push(waiting);
+  else if (state.reads.length < state.options.maxWaitingReads || makeRoom(state, from)) state.reads.push(waiting);
+}
+
+/** Drops the newest waiting read of the client that has the most, if it has more than `client` would. */
+function makeRoom({ reads }: ReplicaState, client: NodeId): boolean {
+  const own = reads.filter(({ from }) => from === client).length;
+  if (own * 2 >= reads.length) return false; // The usual case in a flood, and much cheaper than grouping.
+  const [most = []] = [...Map.groupBy(reads, ({ from }) => from).values()].sort((a, b) => b.length - a.length);
+  const newest = most.length > own + 1 ? most.at(-1) : undefined;
+  if (newest !== undefined) reads.splice(reads.indexOf(newest), 1);
+  return newest !== undefined;
 }
 
 function answerRead(turn: Turn, to: NodeId, read: Read): void {

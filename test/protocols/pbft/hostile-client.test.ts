@@ -63,3 +63,19 @@ it('cannot make the primary look slow with small requests that wait behind its o
   expect(table.lengths()).toEqual([30, 30, 30, 30]);
   expect(views(table)).toEqual([0, 0, 0, 0]);
 });
+
+it('cannot take the room of other clients for reads that wait for a commit', () => {
+  const table = new Table({ n: 4, f: 1, options: { maxWaitingReads: 8 } }).open();
+  const modest = nodeNumber(101);
+  const commits: typeof table.letters = [];
+  table.order(1, 'write', (letter) => letter.message.type === 'commit' && commits.push(letter) > 0);
+  for (const client of [clientNode, modest, clientNode]) {
+    for (let number = 1; number <= (client === modest ? 3 : 20); number++) {
+      table.hand(1, client, { type: 'read', number, query: new Uint8Array() });
+    }
+  }
+  table.letters = commits;
+  table.settle();
+  const answered = table.toClients.filter(({ message }) => message.type === 'readReply').map(({ to }) => to);
+  expect(answered).toEqual([...Array(5).fill(clientNode), modest, modest, modest]);
+});
