@@ -368,6 +368,12 @@ export class MeshAgents implements Agents, AgentKeeper {
     return this.#until(id, isBack, patience);
   }
 
+  wake(id: AgentId): void {
+    const spec = this.#supervisor.specs.newest(id)?.spec;
+    if (spec?.ending !== 'done' || spec.isDeclared || spec.parent !== undefined) return;
+    if (id.startsWith(`${spec.kind}/`)) this.#want(spec.kind, id, {});
+  }
+
   #isRunning(id: AgentId, kind: string): boolean {
     const spec = this.#supervisor.specs.newest(id)?.spec;
     if (spec === undefined) return false;

@@ -21,6 +21,8 @@ export interface AgentKeeper {
    * `signal`.
    */
   whenBack(agent: AgentId, patience: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
+  /** Starts the agent again if it has finished, and is one that starts with its next message. */
+  wake(agent: AgentId): void;
 }
 
 export interface KeptAgentsHost {

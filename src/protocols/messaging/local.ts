@@ -242,7 +242,11 @@ export class LocalMessaging implements Messaging {
     if (record === undefined || record.node === this.self) {
       const absence = this.stopped ? undefined : this.kept.absence(outgoing);
       if (absence === undefined) return false;
-      if (isCast) absence.then(() => this.#sendCast(outgoing)).then(resolve as () => void, reject);
+      const castAgain = (): Promise<void> => {
+        this.kept.keeper?.wake(outgoing.agent); // The sender has its acknowledgement, so it will not start the agent.
+        return this.#sendCast(outgoing);
+      };
+      if (isCast) absence.then(castAgain).then(resolve as () => void, reject);
       else absence.then(() => this.#sendCall(outgoing, resolve, reject)).catch(reject);
       return true;
     }

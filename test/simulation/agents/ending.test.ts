@@ -43,6 +43,19 @@ it.each(['done', 'stopped'])('a call by key that comes while the agent ends star
   }
 });
 
+it('a cast by key that comes while the agent ends starts it again', async () => {
+  await using mesh = await counters(1);
+  let count = 0;
+  for (const { agents } of mesh.nodes) {
+    const agent = agents.get<Counter>('counter', 'a');
+    await agent.done();
+    await Promise.all([agent.add.cast(), agent.add.cast()]);
+    await mesh.advance(1_000);
+    count += 3;
+    expect(await agent.add()).toBe(count);
+  }
+});
+
 it('an agent is disposed of even when a call outlasts stopTimeoutMs', async () => {
   await using mesh = await simulateMesh({ nodes: 1 });
   const [{ agents }] = mesh.nodes as [Mesh];
