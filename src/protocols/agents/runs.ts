@@ -305,9 +305,6 @@ export class Runs {
   /** Returns the state with which the agent continues, given one that `own` does not include. */
   #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
     const merge = this.#kinds.get(spec.kind)?.terms.merge;
-    const isOwnStandIn = other.lineage?.claim === claimStamp(spec) + 1;
-    // Without `merge`, a run that has never saved is not restarted for the state of its own stand-in.
-    if (merge === undefined && isOwnStandIn && own.savedAt === 0) return supersede(own, other);
     if (includes(other, own)) return supersede(other, own);
     // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
     if (spec.aside !== undefined && isSavedAbove(other, claimStamp(spec))) return own;

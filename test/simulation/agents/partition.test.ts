@@ -86,9 +86,10 @@ it('`merge` gets the states of both sides, also when both had to start it anew',
 });
 
 it.each([
-  [{}, ['after']],
-  [{ merge: union }, ['aside', 'after']],
-])('the state of a cut-off node does not come back when the host dies later (%o)', async (options, words) => {
+  [{}, ['larger'], ['larger', 'after']],
+  [{}, [], ['aside', 'after']],
+  [{ merge: union }, [], ['aside', 'after']],
+])('the state of a cut-off node does not come back when the host dies later (%o, %j)', async (options, own, words) => {
   await using mesh = await lists(4, options);
   const [a, b, c] = mesh.nodes as readonly Mesh[] as [Mesh, Mesh, Mesh];
   await a.agents.start('list', { id: 'x' });
@@ -96,6 +97,7 @@ it.each([
   await mesh.advance(1_000);
   mesh.partition([c]);
   await mesh.advance(10_000);
+  for (const word of own) await add(a, word);
   await add(c, 'aside');
   mesh.heal();
   await mesh.advance(10_000);
