@@ -114,7 +114,7 @@ function withCommands(error: unknown): unknown {
     .replaceAll('registry.query', "'quorate agents'")
     .replaceAll('registry.watch', "'quorate watch'")
     .replaceAll('agents.list()', "'quorate agents'")
-    .replace(/agents\.plan\('([^']*)'\)/g, "'quorate place --plan $1'");
+    .replace(/agents\.plan\('([^']*)'\)/g, "'quorate place $1'");
   return new QuorateError(error.code, message, error.data, { cause: error });
 }
 

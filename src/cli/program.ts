@@ -66,6 +66,7 @@ const otherWords: Readonly<Record<string, string>> = {
   queues: 'tasks',
   jobs: 'tasks',
   nodes: 'members',
+  query: 'agents',
   start: 'up',
   ps: 'status',
   dashboard: 'up --dashboard',
@@ -104,7 +105,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
   const program = new Command('quorate')
     .description('Agents that find each other, share state and agree, with no server.')
     .version(version)
-    .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock inspect`.
+    .enablePositionalOptions() // Options after a subcommand belong to it, such as `--json` in `lock show`.
     .showHelpAfterError(`(${meant === undefined ? '' : `try 'quorate ${meant}'; `}add --help for usage)`)
     .configureHelp({ minWidthToWrap: 20 }) // Wrap the help even in a narrow terminal.
     .addHelpText('after', exitCodesHelp)

@@ -5,7 +5,7 @@
 import { QuorateError } from '../errors.ts';
 import type { Mesh } from '../mesh.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
-import { agents, query } from './operations/agents.ts';
+import { agents } from './operations/agents.ts';
 import { atoms } from './operations/atoms.ts';
 import { auctions } from './operations/auctions.ts';
 import { barrier } from './operations/barrier.ts';
@@ -30,7 +30,7 @@ import { workflows } from './operations/workflows.ts';
 /** The operations, grouped and ordered as in `quorate --help`. */
 export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
   'A node:': [status, doctor, drain, outbox],
-  'Its mesh:': [top, members, endMember, agents, ...supervision, query, call, watch],
+  'Its mesh:': [top, members, endMember, agents, ...supervision, call, watch],
   'Agreement:': [
     ...validators,
     ...tasks.map(scoped),

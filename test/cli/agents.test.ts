@@ -40,7 +40,7 @@ afterEach(async () => {
 
 describe('quorate agents', () => {
   it('starts, moves and stops an agent that the mesh keeps running', async () => {
-    const { code, out } = await run('agents', 'start', 'greeter', '--id', 'ada', '--input', '{"say":"hi"}');
+    const { code, out } = await run('agents', 'start', 'greeter', '{"say":"hi"}', '--id', 'ada');
     expect({ code, out }).toEqual({ code: exitCodes.ok, out: expect.stringMatching(/^ada runs on (one|two)\n$/) });
     expect(await json('call', 'ada')).toEqual({ say: 'hi' });
 
@@ -70,7 +70,7 @@ describe('quorate agents', () => {
     const { out } = await run('agents');
     expect(out).toMatch(/^plain .* one$/m);
     expect(out).toMatch(/^bob +failed +kind=broken it failed: Error: no licence$/m);
-    expect(out).toMatch(/^huge-1 +waiting +kind=huge no node fits: see 'quorate place --plan huge'$/m);
+    expect(out).toMatch(/^huge-1 +waiting +kind=huge no node fits: see 'quorate place huge'$/m);
     expect(await run('agents', 'huge-1')).toMatchObject({
       code: exitCodes.noMatch,
       out: expect.stringContaining('wait'),
@@ -81,12 +81,12 @@ describe('quorate agents', () => {
 
 describe('quorate place and rebalance', () => {
   it('say where agents would run, and what would move', async () => {
-    const planned = await run('place', '--plan', 'greeter', '--count', '2');
+    const planned = await run('place', 'greeter', '--count', '2');
     expect(planned).toMatchObject({
       code: exitCodes.ok,
       out: expect.stringMatching(/^greeter-1 goes to .*\ngreeter-2 /),
     });
-    const refused = await run('place', '--plan', 'poet');
+    const refused = await run('place', 'poet');
     expect(refused).toMatchObject({ code: exitCodes.noMatch, out: expect.stringContaining('does not host poet') });
     expect((await run('rebalance')).out).toBe('All agents run where they fit.\n');
     expect(await json('rebalance', '--apply')).toEqual({ moves: [], stuck: [] });

@@ -79,8 +79,10 @@ describe('quorate counter and map', () => {
     expect((await run('map', 'get', 'jobs', 'b/1')).out).toBe('free text\n');
     expect(await run('map', 'set', 'jobs', 'b/1', '1', '--if-version', '0')).toMatchObject({ code: exitCodes.failure });
     expect((await run('map', 'delete', 'jobs', 'b/1')).out).toBe('deleted\n');
-    expect(await run('map', 'delete', 'jobs', 'b/1')).toMatchObject({ code: exitCodes.noMatch });
-    expect(await run('map', 'get', 'jobs', 'b/1')).toMatchObject({ code: exitCodes.noMatch, out: '' });
+    const missing = { code: exitCodes.noMatch, out: '', err: expect.stringContaining("has no entry 'b/1'") };
+    expect(await run('map', 'delete', 'jobs', 'b/1')).toMatchObject(missing);
+    expect(await run('map', 'get', 'jobs', 'b/1')).toMatchObject(missing);
+    expect((await run('map', 'list', 'jobs', '--prefix', 'b/')).out).toBe('No entry was found.\n');
   });
 
   it('follow the entries of a map until Ctrl-C', async () => {
@@ -113,7 +115,7 @@ describe('quorate lock', () => {
     const holds = `${writes('token', 'process.env.QUORATE_TOKEN')} process.exitCode = 7`;
     expect(await run('lock', 'x', ...script(holds))).toEqual({ code: 7, out: '', err: '' });
     expect(Number(readFileSync(file('token'), 'utf8'))).toBeGreaterThan(0);
-    expect(await run('lock', 'inspect', 'x')).toMatchObject({ code: exitCodes.noMatch });
+    expect(await run('lock', 'show', 'x')).toMatchObject({ code: exitCodes.noMatch });
     expect(await run('lock', 'x', ...script("process.kill(process.pid, 'SIGKILL')"))).toMatchObject({ code: 137 });
   });
 
@@ -122,7 +124,7 @@ describe('quorate lock', () => {
     expect({ code, err }).toEqual({ code: 127, err: expect.stringContaining('there is no such command') });
     writeFileSync(file('plain'), '');
     expect(await run('lock', 'x', '--', file('plain'))).toMatchObject({ code: 126 });
-    expect(await run('lock', 'inspect', 'x', '--json')).toMatchObject({ code: exitCodes.noMatch, out: 'null\n' });
+    expect(await run('lock', 'show', 'x', '--json')).toMatchObject({ code: exitCodes.noMatch, out: 'null\n' });
     expect(await run('lock', 'x')).toMatchObject({ code: exitCodes.usage, err: expect.stringContaining('-- command') });
   });
 
@@ -140,6 +142,7 @@ describe('quorate lock', () => {
   it('claims files for a command, and says who works on them', async () => {
     const asks = ['--purpose', 'rewrite', '--agent', 'ada', ...script('process.exitCode = 7')];
     expect(await run('claim', 'src/**', 'port:1', ...asks)).toEqual({ code: 7, out: '', err: '' });
+    expect(await run('claims')).toMatchObject({ code: exitCodes.ok, out: 'No claim was found.\n' });
     await using claim = await mesh.coordination.claim(['src/auth/**'], { purpose: 'rewrite the login' });
     expect((await run('claims', 'src/auth/login.ts')).out).toContain('rewrite the login');
     expect(await run('claims', 'docs/guide.md')).toMatchObject({ code: exitCodes.noMatch });
@@ -161,7 +164,7 @@ describe('quorate lock', () => {
     impatient.abort();
     expect(await interrupted).toMatchObject({ code: exitCodes.interrupted });
     await expect.poll(() => mesh.coordination.inspect('taken')).toMatchObject({ waiting: 0 });
-    expect((await run('lock', 'inspect', 'taken')).out).toMatch(/holds it +\d+/);
+    expect((await run('lock', 'show', 'taken')).out).toMatch(/holds it +\d+/);
     await lock.release();
     expect(existsSync(file('never'))).toBe(false);
   });
@@ -277,7 +280,7 @@ describe('quorate propose, vote, proposals and verify', () => {
   });
 
   it('tell the decision also when its certificate cannot be written', async () => {
-    const terms = ['--participants', 'ada', '--timeout', '20', '--certificate', file('no-such-folder/decision')];
+    const terms = ['--participants', 'ada', '--deadline', '20', '--certificate', file('no-such-folder/decision')];
     const { code, out, err } = await run('propose', 'lunch', ...terms);
     expect({ out, err }).toEqual({
       out: expect.stringMatching(/^expired\n/),
@@ -390,7 +393,7 @@ describe('founding', () => {
 
   it('keeps the help of each command to a screen', async () => {
     const commands = ['status', 'validators', 'lock', 'barrier', 'propose', 'vote', 'proposals', 'verify', 'auction'];
-    for (const args of [[], ...commands.map((name) => [name]), ['auction', 'open'], ['lock', 'inspect']]) {
+    for (const args of [[], ...commands.map((name) => [name]), ['auction', 'open'], ['lock', 'show']]) {
       const { out } = await run(...args, '--help');
       expect(out.split('\n').length).toBeLessThanOrEqual(60);
       expect(out).toContain('Exit codes: 0 done');

@@ -52,12 +52,12 @@ afterAll(async () => {
 
 const commands: readonly (readonly [number, readonly string[]])[] = [
   [exitCodes.ok, ['agents']],
-  [exitCodes.ok, ['query', `capabilities=${evil}`]],
+  [exitCodes.ok, ['agents', `capabilities=${evil}`]],
   [exitCodes.ok, ['members']],
   [exitCodes.ok, ['status']],
   [exitCodes.ok, ['doctor']],
   [exitCodes.ok, ['watch']],
-  [exitCodes.ok, ['lock', 'inspect', evil]],
+  [exitCodes.ok, ['lock', 'show', evil]],
   [exitCodes.ok, ['barrier', evil, '--participants', `${evil},b`, '--status']],
   [exitCodes.ok, ['proposals']],
   [exitCodes.ok, ['auction', 'list']],
@@ -69,7 +69,7 @@ const commands: readonly (readonly [number, readonly string[]])[] = [
   [exitCodes.ok, ['limits']],
   [exitCodes.ok, ['monitors']],
   [exitCodes.failure, ['call', evil, '1', '--method', 'fail']],
-  [exitCodes.noMatch, ['lock', 'inspect', `${evil}2`]],
+  [exitCodes.noMatch, ['lock', 'show', `${evil}2`]],
 ];
 
 describe.each(commands)('exit code %i: quorate %j', (expected, args) => {

@@ -89,29 +89,28 @@ describe('quorate members', () => {
   });
 });
 
-describe('quorate agents and query', () => {
+describe('quorate agents', () => {
   it('list, filter, sort and limit', async () => {
     expect((await run('agents')).out).toMatch(/^large +work +healthy +east +bench-1 +cpu=8$/m);
     const sorted = await run('agents', '--json', '--order', 'capacity.cpu', '--desc');
     expect(sorted.lines).toMatchObject([{ id: 'large' }, { id: 'small' }]);
     expect((await run('agents', '--json', '--limit', '1')).lines).toHaveLength(1);
-    expect((await run('query', 'capability=work', 'capacity.cpu>=4', '--json')).lines).toMatchObject([{ id: 'large' }]);
+    expect((await run('agents', 'capability=work', 'capacity.cpu>=4', '--json')).lines).toMatchObject([{ id: 'large' }]);
   });
 
   it('exit 4 when a query finds nobody, 2 when it makes no sense', async () => {
-    expect(await run('query', 'capabilities=sing')).toMatchObject({
+    expect(await run('agents', 'capabilities=sing')).toMatchObject({
       code: exitCodes.noMatch,
       out: 'No agent matches.\n',
     });
-    expect(await run('query', 'capabilities=sing', '--json')).toMatchObject({ code: exitCodes.noMatch, out: '' });
-    expect(await run('agents', 'capabilities=sing')).toMatchObject({ code: exitCodes.ok });
-    expect(await run('query', 'nonsense')).toMatchObject({ code: exitCodes.usage });
+    expect(await run('agents', 'capabilities=sing', '--json')).toMatchObject({ code: exitCodes.noMatch, out: '' });
+    expect(await run('agents', 'nonsense', 'a=1')).toMatchObject({ code: exitCodes.usage });
     expect(await run('counter', 'hits', '1')).toMatchObject({ err: expect.stringContaining("type '--add 1'") });
     expect(await run('up', '--port', '1')).toMatchObject({ err: expect.stringContaining("type '--listen 4700'") });
     expect(await run('up', '--listen', '99999')).toMatchObject({ err: expect.stringContaining('at most 65535') });
-    expect(await run('query', '[["a",1,"near"]]')).toMatchObject({ code: exitCodes.usage });
-    expect(await run('query', 'a=1', '--limit', 'many')).toMatchObject({ code: exitCodes.usage });
-    expect(await run('query')).toMatchObject({ code: exitCodes.usage });
+    expect(await run('agents', '[["a",1,"near"]]')).toMatchObject({ code: exitCodes.usage });
+    expect(await run('agents', 'a=1', '--limit', 'many')).toMatchObject({ code: exitCodes.usage });
+    expect(await run('query')).toMatchObject({ code: exitCodes.usage, err: expect.stringContaining('quorate agents') });
   });
 });
 
@@ -141,7 +140,7 @@ describe('quorate agents NAME', () => {
     expect((await run('agents', 'ada', '--json')).lines).toMatchObject([
       { id: 'ada', tools: [{ name: 'ada_ask', inputSchema: { required: ['question'] } }, { name: 'ada_stop' }] },
     ]);
-    expect((await run('agents', 'small')).out).toBe((await run('query', 'id=small')).out);
+    expect((await run('agents', 'small')).out).toBe((await run('agents', 'id=small')).out);
   });
 
   it('fails when there is no such agent', async () => {
@@ -393,7 +392,7 @@ describe('quorate', () => {
     });
   });
 
-  it.each([[['fly']], [['members', '--wings']], [['query']]])('%j is wrong usage', async (args) => {
+  it.each([[['fly']], [['members', '--wings']], [['place']]])('%j is wrong usage', async (args) => {
     expect(await run(...args)).toMatchObject({ code: exitCodes.usage, out: '' });
   });
 });

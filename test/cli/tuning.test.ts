@@ -248,12 +248,12 @@ describe('quorate breakers, limits, monitors, status and doctor', () => {
       code: exitCodes.ok,
       out: expect.stringMatching(/closed/),
     });
-    expect(await run('breakers', 'trip', 'llm.fail', '--ms', '5000', '--json')).toMatchObject({ code: exitCodes.ok });
+    expect(await run('breakers', 'trip', 'llm.fail', '--for', '5000', '--json')).toMatchObject({ code: exitCodes.ok });
     expect(await run('breakers', 'reset', 'none')).toMatchObject({
       code: exitCodes.noMatch,
       err: expect.stringContaining('llm.fail'),
     });
-    expect(await run('breakers', 'trip', 'llm.fail', '--ms', 'long')).toMatchObject({ code: exitCodes.usage });
+    expect(await run('breakers', 'trip', 'llm.fail', '--for', 'long')).toMatchObject({ code: exitCodes.usage });
   });
 
   it('are described in a line each', () => {

@@ -44,7 +44,7 @@ describe('what is of the zone', () => {
     expect(await client.request('counter', { name: 'x', add: 5, scope })).toBe(5);
     expect(await mesh.coordination.counter('x', { scope }).get()).toBe(5);
     await client.request('map set', { map: 'm', key: 'k', value: 1, scope });
-    expect(await client.request('map get', { map: 'm', key: 'k' })).toBeNull();
+    await expect(client.request('map get', { map: 'm', key: 'k' })).rejects.toThrow(coded('NOT_FOUND'));
     await client.request('tasks add', { queue: 'q', input: 1, scope });
     expect(await client.request('tasks list', { queue: 'q', scope })).toHaveLength(1);
     expect(await client.request('tasks list', { queue: 'q' })).toEqual([]);
@@ -53,8 +53,8 @@ describe('what is of the zone', () => {
   it('is held and released as other locks', async () => {
     const stream = client.stream('lock', { name: 'x', scope })[Symbol.asyncIterator]();
     const { name, token } = (await stream.next()).value as { name: string; token: number };
-    expect(await client.request('lock inspect', { name: 'x' })).toBeUndefined();
-    expect(await client.request('lock inspect', { name: 'x', scope })).toMatchObject({ holders: [{ token }] });
+    expect(await client.request('lock show', { name: 'x' })).toBeUndefined();
+    expect(await client.request('lock show', { name: 'x', scope })).toMatchObject({ holders: [{ token }] });
     await client.request('lock release', { name, token });
     expect(await stream.next()).toMatchObject({ done: true });
   });
@@ -63,11 +63,11 @@ describe('what is of the zone', () => {
 describe('a lock held through the control socket', () => {
   it('is held until it is released, and ends its request then', async () => {
     const { token, stream } = await hold(client, 'x');
-    expect(await client.request('lock inspect', { name: 'x' })).toMatchObject({ holders: [{ node: mesh.id, token }] });
+    expect(await client.request('lock show', { name: 'x' })).toMatchObject({ holders: [{ node: mesh.id, token }] });
     const ended = stream.next();
     await client.request('lock release', { name: 'x', token });
     expect(await ended).toMatchObject({ done: true });
-    expect(await client.request('lock inspect', { name: 'x' })).toBeUndefined();
+    expect(await client.request('lock show', { name: 'x' })).toBeUndefined();
     await expect(client.request('lock release', { name: 'x', token })).rejects.toThrow(coded('NOT_FOUND'));
   });
 
@@ -89,12 +89,12 @@ describe('a lock held through the control socket', () => {
     const { token } = await hold(client, 'x');
     const impatient = await connectControl(server.path);
     const waiting = hold(impatient, 'x');
-    await expect.poll(() => client.request('lock inspect', { name: 'x' })).toMatchObject({ waiting: 1 });
+    await expect.poll(() => client.request('lock show', { name: 'x' })).toMatchObject({ waiting: 1 });
     impatient.close();
     await expect(waiting).rejects.toThrow(coded('CONTROL_UNAVAILABLE'));
-    await expect.poll(() => client.request('lock inspect', { name: 'x' })).toMatchObject({ waiting: 0 });
+    await expect.poll(() => client.request('lock show', { name: 'x' })).toMatchObject({ waiting: 0 });
     await client.request('lock release', { name: 'x', token });
-    expect(await client.request('lock inspect', { name: 'x' })).toBeUndefined();
+    expect(await client.request('lock show', { name: 'x' })).toBeUndefined();
   });
 
   it('passes on why it was not granted', async () => {

@@ -124,9 +124,9 @@ describe('the control socket', () => {
     expect(await client.request('status')).toMatchObject({ mesh: 'lab', id: mesh.id });
     expect(await client.request('members')).toMatchObject([{ id: mesh.id, state: 'alive', self: true }]);
     expect(await client.request('members', { why: mesh.id.slice(-6) })).toMatchObject({ accusations: [] });
-    const records = await client.request('query', { criteria: { capabilities: 'work' } });
+    const records = await client.request('agents', { criteria: { capabilities: 'work' } });
     expect(records).toMatchObject([{ id: 'worker', custom: { big: 2n ** 80n } }]);
-    expect(await client.request('query', { criteria: { capabilities: 'sing' } })).toEqual([]);
+    expect(await client.request('agents', { criteria: { capabilities: 'sing' } })).toEqual([]);
   });
 
   it('calls agents and carries what JSON cannot', async () => {
@@ -145,7 +145,7 @@ describe('the control socket', () => {
     await expect(call({ agent: 'worker', message: 1, colour: 'red' })).rejects.toThrow(coded('INVALID_ARGUMENT'));
     await expect(client.request('fly')).rejects.toThrow(coded('INVALID_ARGUMENT'));
     await expect(client.request('toString')).rejects.toThrow(coded('INVALID_ARGUMENT'));
-    await expect(client.request('query', { criteria: [['a', 1, 'near']] })).rejects.toThrow(coded('INVALID_CRITERIA'));
+    await expect(client.request('agents', { criteria: [['a', 1, 'near']] })).rejects.toThrow(coded('INVALID_CRITERIA'));
     await expect(client.request('members', { why: 'nobody' })).rejects.toThrow(coded('NO_MATCH'));
   });
 

@@ -74,9 +74,9 @@ describe('a node in the foreground', () => {
         expect.objectContaining({ state: 'alive', zone: 'west', self: false }),
       ]),
     );
-    const agents = await quorate(runtime, 'query', 'capabilities=echo', 'zone=west', '--json');
+    const agents = await quorate(runtime, 'agents', 'capabilities=echo', 'zone=west', '--json');
     expect(jsonLines(agents.out)).toMatchObject([{ id: 'echo', capabilities: ['echo'] }]);
-    expect(await quorate(runtime, 'query', 'capabilities=sing')).toMatchObject({ code: exitCodes.noMatch });
+    expect(await quorate(runtime, 'agents', 'capabilities=sing')).toMatchObject({ code: exitCodes.noMatch });
   });
 
   it('calls an agent of the other process', async () => {
@@ -130,7 +130,7 @@ describe('when the other process is killed', () => {
     expect(jsonLines(why.out)).toMatchObject([
       { member: { state: 'unreachable' }, accusations: [{ accuser: ready.node, accused: member.id }] },
     ]);
-    expect(await quorate(runtime, 'query', 'capabilities=echo')).toMatchObject({ code: exitCodes.noMatch });
+    expect(await quorate(runtime, 'agents', 'capabilities=echo')).toMatchObject({ code: exitCodes.noMatch });
   });
 
   it('its socket is no running node any more', async () => {

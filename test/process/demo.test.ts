@@ -48,7 +48,7 @@ describe('the main job', () => {
     const join = await run.line((line) => new RegExp(`${invocation} (up .*)$`).exec(line)?.[1]);
     const joined = new QuorateProcess([...join.split(' '), '--json'], `${runtime}-2`);
     await joined.json({ event: 'agent-up' });
-    const reply = await quorate(runtime, 'query', 'capabilities=index-text', '--json');
+    const reply = await quorate(runtime, 'agents', 'capabilities=index-text', '--json');
     expect(reply.out.trim().split('\n')).toHaveLength(5);
     const found = await quorate(runtime, 'call', 'search', 'Unique7letters', '--json');
     expect(JSON.parse(found.out)).toMatchObject({ files: 1, top: [{ path: 'f7.txt' }] });
@@ -76,7 +76,7 @@ describe('the main job', () => {
   });
 
   it('fails when it cannot end in time, and on a folder without text', async () => {
-    const late = await quorate(runtime, 'demo', texts, '--pace', '5000', '--deadline', '3');
+    const late = await quorate(runtime, 'demo', texts, '--pace', '5000', '--deadline', '3000');
     expect(late.code).not.toBe(0);
     expect(late.err).toContain('did not end within 3 s');
     mkdirSync(join(folder, 'empty'));

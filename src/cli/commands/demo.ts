@@ -1,7 +1,7 @@
 /** `quorate demo`, which is `npm start`. */
 import { once } from 'node:events';
 import type { MeshStatus } from '../../admin.ts';
-import { argument, flag, numberFrom, option, text, wholeFrom } from '../../control/field.ts';
+import { argument, flag, milliseconds, numberFrom, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { paint } from '../../control/text.ts';
@@ -23,7 +23,7 @@ const input = {
     numberFrom(0),
   ),
   kill: option('--no-kill', 'do not kill a process', flag),
-  deadline: option('--deadline <s>', 'give up after this many seconds (default 120)', numberFrom(1), () => 120),
+  deadlineMs: option('--deadline <ms>', 'give up after this time (default 120000)', milliseconds, () => 120_000),
 };
 
 export const demo = command({
@@ -44,7 +44,7 @@ async function run(options: Input<typeof input>, { terminal, interrupted, json }
     indexers,
     paceMs: options.paceMs ?? (json ? 0 : 300),
     kill,
-    deadlineMs: options.deadline * 1000,
+    deadlineMs: options.deadlineMs,
   };
   const quiet: Terminal = { ...terminal, out: () => undefined, isTty: false };
   let ok = false;

@@ -15,10 +15,10 @@ export const lock = command({
     program: argument('[command...]', 'the command, after --', words),
     killAfterMs,
   },
-  usage: '[options] <name> -- command args…\n       quorate lock inspect <name>',
+  usage: '[options] <name> -- command args…\n       quorate lock show <name>',
   help: heldHelp,
   /**
-   * Accepts a command only after `--`, so that a misspelt `lock inspect` does not run anything. Throws
+   * Accepts a command only after `--`, so that a misspelt `lock show` does not run anything. Throws
    * `INVALID_ARGUMENT` if the lock name is missing.
    */
   arrange({ program, ...typed }, line) {
@@ -33,7 +33,7 @@ export const lock = command({
     if (program.length > 0) return;
     throw new QuorateError(
       'INVALID_ARGUMENT',
-      `The command to run is missing. Put it after --: quorate lock ${name} -- command args… (To see its holder: quorate lock inspect ${name})`,
+      `The command to run is missing. Put it after --: quorate lock ${name} -- command args… (To see its holder: quorate lock show ${name})`,
     );
   },
   run: ({ program = [], killAfterMs: killAfter, ...input }, context) =>

@@ -51,7 +51,7 @@ const input = {
     `pre-shared key, from 'quorate keygen --network' (or in ${networkKeyVariable})`,
     text,
   ),
-  allow: option('--allow <id...>', 'only these node ids may be members', words),
+  allow: option('--allow <ids>', 'only these node ids may be members: id,id,…', names),
   validators: option(
     '--validators <ids>',
     "found the validator group with these nodes: id,id,… ('self': this node)",

@@ -1,4 +1,4 @@
-/** `agents` lists the agents of the mesh, or shows one. `query` lists matching agents, and fails if there are none. */
+/** Lists the agents of the mesh, or those that match criteria, or shows one. */
 import { QuorateError } from '../../errors.ts';
 import { didYouMean } from '../../known-names.ts';
 import type { Mesh } from '../../mesh.ts';
@@ -29,16 +29,15 @@ const agentOrCriteria: typeof criteria = {
   ...criteria,
   parse: (...terms) => (isName(terms) ? { id: terms[0] } : criteria.parse(...terms)),
 };
-const examples = "capabilities=summarise zone=eu-1,eu-2 'capacity.cpu>=0.5', or one JSON object";
 
 export const agents = operation({
   name: 'agents',
   isReading: true,
-  summary: 'list the agents, or show one of them',
+  summary: 'list or find agents, or show one of them',
   input: {
     criteria: argument(
       '[terms...]',
-      'an agent id, or criteria such as capabilities=summarise zone=eu-1',
+      "an agent id, or criteria: capabilities=summarise zone=eu-1,eu-2 'capacity.cpu>=0.5', or one JSON object",
       agentOrCriteria,
     ),
     ...input,
@@ -53,13 +52,13 @@ export const agents = operation({
     if (only.length > 0) return only;
     const others = [...mesh.registry.query().map((record) => record.id), 'start', 'stop', 'move'];
     const text = `There is no agent '${id}'${didYouMean(id, others)}. See all with 'quorate agents'.`;
-    throw new QuorateError('NO_MATCH', text, { id });
+    throw new QuorateError('NOT_FOUND', text, { id });
   },
   text(found, reader, asked) {
     const [only] = idIn(asked.criteria) === undefined ? [] : found;
     return describeAgents(found, reader) + (only === undefined || isAbsent(only) ? '' : describeMethods(only));
   },
-  outcome: (found, asked) => (idIn(asked.criteria) !== undefined && found.some(isAbsent) ? 'noMatch' : undefined),
+  outcome: (found, asked) => (asked.criteria !== undefined && found.every(isAbsent) ? 'noMatch' : undefined),
 });
 
 /** Reports whether this is a supervised agent that is not running, and therefore has no registry record. */
@@ -72,16 +71,6 @@ function idIn(asked: Criteria | undefined): string | undefined {
   const { id, ...others } = (asked ?? {}) as { readonly id?: unknown };
   return typeof id === 'string' && Object.keys(others).length === 0 ? id : undefined;
 }
-
-export const query = operation({
-  name: 'query',
-  isReading: true,
-  summary: 'find agents that match criteria',
-  input: { criteria: argument('<terms...>', examples, criteria), ...input },
-  run: find,
-  text: describeAgents,
-  outcome: (records) => (records.length === 0 ? 'noMatch' : undefined),
-});
 
 type Asked = Input<typeof input> & { readonly criteria?: Criteria };
 
@@ -112,7 +101,7 @@ function describeAgents(agents: readonly (AgentRecord | AgentStatus)[], { nameOf
 function whyAbsent({ state, kind, node, error }: AgentStatus): string {
   if (state === 'waiting') {
     const why = node === undefined ? 'no node fits' : 'it waits for that node, or for another that fits';
-    return `${why}: see 'quorate place --plan ${kind}'`;
+    return `${why}: see 'quorate place ${kind}'`;
   }
   if (error === undefined) return '';
   return state === 'failed' ? `it failed: ${error}` : `it cannot start yet: ${error}`;

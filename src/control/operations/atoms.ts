@@ -1,8 +1,9 @@
 /** Operations on shared counters and maps. */
+import { QuorateError } from '../../errors.ts';
 import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
-import { table } from '../text.ts';
+import { paint, table } from '../text.ts';
 
 const map = argument('<map>', 'the name of the map', text);
 const key = argument('<key>', 'the key of the entry', text);
@@ -12,6 +13,10 @@ const ifVersion = option(
   'only if the entry has this version (0: only if it does not exist)',
   wholeFrom(0),
 );
+
+function missing(name: string, wanted: string): never {
+  throw new QuorateError('NOT_FOUND', `Map '${name}' has no entry '${wanted}'.`, { name, key: wanted });
+}
 
 export const atoms: readonly Operation[] = [
   operation({
@@ -37,7 +42,7 @@ export const atoms: readonly Operation[] = [
     run: (mesh, { map: name, ...options }, { signal }) =>
       Array.fromAsync(mesh.coordination.map(name).entries({ ...options, signal })),
     text: (entries) =>
-      table(
+      entries.length === 0 ? `${paint.dim('No entry was found.')}\n` : table(
         ['KEY', 'VALUE'],
         entries.map((entry) => [entry.key, plainValue(entry.value)]),
       ),
@@ -48,9 +53,8 @@ export const atoms: readonly Operation[] = [
     summary: 'print the value of an entry (with --json, also its version); exit code 4 if it does not exist',
     input: { map, key, timeoutMs },
     run: async (mesh, { map: name, key: wanted, ...options }, { signal }) =>
-      (await mesh.coordination.map(name).get(wanted, { ...options, signal })) ?? null,
-    text: (entry) => (entry === null ? '' : `${plainValue(entry.value)}\n`),
-    outcome: (entry) => (entry === null ? 'noMatch' : undefined),
+      (await mesh.coordination.map(name).get(wanted, { ...options, signal })) ?? missing(name, wanted),
+    text: (entry) => `${plainValue(entry.value)}\n`,
   }),
   operation({
     name: 'map set',
@@ -64,10 +68,9 @@ export const atoms: readonly Operation[] = [
     name: 'map delete',
     summary: 'delete an entry; exit code 4 if it does not exist',
     input: { map, key, ifVersion, timeoutMs },
-    run: (mesh, { map: name, key: wanted, ...options }, { signal }) =>
-      mesh.coordination.map(name).delete(wanted, { ...options, signal }),
-    text: (wasThere) => (wasThere ? 'deleted\n' : ''),
-    outcome: (wasThere) => (wasThere ? undefined : 'noMatch'),
+    run: async (mesh, { map: name, key: wanted, ...options }, { signal }) =>
+      (await mesh.coordination.map(name).delete(wanted, { ...options, signal })) || missing(name, wanted),
+    text: () => 'deleted\n',
   }),
   operation({
     name: 'map watch',

@@ -48,6 +48,6 @@ export const claims: readonly Operation[] = [
               ];
             }),
           ),
-    outcome: (found) => (found.length === 0 ? 'noMatch' : undefined),
+    outcome: (found, { overlapping }) => (overlapping !== undefined && found.length === 0 ? 'noMatch' : undefined),
   }),
 ];

@@ -43,7 +43,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'breakers trip',
     summary: 'open a breaker on all nodes in its scope',
-    input: { ...breaker, ms: option('--ms <n>', 'for this long (default: until it is reset)', wholeFrom(1)) },
+    input: { ...breaker, ms: option('--for <ms>', 'for this long (default: until it is reset)', wholeFrom(1)) },
     async run(mesh, { id, agent, ms }) {
       const found = breakerOf(mesh, id);
       found.trip({ agent, durationMs: ms });
@@ -82,7 +82,7 @@ export const infrastructure: readonly Operation[] = [
   operation({
     name: 'monitors',
     isReading: true,
-    summary: 'monitors: value and level in the mesh',
+    summary: 'list monitors with value and level',
     input: {},
     run: async (mesh) => mesh.infrastructure.status().monitors,
     text: describeMonitors,

@@ -45,7 +45,7 @@ const maxNamed = 3;
 
 const questions: readonly Operation[] = [
   operation({
-    name: 'lock inspect',
+    name: 'lock show',
     isReading: true,
     summary: 'show the holder, its token and the waiting nodes; exit code 4 if the lock is free',
     input: { name: argument('<name>', 'the name of the lock', text), timeoutMs: timeout() },

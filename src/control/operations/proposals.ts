@@ -17,7 +17,7 @@ import {
 } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { paint, table } from '../text.ts';
+import { paint, table, until } from '../text.ts';
 import { sameScope } from './scope.ts';
 
 type Coordination = Mesh['coordination'];
@@ -65,12 +65,12 @@ export const proposals: readonly Operation[] = [
       rule: option('--rule <rule>', `${rules} (default majority)`, rule),
       zones: option('--zones <zones>', 'more than half of each of these zones must agree, too', names),
       id: option(
-        '--id <text>',
+        '--id <id>',
         'the id of the proposal (default: random); the same id and terms refer to the same proposal',
         text,
         () => crypto.randomUUID(),
       ),
-      deadlineMs: option('--timeout <ms>', 'the deadline for the decision (default 10000)', wholeFrom(1)),
+      deadlineMs: option('--deadline <ms>', 'the deadline for the decision (default 10000)', wholeFrom(1)),
       certificate: certificate("write the decision and its proof to this file, for 'quorate verify'"),
     },
     notice: ({ id, ...input }) =>
@@ -151,7 +151,7 @@ function describeOpen(open: readonly Proposal[], { nameOf }: Reader): string {
     nameOf(proposer),
     typeof asked === 'string' ? asked : (Object.entries(asked).map((pair) => pair.join('='))[0] ?? ''),
     `${votes.length}/${participants.length}`,
-    `${Math.max(0, Math.round((deadlineAt - Date.now()) / 1000))} s`,
+    until(deadlineAt),
     toJson(proposal),
   ]);
   return table(['PROPOSAL', 'FROM', 'RULE', 'VOTES', 'ENDS IN', 'VALUE'], rows);

@@ -1,7 +1,7 @@
 /** Operations that start, stop, move and place supervised agents. `agents` lists them. */
 import { QuorateError } from '../../errors.ts';
 import type { Mesh } from '../../mesh.ts';
-import { argument, flag, json, option, requiredOption, text, timeout, wholeFrom } from '../field.ts';
+import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { paint, plural } from '../text.ts';
@@ -23,8 +23,8 @@ export const supervision: readonly Operation[] = [
     summary: 'start an agent on a suitable node; the mesh keeps it running',
     input: {
       kind: argument('<kind>', 'a kind that some node has defined with agents.define', text),
+      input: argument('[input]', 'the input that the agent receives at every start: JSON, or plain text', json),
       id: option('--id <id>', 'the id of the agent (default: its kind and eight letters)', text),
-      input: option('--input <json>', 'the input that the agent receives at every start: JSON, or plain text', json),
       timeoutMs: timeout('60000'),
     },
     async run(mesh, { kind, ...options }, { signal }) {
@@ -44,7 +44,7 @@ export const supervision: readonly Operation[] = [
         mesh.registry.lookup(agent) === undefined
           ? `There is no agent '${agent}'. See all with 'quorate agents'.`
           : `A program has registered agent '${agent}'. Only that program can end it.`;
-      throw new QuorateError('NO_MATCH', why, { id: agent });
+      throw new QuorateError('NOT_FOUND', why, { id: agent });
     },
     text: (_, _reader, { id: agent }) => `${paint.bold(agent)} has ended.\n`,
   }),
@@ -66,7 +66,7 @@ export const supervision: readonly Operation[] = [
     isReading: true,
     summary: 'show where agents of a kind would run',
     input: {
-      kind: requiredOption('--plan <kind>', 'the kind of agent', text),
+      kind: argument('<kind>', 'the kind of agent', text),
       count: option('--count <n>', 'how many agents (default 1)', wholeFrom(1), () => 1),
     },
     check({ count }) {

@@ -116,7 +116,7 @@ export const tasks: readonly Operation[] = [
     input: { queue, key, timeoutMs },
     async run(mesh, { queue: name, key: wanted, ...options }, { signal }) {
       if (await mesh.coordination.tasks(name).retry(wanted, { ...options, signal })) return;
-      throw new QuorateError('NO_MATCH', `No task '${wanted}' in '${name}' has failed or is being worked on.`, {
+      throw new QuorateError('NOT_FOUND', `No task '${wanted}' in '${name}' has failed or is being worked on.`, {
         key: wanted,
       });
     },
@@ -131,7 +131,7 @@ export const tasks: readonly Operation[] = [
       const all = await Promise.all(keys.map(async (one) => [one, await tasks.cancel(one, { ...options, signal })]));
       const over = all.filter(([, wasOpen]) => !wasOpen).map(([one]) => one);
       if (over.length === 0) return;
-      throw new QuorateError('NO_MATCH', `No task '${over.join("', '")}' in '${name}' is open.`, { keys: over });
+      throw new QuorateError('NOT_FOUND', `No task '${over.join("', '")}' in '${name}' is open.`, { keys: over });
     },
     text: () => 'cancelled\n',
   }),

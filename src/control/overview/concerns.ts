@@ -220,7 +220,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
       sort: 'stuck',
       what: `${few(ids, maxNamed)} ${ids.length === 1 ? one : many}`,
       why: first.error,
-      advice: `${start} a node that hosts '${first.kind}', or has room. 'quorate place --plan ${first.kind}' shows what each node lacks.`,
+      advice: `${start} a node that hosts '${first.kind}', or has room. 'quorate place ${first.kind}' shows what each node lacks.`,
     };
   }
 }

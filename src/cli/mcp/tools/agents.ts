@@ -21,7 +21,7 @@ export const agents = {
     isReadOnly: true,
     async run(session, { capability }, signal) {
       const find = async (criteria: Readonly<Record<string, string>>): Promise<readonly AgentRecord[]> =>
-        (await session.ask('query', { criteria, limit: maxFound }, signal)) as unknown as AgentRecord[];
+        (await session.ask('agents', { criteria, limit: maxFound }, signal)) as unknown as AgentRecord[];
       const found = await find(capability === undefined ? {} : { capabilities: capability });
       const lines = found.map((agent) => `\n${agent.id}: ${aboutOf(agent)}`);
       if (found.length > 0) return `Call one with call_agent:${lines.join('')}`;
