@@ -95,7 +95,9 @@ describe('quorate agents', () => {
     const sorted = await run('agents', '--json', '--order', 'capacity.cpu', '--desc');
     expect(sorted.lines).toMatchObject([{ id: 'large' }, { id: 'small' }]);
     expect((await run('agents', '--json', '--limit', '1')).lines).toHaveLength(1);
-    expect((await run('agents', 'capability=work', 'capacity.cpu>=4', '--json')).lines).toMatchObject([{ id: 'large' }]);
+    expect((await run('agents', 'capability=work', 'capacity.cpu>=4', '--json')).lines).toMatchObject([
+      { id: 'large' },
+    ]);
   });
 
   it('exit 4 when a query finds nobody, 2 when it makes no sense', async () => {

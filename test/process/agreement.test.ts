@@ -120,7 +120,16 @@ describe('a group founded by the command line', () => {
 
   it('decides by votes from several nodes, and proves it offline', async () => {
     const certificate = file('decision.json');
-    const terms = ['--participants', agents.join(','), '--id', 'p', '--deadline', '60000', '--certificate', certificate];
+    const terms = [
+      '--participants',
+      agents.join(','),
+      '--id',
+      'p',
+      '--deadline',
+      '60000',
+      '--certificate',
+      certificate,
+    ];
     const proposed = ask(0, 'propose', '{"task":"parser"}', ...terms);
     await expect.poll(async () => (await ask(1, 'proposals', '--agent', 'bo')).out).toContain('parser');
     expect(await ask(0, 'vote', 'p', 'accept', '--as', 'bo')).toMatchObject({ code: exitCodes.failure });

@@ -42,10 +42,12 @@ export const atoms: readonly Operation[] = [
     run: (mesh, { map: name, ...options }, { signal }) =>
       Array.fromAsync(mesh.coordination.map(name).entries({ ...options, signal })),
     text: (entries) =>
-      entries.length === 0 ? `${paint.dim('No entry was found.')}\n` : table(
-        ['KEY', 'VALUE'],
-        entries.map((entry) => [entry.key, plainValue(entry.value)]),
-      ),
+      entries.length === 0
+        ? `${paint.dim('No entry was found.')}\n`
+        : table(
+            ['KEY', 'VALUE'],
+            entries.map((entry) => [entry.key, plainValue(entry.value)]),
+          ),
   }),
   operation({
     name: 'map get',

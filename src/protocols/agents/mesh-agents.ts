@@ -362,7 +362,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     const isBack = (): boolean => {
       if (this.#parts.registry.lookup(id) !== undefined) return true;
       const spec = this.#supervisor.specs.newest(id)?.spec;
-      if (spec?.ending === 'failed') throw notRunning(id, spec);
+      if (spec?.ending === 'failed' || (spec?.ending === 'done' && !spec.hasWorked)) throw notRunning(id, spec);
       return this.#spec(id) === undefined;
     };
     return this.#until(id, isBack, patience);
@@ -448,8 +448,9 @@ export class MeshAgents implements Agents, AgentKeeper {
 
 const withoutStop = (text: string): string => text.replace(/\.$/, '');
 
-function notRunning(id: AgentId, { kind, ending, error }: Spec): QuorateError {
-  const why = withoutStop(error ?? (ending === 'done' ? 'it has done its work' : 'it was stopped'));
+function notRunning(id: AgentId, { kind, ending, error, hasWorked }: Spec): QuorateError {
+  const done = hasWorked ? 'it has done its work' : 'its factory called done(), so it ended before it could be called';
+  const why = withoutStop(error ?? (ending === 'done' ? done : 'it was stopped'));
   return new QuorateError('AGENT_FAILED', `Agent '${id}' does not run: ${why}.`, { id, kind, error });
 }
 

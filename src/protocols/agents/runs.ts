@@ -51,6 +51,8 @@ const longestRestMs = 30_000;
 const takeOverMs = 10_000;
 /** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
 const grantEnded = new Error('Its grant has ended.');
+const finishesAtOnce =
+  "it kept finishing immediately after it started. With restart: 'permanent', done() starts it again; use 'transient'";
 
 export class Runs {
   /** This node is shutting down, and starts no more agents. */
@@ -245,7 +247,7 @@ export class Runs {
       return;
     }
     const failures = ranMs >= goodRunMs ? 1 : spec.failures + 1;
-    const error = thrown === undefined ? 'it kept finishing immediately after it started' : textOf(thrown);
+    const error = thrown === undefined ? finishesAtOnce : textOf(thrown);
     if (restart === 'temporary' || failures > maxFailures) {
       this.#specs.write(id, spec, { ...over, term, failures, error, ending: 'failed' });
       this.#parts.onFailed({ agent: id, kind: spec.kind, error });

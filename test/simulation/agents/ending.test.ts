@@ -87,3 +87,18 @@ it('keeps the state of an agent for an hour after its last end, not its first', 
   }
   expect(counts).toEqual([1, 2, 3, 1]);
 });
+
+it.each([
+  ['transient', 'its factory called done()'],
+  ['permanent', "done() starts it again; use 'transient'"],
+] as const)('says why an agent does not run whose factory calls done() (%s)', async (restart, why) => {
+  await using mesh = await simulateMesh({ nodes: 1 });
+  const [{ agents }] = mesh.nodes as [Mesh];
+  const hasty = ({ done }: AgentContext) => {
+    done();
+    return { add: () => 1 };
+  };
+  agents.define('hasty', hasty, { restart });
+  await expect(agents.start('hasty')).rejects.toThrow(why);
+  await expect(agents.get<Counter>('hasty', 'a').add()).rejects.toThrow(why);
+});
