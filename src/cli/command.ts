@@ -113,6 +113,7 @@ function withCommands(error: unknown): unknown {
   const message = error.message
     .replaceAll('registry.query', "'quorate agents'")
     .replaceAll('registry.watch', "'quorate watch'")
+    .replaceAll('openQuestions', "'quorate tasks questions'")
     .replaceAll('agents.list()', "'quorate agents'")
     .replace(/agents\.plan\('([^']*)'\)/g, "'quorate place $1'");
   return new QuorateError(error.code, message, error.data, { cause: error });

@@ -9,7 +9,7 @@ const maxNamed = 20;
 
 /**
  * Finds `wanted` among the members and `others`, by name, display name (`nameOf`), id, id prefix or id suffix. A full
- * id takes precedence, because nodes choose their own names. Throws `NO_MATCH` if no node matches, and
+ * id takes precedence, because nodes choose their own names. Throws `NOT_FOUND` if no node matches, and
  * `INVALID_ARGUMENT` if several do.
  */
 export function findNode({ membership }: Mesh, wanted: string, others: readonly NodeId[] = []): NodeId {
@@ -26,7 +26,7 @@ export function findNode({ membership }: Mesh, wanted: string, others: readonly 
   const matches = ids.includes(wanted as NodeId) ? [wanted as NodeId] : ids.filter(isMeant);
   const [first] = matches;
   if (first === undefined) {
-    throw new QuorateError('NO_MATCH', `No member is called '${wanted}'. There are ${named(ids)}.`, { wanted });
+    throw new QuorateError('NOT_FOUND', `No member is called '${wanted}'. There are ${named(ids)}.`, { wanted });
   }
   if (matches.length === 1) return first;
   throw new QuorateError('INVALID_ARGUMENT', `'${wanted}' could be any of ${named(matches)}. Use a full name or id.`, {

@@ -251,7 +251,7 @@ describe('auctions and validators through the control socket', () => {
     const change = (action: string, args: Record<string, Value>): Promise<Value> =>
       client.request(`validators ${action}`, args);
     await expect(change('remove', { node: mesh.id.slice(-8) })).rejects.toThrow(coded('NOT_PERMITTED'));
-    await expect(change('remove', { node: 'nobody' })).rejects.toThrow(coded('NO_MATCH'));
+    await expect(change('remove', { node: 'nobody' })).rejects.toThrow(coded('NOT_FOUND'));
     await expect(change('replace', { node: mesh.id })).rejects.toThrow(coded('INVALID_ARGUMENT'));
     await expect(change('praise', { node: mesh.id })).rejects.toThrow(coded('INVALID_ARGUMENT'));
   });

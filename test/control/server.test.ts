@@ -146,7 +146,7 @@ describe('the control socket', () => {
     await expect(client.request('fly')).rejects.toThrow(coded('INVALID_ARGUMENT'));
     await expect(client.request('toString')).rejects.toThrow(coded('INVALID_ARGUMENT'));
     await expect(client.request('agents', { criteria: [['a', 1, 'near']] })).rejects.toThrow(coded('INVALID_CRITERIA'));
-    await expect(client.request('members', { why: 'nobody' })).rejects.toThrow(coded('NO_MATCH'));
+    await expect(client.request('members', { why: 'nobody' })).rejects.toThrow(coded('NOT_FOUND'));
   });
 
   it('streams changes until the client leaves', async () => {

@@ -39,7 +39,7 @@ export const endMember = operation({
     const pid = answering.find(({ greeting }) => greeting.node === node)?.greeting.pid;
     if (pid === undefined) {
       const message = `${name} is not on the machine of ${mesh.status().name}, or has no control socket of this user. Run this on its machine: quorate members end ${name}`;
-      throw new QuorateError('NO_MATCH', message, { node });
+      throw new QuorateError('NOT_FOUND', message, { node });
     }
     process.kill(pid, 'SIGTERM');
     return { node, pid };

@@ -42,7 +42,7 @@ it('answers those who have the token', async () => {
   expect(await ask(server, { operation: 'members' }, 'guess')).toMatch(/^401/);
   expect(await ask(server, { operation: 'members', more: 1 })).toMatch(/^400/);
   expect(await ask(server, { operation: 'members', input: { why: 'nobody' } })).toMatch(
-    /^200 data: .*"code":"NO_MATCH"/,
+    /^200 data: .*"code":"NOT_FOUND"/,
   );
 });
 
