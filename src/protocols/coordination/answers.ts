@@ -4,28 +4,15 @@ import { type ErrorCode, type ErrorData, QuorateError } from '../../errors.ts';
 import { decodePayload } from '../../payload.ts';
 import type { Value } from '../../value.ts';
 import type { Answer } from './machine/context.ts';
+import { limitIn, reasonIn } from './refusals.ts';
 
 /** Error messages for refusals, by code. Where one is missing or returns undefined, the default message is used. */
 export type Sentences = Partial<Record<ErrorCode, (data: ErrorData) => string | undefined>>;
 
 const usual: Sentences = {
-  LIMIT_EXCEEDED: ({ what, limit }) =>
-    `The validators keep at most ${limit} ${what}. Nothing was changed. Remove some, or wait until some have ended.`,
+  LIMIT_EXCEEDED: (data) =>
+    data['what'] === undefined ? undefined : `The validators keep at most ${data['limit']} ${limitIn(data)}. Nothing was changed. Remove some, or wait until some have ended.`,
 };
-
-/** Replacements for reasons that are hard to read. The reasons themselves are agreed state, and must never change. */
-const clearer = new Map([
-  ['no participant of this barrier', 'it is not a participant'],
-  ['another node waits in this name', 'another node is already waiting under this name'],
-  ['nobody is waited for in this zone', 'the barrier expects no participants from this zone'],
-  ['a generation that has not begun', 'that generation of the barrier has not begun'],
-  ['no value', 'the value of the vote cannot be decoded'],
-  ['the proposal is no value', 'the proposal cannot be decoded'],
-  ['this id is of another acquisition', 'this id belongs to another acquisition'],
-]);
-
-/** Returns the reason of a refusal, for an error message. */
-export const reasonIn = ({ reason }: ErrorData): string => clearer.get(String(reason)) ?? String(reason);
 
 /** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
 export function accepted(answer: Answer, sentences: Sentences = {}): Value {

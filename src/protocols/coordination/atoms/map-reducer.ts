@@ -108,7 +108,7 @@ export class MapReducer implements Reducer<MapCommand, MapQuery> {
   }
 
   #set({ name, key, value }: MapCommand & { kind: 'map.set' }, present: Entry | undefined, context: Context): Answer {
-    if (!decodePayload(value).ok) return refused('INVALID_ARGUMENT', { reason: 'value: not an encoded value' });
+    if (!decodePayload(value).ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     const known = this.#tables.get(name);
     if (known === undefined && this.#tables.size >= maxThings) {
       return tooMany('maps', maxThings);
@@ -116,7 +116,7 @@ export class MapReducer implements Reducer<MapCommand, MapQuery> {
     const before = present === undefined ? 0 : costOf(key, present.bytes);
     const grown = costOf(key, value) - before + (known === undefined ? costOfMap(name) : 0);
     if (grown > 0 && this.#bytes + grown > context.maxBytes) {
-      return tooMany('bytes of maps', context.maxBytes);
+      return tooMany('map-bytes', context.maxBytes);
     }
     const table = known ?? { last: 0, entries: new Map(), keys: new Sorted(byText) };
     const version = context.nextToken();

@@ -58,10 +58,10 @@ class NumberTable {
     const known = this.#numbers.get(key);
     const more = known === undefined ? bytesOf(key) : 0;
     if (more > 0 && (this.#numbers.size >= maxThings || this.#bytes + more > maxBytes)) {
-      return tooMany('names of counters and sequences', maxThings);
+      return tooMany('numbers', maxThings);
     }
     const sum = (known ?? 0) + amount;
-    if (!Number.isSafeInteger(sum)) return refused('LIMIT_EXCEEDED', { name: key, what: 'safe integers' });
+    if (!Number.isSafeInteger(sum)) return refused('LIMIT_EXCEEDED', { name: key, reason: 'unsafe-integer' });
     this.#numbers.set(key, sum);
     this.#bytes += more;
     return done(sum);

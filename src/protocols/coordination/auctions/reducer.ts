@@ -136,10 +136,10 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
       const same = sameBytes(encodeValue(existing.terms), encodeValue(terms));
       return same ? done(viewOf(existing)) : refused('ALREADY_EXISTS', { id });
     }
-    if (this.#books.size - this.#finished.length >= limits.maxOpen) return tooMany('open auctions', limits.maxOpen);
+    if (this.#books.size - this.#finished.length >= limits.maxOpen) return tooMany('auctions', limits.maxOpen);
     const own = [...this.#books.values()].filter(({ opener, phase }) => opener === client && phase !== 'closed');
-    if (own.length >= limits.maxOpenPerNode) return tooMany('open auctions of one node', limits.maxOpenPerNode);
-    if (context.isFull && !this.#makeRoom()) return tooMany('bytes of auctions', context.maxBytes);
+    if (own.length >= limits.maxOpenPerNode) return tooMany('auctions-per-node', limits.maxOpenPerNode);
+    if (context.isFull && !this.#makeRoom()) return tooMany('auction-bytes', context.maxBytes);
     const lasts = isSealed(terms) || terms.mechanism === 'english' ? terms.bidMs : longestMs(terms);
     const book: Book = {
       id,
@@ -189,7 +189,7 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     if (entry?.commitment === undefined) return forbidden('bidding-is-over', book.id, agent);
     const binding = { id: book.id, opening: book.opening, agent, node: client };
     if (!sameBytes(commitmentOf(binding, { amount, nonce }), entry.commitment)) {
-      return refused('INVALID_ARGUMENT', { reason: 'it does not open the commitment', id: book.id, agent });
+      return refused('INVALID_ARGUMENT', { reason: 'wrong-reveal', id: book.id, agent });
     }
     if (entry.amount !== undefined) return done();
     book.entries.set(bidderKey(client, agent), { ...entry, amount }); // The entry keeps its position.
@@ -244,14 +244,14 @@ export class AuctionReducer implements Reducer<AuctionCommand, AuctionQuery> {
     const invited = bidders?.some((bidder) => bidder.agent === agent && bidder.node === client);
     if (invited === false) return forbidden('not-invited', book.id, agent);
     if (book.phase !== 'bidding' || book.entries.has(bidderKey(client, agent))) return undefined;
-    if (isFull && !this.#makeRoom()) return tooMany('bytes of auctions', maxBytes);
+    if (isFull && !this.#makeRoom()) return tooMany('auction-bytes', maxBytes);
     if (invited) return undefined;
     const others = [...book.entries.values()];
     if (others.length >= limits.maxBidders) return tooMany('bidders', limits.maxBidders);
     const here = others.filter(({ node }) => node === client);
-    if (here.length >= limits.maxBiddersPerNode) return tooMany('bidders of one node', limits.maxBiddersPerNode);
+    if (here.length >= limits.maxBiddersPerNode) return tooMany('bidders-per-node', limits.maxBiddersPerNode);
     const names = others.reduce((sum, other) => sum + Buffer.byteLength(other.agent), Buffer.byteLength(agent));
-    return names > limits.maxNamesBytes ? tooMany('bytes of names', limits.maxNamesBytes) : undefined;
+    return names > limits.maxNamesBytes ? tooMany('bidder-name-bytes', limits.maxNamesBytes) : undefined;
   }
 
   /** Records a bid as the newest one, replacing the bidder's previous bid. */
@@ -348,4 +348,4 @@ function isSealed(terms: OrderedTerms): terms is SealedTerms {
 }
 
 const wrongKind = ({ id, terms }: Book): Answer =>
-  refused('INVALID_ARGUMENT', { reason: `no such bid in an auction of kind ${terms.mechanism}`, id });
+  refused('INVALID_ARGUMENT', { reason: 'wrong-mechanism', mechanism: terms.mechanism, id });

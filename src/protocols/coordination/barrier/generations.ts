@@ -103,10 +103,10 @@ export class Generations {
     const key = this.#keyOf(node, as);
     const present = this.arrivals.get(key);
     if (this.#named?.has(as) === false) {
-      return refused('NOT_PERMITTED', { ...about, reason: 'no participant of this barrier' });
+      return refused('NOT_PERMITTED', { ...about, reason: 'not-a-participant' });
     }
     if (present !== undefined && present.node !== node) {
-      return refused('NOT_PERMITTED', { ...about, reason: 'another node waits in this name' });
+      return refused('NOT_PERMITTED', { ...about, reason: 'name-in-use' });
     }
     const floor = this.withdrawn.get(participantOf(node, as)) ?? 0;
     const least = present?.attempt ?? floor + 1;
@@ -114,10 +114,10 @@ export class Generations {
       return refused('CONFLICT', { ...about, reason: 'attempt', attempt: present?.attempt ?? floor });
     const share = this.#shareOf(zone);
     if (present === undefined && share === undefined) {
-      return refused('NOT_PERMITTED', { ...about, zone, reason: 'nobody is waited for in this zone' });
+      return refused('NOT_PERMITTED', { ...about, zone, reason: 'zone-not-expected' });
     }
     if (present === undefined && this.#arrivedOf(zone) >= (share ?? 0)) {
-      return refused('LIMIT_EXCEEDED', { ...about, zone, reason: 'everybody who is waited for here has come' });
+      return refused('LIMIT_EXCEEDED', { ...about, zone, reason: 'all-arrived' });
     }
     // A duplicate, or a restarted process, keeps its position and the zone in which it was counted.
     this.place({ ...came, zone: present?.zone ?? zone, until: time + this.terms.leaseMs });

@@ -1,7 +1,8 @@
 /** A typed client for the barrier commands and queries of the validators. */
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../errors.ts';
-import { accepted, reasonIn, understood } from '../answers.ts';
+import { accepted, understood } from '../answers.ts';
+import { reasonIn } from '../refusals.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Sent } from '../client.ts';
 import type { Answer } from '../machine/context.ts';
@@ -70,7 +71,7 @@ const sentences = {
   LIMIT_EXCEEDED: (data: ErrorData) =>
     data['reason'] === undefined
       ? undefined
-      : `'${data['agent']}' cannot arrive at the barrier '${data['id']}': all expected participants have already arrived. Try again when this generation is over.`,
+      : `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${reasonIn(data)}. Try again when this generation is over.`,
 };
 
 export class GroupClient {

@@ -126,7 +126,7 @@ export class OrderedBarriers implements Barriers {
     throw new QuorateError(
       'NOT_PERMITTED',
       `'${as}' lives on ${this.#tools.nameOf(home)}, so it cannot arrive at the barrier '${barrier.id}' from here. Arrive where it lives.`,
-      { id: barrier.id, agent: as, node: home, reason: 'lives elsewhere' },
+      { id: barrier.id, agent: as, node: home, reason: 'lives-elsewhere' },
     );
   }
 

@@ -55,7 +55,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     const barrier = this.#find(command.at);
     if (barrier === undefined) return refused('NOT_FOUND', { id: command.at.id });
     if (command.at.generation > barrier.generation) {
-      return refused('INVALID_ARGUMENT', { reason: 'a generation that has not begun', generation: barrier.generation });
+      return refused('INVALID_ARGUMENT', { reason: 'future-generation', generation: barrier.generation });
     }
     switch (command.kind) {
       case 'barrier.arrive':
@@ -129,7 +129,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       if (this.#barriers.size >= maxBarriers || this.#places + made.expected > maxPlaces) {
         return tooMany('barriers', maxBarriers, { id, places: maxPlaces });
       }
-      if (context.isFull && !this.#makeRoom(context)) return tooMany('bytes of barriers', context.maxBytes, { id });
+      if (context.isFull && !this.#makeRoom(context)) return tooMany('barrier-bytes', context.maxBytes, { id });
       barrier = made;
       this.#barriers.set(id, barrier);
       this.#places += barrier.expected;
@@ -173,7 +173,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     const { node, as, zone } = came;
     const adds = barrier.arrivalOf(node, as) === undefined;
     if (context.isFull && adds && !this.#makeRoom(context, barrier)) {
-      return tooMany('bytes of barriers', context.maxBytes, { id: barrier.id, agent: as, zone });
+      return tooMany('barrier-bytes', context.maxBytes, { id: barrier.id, agent: as, zone });
     }
     if (barrier.terms.who.kind === 'zones') scanned(barrier.arrivals.size, context);
     return barrier.admit(came, context.time);
@@ -232,7 +232,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     const { at, as, attempt } = command;
     if (at.generation < barrier.generation) return stateOf(barrier, at.generation);
     if (!barrier.withdraw(context.client, as, attempt, context.isFull)) {
-      return refused('NOT_PERMITTED', { id: barrier.id, agent: as, reason: 'no participant of this barrier' });
+      return refused('NOT_PERMITTED', { id: barrier.id, agent: as, reason: 'not-a-participant' });
     }
     this.#settle(barrier, context);
     return done({ state: 'withdrawn' });

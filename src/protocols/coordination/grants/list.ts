@@ -17,7 +17,7 @@ export function listClaims(
   { overlapping, after = '' }: GrantQuery & { kind: 'grant.claims' },
 ): Answer {
   const wanted = parsePatterns([overlapping ?? '**']);
-  if (wanted === undefined) return refused('INVALID_ARGUMENT', { reason: 'not a path' });
+  if (wanted === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-path' });
   const asked = line.meeting(wanted).filter(({ key }) => key > after);
   asked.sort((a, b) => byText(a.key, b.key));
   let bytes = 0;

@@ -20,6 +20,7 @@ import { maxPatterns } from '../../../path-patterns.ts';
 import type { Value } from '../../../value.ts';
 import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../machine/context.ts';
 import type { Reducer } from '../machine/reducer.ts';
+import type { Reason } from '../refusals.ts';
 import { bytes, knownNode, row } from '../machine/shapes.ts';
 import { byKey, byText, Sorted } from '../machine/sorted.ts';
 import { type Area, areaOf, claimsName, joinedValue, maxClaimBytes } from './area.ts';
@@ -174,7 +175,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     if (tooMuch !== undefined) return tooMuch;
     const obstacle = this.#obstacleOf(claim, resource);
     if (obstacle !== undefined && command.waitMs === 0) return refused('TIMED_OUT', { name, ...holderIn(obstacle) });
-    if (context.isFull) return tooMany('bytes of locks and claims', context.maxBytes, { name });
+    if (context.isFull) return tooMany('grant-bytes', context.maxBytes, { name });
 
     if (resource.holders.size + resource.waiters.size === 0) this.#addResource(resource);
     this.#add(claim, epoch);
@@ -192,24 +193,24 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
   /** Returns a refusal if one more claim would exceed a limit. */
   #tooMuch({ name, node, area }: Claim, { holders, waiters }: Resource): Answer | undefined {
     const own = this.#claimsOf.get(node)?.claims ?? new Set();
-    if (own.size >= maxClaimsPerNode) return tooMany('locks and claims of one node', maxClaimsPerNode, { name });
-    if (this.#claims.size >= maxClaims) return tooMany('locks and claims', maxClaims, { name });
+    if (own.size >= maxClaimsPerNode) return tooMany('grants-per-node', maxClaimsPerNode, { name });
+    if (this.#claims.size >= maxClaims) return tooMany('grants', maxClaims, { name });
     if (area === undefined) return undefined;
     const onPaths = [...own].filter((other) => other.area !== undefined);
     const waiting = onPaths.filter(({ token }) => token === 0).length;
     if (onPaths.length >= maxPathClaimsPerNode)
-      return tooMany('claims on paths of one node', maxPathClaimsPerNode, { name });
+      return tooMany('claims-per-node', maxPathClaimsPerNode, { name });
     if (waiting >= maxPathWaitersPerNode)
-      return tooMany('waiting claims on paths of one node', maxPathWaitersPerNode, { name });
+      return tooMany('waiting-claims-per-node', maxPathWaitersPerNode, { name });
     if (area.size + sizeOf(own) > maxPatternSizePerNode)
-      return tooMany('patterns and characters in claims of one node', maxPatternSizePerNode, { name });
+      return tooMany('pattern-size-per-node', maxPatternSizePerNode, { name });
     const inAll = area.size + sizeOf(holders.values()) + sizeOf(waiters.values());
-    return inAll > maxPatternSize ? tooMany('patterns and characters in claims', maxPatternSize, { name }) : undefined;
+    return inAll > maxPatternSize ? tooMany('pattern-size', maxPatternSize, { name }) : undefined;
   }
 
   #again(claim: Claim, { name, count, waitMs }: AcquireCommand, context: Context): Answer {
     if (claim.name !== name || claim.count !== count) {
-      return refused('INVALID_ARGUMENT', { reason: 'this id is of another acquisition' });
+      return refused('INVALID_ARGUMENT', { reason: 'id-in-use' });
     }
     if (claim.token === 0) setUntil(claim, Math.max(claim.until, context.time + waitMs), context);
     return done(this.#standing(claim.key));
@@ -251,10 +252,10 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     if (heir === undefined) return this.#notHeld(into, 0);
     if (claim === undefined) return this.#notHeld(key, 0);
     if (claim === heir || claim.area === undefined || claim.area.owner !== heir.area?.owner) {
-      return refused('INVALID_ARGUMENT', { reason: 'only claims of one owner can be joined' });
+      return refused('INVALID_ARGUMENT', { reason: 'other-owner' });
     }
     const value = joinedValue(heir.value, claim.value);
-    if (value.length > maxClaimBytes) return tooMany('bytes of one claim', maxClaimBytes);
+    if (value.length > maxClaimBytes) return tooMany('bytes-per-claim', maxClaimBytes);
     this.#line.delete(heir);
     heir.token = Math.max(heir.token, claim.token);
     heir.value = value;
@@ -421,13 +422,13 @@ const newResource = ({ name, sort, permits }: Pick<Resource, 'name' | 'sort' | '
   return { name, sort, permits, used: 0, holders: new Map(), waiters: new Map() };
 };
 
-function wrongTerms({ name, id, sort, permits, count, value }: AcquireCommand): string | undefined {
-  if (count > permits) return 'count is more than permits';
-  if (sort !== 'semaphore' && permits !== 1) return `a ${sort} has one permit`;
-  if ((sort === 'claim') !== (name === claimsName)) return `all claims are on '${claimsName}', and nothing else is`;
-  if (sort === 'claim') return value && areaOf(value, id, maxPatterns) ? undefined : 'not the terms of a claim';
-  if ((sort === 'election') !== (value !== undefined)) return 'a value belongs to elections, and to all of them';
-  if (value !== undefined && value.length > maxLeaderValueBytes) return 'a leader says too much of itself';
+function wrongTerms({ name, id, sort, permits, count, value }: AcquireCommand): Reason | undefined {
+  if (count > permits) return 'count-above-permits';
+  if (sort !== 'semaphore' && permits !== 1) return 'one-permit';
+  if ((sort === 'claim') !== (name === claimsName)) return 'reserved-name';
+  if (sort === 'claim') return value && areaOf(value, id, maxPatterns) ? undefined : 'invalid-claim';
+  if ((sort === 'election') !== (value !== undefined)) return 'misplaced-value';
+  if (value !== undefined && value.length > maxLeaderValueBytes) return 'value-too-large';
   return undefined;
 }
 

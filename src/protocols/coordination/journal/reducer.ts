@@ -101,7 +101,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
 
   apply(command: JournalCommand, context: CommandContext): Answer {
     if (!valuesIn(command).every((value) => value === undefined || decodePayload(value).ok)) {
-      return refused('INVALID_ARGUMENT', { reason: 'value: not an encoded value' });
+      return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     }
     switch (command.kind) {
       case 'journal.start':
@@ -159,7 +159,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     if (!this.#makeRoom(client, costOf(entry) + costOfRun(run), startShare, context)) return full(id, context);
     if (this.#runs.size >= maxRuns) {
       const { oldest } = this.#room;
-      if (oldest === undefined) return tooMany('open workflow runs', maxRuns, { id });
+      if (oldest === undefined) return tooMany('runs', maxRuns, { id });
       this.#forget(oldest, context);
     }
     this.#runs.set(id, run);
@@ -175,10 +175,10 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     const { session, serves, name } = command;
     const before = this.#workers.get(client);
     const order = before && (session[0] - before.session[0] || session[1] - before.session[1]);
-    if (order !== undefined && order < 0) return refused('IDENTITY_IN_USE', { reason: 'a later session has begun' });
+    if (order !== undefined && order < 0) return refused('IDENTITY_IN_USE', { reason: 'later-session' });
     const more = offerBytes(serves) - (before === undefined ? 0 : offerBytes(before.serves));
     if (more > 0 && !this.#makeRoom(client, more, 1, context)) {
-      return tooMany('bytes of workflow runs, half of that for one node', context.maxBytes);
+      return tooMany('run-bytes', context.maxBytes);
     }
     if (order !== undefined && order > 0) this.#dismiss(client, context);
     const runs = this.#workers.get(client)?.runs;
@@ -230,7 +230,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
         return refused('NOT_FOUND', { id, name, open: open.slice(0, 16) });
       }
       const own = isAwaited ? 0 : run.signals.filter((one) => one.node === node).length;
-      if (own >= maxSignals) return tooMany('events of one node for one run', maxSignals, { id });
+      if (own >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
       const signal = { name: label, node, value: value?.slice() };
       run.signals.push(signal);
       this.#room.charge(node, costOf(signal));
@@ -544,7 +544,7 @@ const latestOf = (versions: readonly Versions[]): number => Math.max(...versions
 const offerBytes = (serves: Serves): number => serves.reduce((sum, [name]) => sum + 24 + Buffer.byteLength(name), 512);
 
 const full = (id: string, { maxBytes }: Context): Answer =>
-  tooMany('bytes of workflow runs, half of that for one node', maxBytes, { id });
+  tooMany('run-bytes', maxBytes, { id });
 
 function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] {
   if (command.kind === 'journal.start') return [command.input];

@@ -2,23 +2,25 @@
 import type { ErrorCode } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
+import type { Limit, Reason } from '../refusals.ts';
 
 /**
  * The result of a command or query. A refusal must be identical at every replica, whatever library versions it runs.
- * So its data holds only codes, numbers and values from the command, and its few texts must never change.
+ * So its data holds only codes, numbers and values from the command, and never a sentence (`refusals.ts`).
  */
 export type Answer =
   | { readonly ok: true; readonly value: Value }
   | { readonly ok: false; readonly code: ErrorCode; readonly data: { readonly [key: string]: Value } };
 
 export const done = (value: Value = undefined): Answer => ({ ok: true, value });
-export const refused = (code: ErrorCode, data: { readonly [key: string]: Value } = {}): Answer => ({
+type Details = { readonly [key: string]: Value } & { readonly reason?: Reason; readonly what?: Limit };
+export const refused = (code: ErrorCode, data: Details = {}): Answer => ({
   ok: false,
   code,
   data,
 });
-/** Returns a `LIMIT_EXCEEDED` refusal. `what` is a readable plural, such as 'open proposals of one node'. */
-export const tooMany = (what: string, limit: number, about: { readonly [key: string]: Value } = {}): Answer =>
+/** Returns a `LIMIT_EXCEEDED` refusal. */
+export const tooMany = (what: Limit, limit: number, about: Details = {}): Answer =>
   refused('LIMIT_EXCEEDED', { ...about, what, limit });
 
 /** Everything that a reducer may use besides its own state. */

@@ -115,9 +115,9 @@ export class CoordinationMachine implements Application {
     const decoded = decodeValue(snapshot);
     if (!decoded.ok) throw new Error(`This is not a snapshot of the coordination machine: ${decoded.reason}`);
     const { format } = v.parse(v.object({ format: v.number() }), decoded.value);
-    if (format !== snapshotFormat) {
+    if (!readFormats.includes(format)) {
       throw new Error(
-        `Another version of Quorate wrote the agreed state in format ${format}, and this one reads format ${snapshotFormat}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
+        `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats ${readFormats.join(' and ')}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
       );
     }
     const state = v.parse(snapshotSchema, decoded.value);
@@ -148,7 +148,7 @@ export class CoordinationMachine implements Application {
 
   #run(command: Uint8Array, client: NodeId): Answer {
     const parsed = parse(command);
-    if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not a command' });
+    if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-command' });
     if (parsed.kind === 'tick') return done();
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
@@ -161,7 +161,7 @@ export class CoordinationMachine implements Application {
   }
 
   #lose(value: Value, client: NodeId): Answer {
-    if (!v.is(lostSchema, value)) return refused('INVALID_ARGUMENT', { reason: "not a valid 'lost'" });
+    if (!v.is(lostSchema, value)) return invalid({ kind: 'lost' });
     if (!this.#validators.includes(client)) return refused('NOT_PERMITTED');
     for (const reducer of this.#reducers.values()) {
       reducer.lost?.(value.node, value.epoch, this.#context(reducer, false));
@@ -172,13 +172,13 @@ export class CoordinationMachine implements Application {
 
   /** Answers a query that was ordered because it found no quorum of equal answers. */
   #orderedRead(value: Value): Answer {
-    if (!v.is(readSchema, value)) return refused('INVALID_ARGUMENT', { reason: 'not a valid read' });
+    if (!v.is(readSchema, value)) return invalid({ kind: 'read' });
     return this.#look(value.query, (reducer, parsed) => reducer.query(parsed));
   }
 
   #look(query: Uint8Array, look: (reducer: AnyReducer, query: { kind: string }) => Answer): Answer {
     const parsed = parse(query);
-    if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not a query' });
+    if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-query' });
     const reducer = this.#reducers.get(parsed.reducer);
     const checked = reducer && v.safeParse(reducer.queries, parsed.value, { abortEarly: true });
     return reducer === undefined || !checked?.success ? invalid(parsed) : look(reducer, checked.output);
@@ -236,10 +236,12 @@ const lostSchema = v.strictObject({ kind: v.literal('lost'), node, epoch: whole(
 const readSchema = v.strictObject({ kind: v.literal('read'), query: v.instance(Uint8Array) });
 
 /** Increase this when versions cannot read each other's snapshots. `stored-log.test.ts` detects that. */
-const snapshotFormat = 4;
+const snapshotFormat = 5;
+/** Format 5 only adds optional fields to format 4. */
+const readFormats = [4, snapshotFormat];
 
 const snapshotSchema = v.strictObject({
-  format: v.literal(snapshotFormat),
+  format: v.number(),
   time: v.number(),
   token: v.number(),
   revision: v.number(),
@@ -265,8 +267,8 @@ function parse(bytes: Uint8Array): Parsed | undefined {
 }
 
 /** Gives no details: a library's messages differ between its versions, and all replicas must answer identically. */
-const invalid = ({ kind }: Parsed): Answer =>
-  refused('INVALID_ARGUMENT', { reason: `not a valid '${kind.slice(0, 64).toWellFormed()}'` });
+const invalid = ({ kind }: Pick<Parsed, 'kind'>): Answer =>
+  refused('INVALID_ARGUMENT', { reason: 'malformed', kind: kind.slice(0, 64).toWellFormed() });
 
 /** Keys are sorted: answers are compared between replicas, which may have built their objects in another order. */
 const encodeAnswer = (answer: Answer): Uint8Array =>

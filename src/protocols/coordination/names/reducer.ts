@@ -162,7 +162,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
       return done(before.number);
     }
     if (before === undefined && this.#sessions.size >= maxSessions) {
-      return tooMany('nodes with exclusive names', maxSessions);
+      return tooMany('name-sessions', maxSessions);
     }
     if (before === undefined && context.isFull) return full(context);
     if (before !== undefined) this.#end(before, context);
@@ -188,10 +188,10 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     // A later claim overtook this one, so the node has already abandoned it.
     if (owned !== undefined && owned.attempt > attempt) return refused('CONFLICT', { id: name, attempt });
     if (owned === undefined && session.names.size >= maxNamesPerNode) {
-      return tooMany('exclusive names of one node', maxNamesPerNode);
+      return tooMany('names-per-node', maxNamesPerNode);
     }
     if (owned === undefined && this.#grants.size >= maxThings) {
-      return tooMany('exclusive names', maxThings);
+      return tooMany('names', maxThings);
     }
     if (owned === undefined && context.isFull) return full(context);
     const token = context.nextToken();
@@ -223,4 +223,4 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   }
 }
 
-const full = ({ maxBytes }: Context): Answer => tooMany('bytes of exclusive names', maxBytes);
+const full = ({ maxBytes }: Context): Answer => tooMany('name-bytes', maxBytes);

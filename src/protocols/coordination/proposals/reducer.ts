@@ -14,6 +14,7 @@ import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
 import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../machine/context.ts';
 import type { Reducer } from '../machine/reducer.ts';
+import type { Reason } from '../refusals.ts';
 import {
   type Command,
   commands,
@@ -152,9 +153,9 @@ export class ProposalsReducer implements Reducer<Command, Query> {
   }
 
   #noRoomFor({ record: { proposer }, size }: Entry, context: Context): Answer | undefined {
-    if (this.#open.size >= maxOpen) return tooMany('open proposals', maxOpen);
+    if (this.#open.size >= maxOpen) return tooMany('proposals', maxOpen);
     if (this.#openOf(proposer).length >= maxOpenPerNode) {
-      return tooMany('open proposals of one node', maxOpenPerNode);
+      return tooMany('proposals-per-node', maxOpenPerNode);
     }
     return this.#makeRoom(proposer, size, context);
   }
@@ -166,11 +167,11 @@ export class ProposalsReducer implements Reducer<Command, Query> {
   /** Evicts decisions until `bytes` more fit. Returns a refusal if that is not enough. */
   #makeRoom(proposer: NodeId, bytes: number, { maxBytes }: Context): Answer | undefined {
     if (sizeOfAll(this.#openOf(proposer)) + bytes > maxBytesPerNode) {
-      return tooMany('bytes of open proposals of one node', maxBytesPerNode);
+      return tooMany('proposal-bytes-per-node', maxBytesPerNode);
     }
     if (this.#bytes + bytes <= maxBytes) return undefined;
     if (sizeOfAll(this.#open.values()) + bytes > maxBytes) {
-      return tooMany('bytes of open proposals', maxBytes);
+      return tooMany('proposal-bytes', maxBytes);
     }
     for (const entry of this.#decided.values()) {
       if (this.#bytes + bytes <= maxBytes) break;
@@ -200,9 +201,9 @@ export class ProposalsReducer implements Reducer<Command, Query> {
       return refused('NOT_PERMITTED', { id, agent, reason: 'decided', outcome: record.state });
     }
     if (!command.accept && command.value !== undefined) {
-      return refused('INVALID_ARGUMENT', { reason: 'a rejection has no value' });
+      return refused('INVALID_ARGUMENT', { reason: 'rejection-with-value' });
     }
-    if (value !== undefined && !decodeValue(value).ok) return refused('INVALID_ARGUMENT', { reason: 'no value' });
+    if (value !== undefined && !decodeValue(value).ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     const full = this.#admitExtra(entry, value?.length ?? 0, 0, context);
     if (full !== undefined) return full;
     // The reason is only informational. Without space for it, it is dropped and the vote still counts.
@@ -304,16 +305,16 @@ const snapshotSchema = v.strictObject({
 });
 
 function unsound({ participants, zones, rule, proposal }: OpenCommand): Answer | undefined {
-  const wrong = (reason: string): Answer => refused('INVALID_ARGUMENT', { reason });
+  const wrong = (reason: Reason): Answer => refused('INVALID_ARGUMENT', { reason });
   if (new Set(participants.map(({ agent }) => agent)).size !== participants.length) {
-    return wrong('a participant is named twice');
+    return wrong('duplicate-participant');
   }
-  if (new Set(zones).size !== zones.length) return wrong('a zone is named twice');
+  if (new Set(zones).size !== zones.length) return wrong('duplicate-zone');
   const empty = zones.find((zone) => participants.every((seat) => seat.zone !== zone));
-  if (empty !== undefined) return wrong(`nobody takes part in zone '${empty}'`);
-  if (!decodeValue(proposal).ok) return wrong('the proposal is no value');
+  if (empty !== undefined) return refused('INVALID_ARGUMENT', { reason: 'empty-zone', zone: empty });
+  if (!decodeValue(proposal).ok) return wrong('not-encoded');
   const problem = ruleProblem(rule, participants);
-  if (problem === 'too-heavy') return wrong('all participants together have less weight than the rule needs');
+  if (problem === 'too-heavy') return wrong('too-little-weight');
   return problem === undefined ? undefined : refused('TOO_FEW_PARTICIPANTS', { ...problem });
 }
 

@@ -86,12 +86,12 @@ export class QuotasReducer implements Reducer<QuotasCommand, QuotasQuery> {
   apply(command: QuotasCommand, context: CommandContext): Answer {
     const { time, client, maxBytes } = context;
     const { rate, capacity } = command;
-    if (command.want > capacity) return refused('INVALID_ARGUMENT', { reason: 'want: more than capacity' });
-    if (capacity * 1_000 > rate * maxFillMs) return refused('INVALID_ARGUMENT', { reason: 'rate: too low' });
+    if (command.want > capacity) return refused('INVALID_ARGUMENT', { reason: 'above-capacity' });
+    if (capacity * 1_000 > rate * maxFillMs) return refused('INVALID_ARGUMENT', { reason: 'rate-too-low' });
     let quota = this.#quotas.get(command.limit);
     if (quota === undefined) {
       if (!this.#room.admits(client, bytesOf(command.limit) + clientBytes, maxBytes)) {
-        return tooMany('bytes of rate limits, half of that for one node', maxBytes);
+        return tooMany('quota-bytes', maxBytes);
       }
       const bucket = new TokenBucket({ rate, capacity, tokens: capacity, now: time });
       quota = { by: client, bucket, clients: new Map() };

@@ -92,7 +92,7 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
     const known = this.#totals.get(key);
     const more = (known === undefined ? bytesOf(key) : 0) + (known?.shares.has(client) === true ? 0 : shareBytes);
     if (more > 0 && !this.#room.admits(client, more, maxBytes)) {
-      return tooMany('bytes of totals, half of that for one node', maxBytes);
+      return tooMany('total-bytes', maxBytes);
     }
     this.#room.charge(client, more);
     const total = known ?? { by: client, spent: 0, endsAt: 0, shares: new Map<NodeId, Share>() };

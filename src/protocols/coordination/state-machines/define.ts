@@ -84,12 +84,12 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
   apply(input: Value, context: StateMachineContext, room: Room = plenty): Answer {
     return guarded(() => {
       const command = judged<Command>(this.#options.command, input);
-      if (command.issues !== undefined) return invalid('command');
+      if (command.issues !== undefined) return invalid;
       if (!this.#plain && room.isFull && this.#options.frees?.(command.value) !== true) return full;
       const step = this.#options.apply(this.#state, command.value, context);
       ignorePromise(step);
       if (typeof step !== 'object' || step === null || !('state' in step)) {
-        throw new Error('apply must return { state, result }, and not a promise');
+        return refused('HANDLER_FAILED', { name: 'Error', message: '', reason: 'no-state' });
       }
       const bytes = encodePayload(step.result, maxResultBytes);
       if (this.#plain) {
@@ -98,7 +98,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
         const grown = size - this.#size;
         if (grown > 0 && room.isFull) return full;
         if (grown > 0 && size > maxPlainBytes) {
-          return tooMany('bytes of one state machine', maxPlainBytes);
+          return tooMany('bytes-per-machine', maxPlainBytes);
         }
         this.#size = size;
         room.grew(Math.max(0, grown));
@@ -111,7 +111,7 @@ class Replica<State, Command, Result, Query, Answered, CommandInput, QueryInput>
   query(input: Value): Answer {
     return guarded(() => {
       const query = judged<Query>(this.#options.queryInput, input);
-      if (query.issues !== undefined || this.#options.query === undefined) return invalid('query');
+      if (query.issues !== undefined || this.#options.query === undefined) return invalid;
       const answer = this.#options.query(this.#state, query.value);
       ignorePromise(answer);
       return done(encodePayload(answer, maxResultBytes));
@@ -170,7 +170,7 @@ function read(snapshot: Uint8Array): Value {
 }
 
 const plenty: Room = { isFull: false, grew: () => undefined };
-const full = tooMany('bytes of state machines', machinesShare);
+const full = tooMany('machine-bytes', machinesShare);
 
 function guarded(run: () => Answer): Answer {
   try {
@@ -180,7 +180,7 @@ function guarded(run: () => Answer): Answer {
   }
 }
 
-const invalid = (what: string): Answer => refused('INVALID_ARGUMENT', { reason: `not a valid ${what}` });
+const invalid = refused('INVALID_ARGUMENT', { reason: 'invalid-input' });
 
 /**
  * Describes a thrown error identically at every replica. Messages of the JavaScript engine, Node.js, schema libraries

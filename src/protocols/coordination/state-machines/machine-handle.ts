@@ -9,6 +9,7 @@ import { accepted, otherVersion } from '../answers.ts';
 import { encodedWithin, orderingArguments, readArguments } from '../arguments.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxValueBytes } from '../machine/limits.ts';
+import { reasonIn } from '../refusals.ts';
 import type { CoordinationTools } from '../tools.ts';
 import { topicOf } from './reducer.ts';
 import type { AnyStateMachine, StateMachine, StateMachineDefinition, StateMachines } from './state-machines.ts';
@@ -83,8 +84,10 @@ const eventSchema = v.object({ version: v.number() });
 function opened<T>(answer: Answer, nameOf: NameOf): T {
   const bytes = accepted(answer, {
     STATE_MACHINE_MISSING: (data) => missing(data, nameOf),
-    HANDLER_FAILED: ({ machine, name, message }) =>
-      `State machine '${machine}' refused this: ${name}${message === '' ? '' : `: ${message}`}. Nothing was changed.`,
+    HANDLER_FAILED: (data) => {
+      const why = data['reason'] === undefined ? data['message'] : reasonIn(data);
+      return `State machine '${data['machine']}' refused this: ${data['name']}${why === '' ? '' : `: ${why}`}. Nothing was changed.`;
+    },
     INVALID_ARGUMENT: ({ machine }) => `The validators' schema of state machine '${machine}' refused this.`,
   });
   const decoded = bytes instanceof Uint8Array ? decodePayload(bytes) : ({ ok: false } as const);

@@ -83,7 +83,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     if (active === undefined || active.version < command.version) return this.#missing(command, context.validators);
     const decoded = decodePayload(command.command);
     const { client } = context;
-    if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not an encoded command' });
+    if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     const { time, nextToken } = context;
     return answerOf(command.name, active.running.apply(decoded.value, { time, client, nextToken }, context));
   }
@@ -93,7 +93,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     if (query.kind === 'machines.version') return done(active?.version ?? 0);
     if (active === undefined || active.version < query.version) return this.#missing(query, []);
     const decoded = decodePayload(query.query);
-    if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not an encoded query' });
+    if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     return answerOf(query.name, active.running.query(decoded.value));
   }
 
@@ -125,7 +125,7 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
   #declare(machines: readonly (readonly [string, number])[], context: CommandContext): Answer {
     const { client, validators } = context;
     if (!validators.includes(client)) {
-      return refused('NOT_PERMITTED', { reason: 'only validators declare state machines' });
+      return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
     }
     for (const node of this.#declared.keys()) if (!validators.includes(node)) this.#declared.delete(node);
     if (machines.length === 0) this.#declared.delete(client);

@@ -131,6 +131,14 @@ const holder = v.strictObject({
 });
 export type Holder = v.InferOutput<typeof holder>;
 
+/** Why the validators ended a task. Clients turn it into a sentence. */
+const cause = v.variant('code', [
+  v.strictObject({ code: v.literal('abandoned') }),
+  v.strictObject({ code: v.literal('workers-lost'), losses: whole() }),
+  v.strictObject({ code: v.picklist(['dependency-failed', 'dependency-cancelled']), key }),
+]);
+export type Cause = v.InferOutput<typeof cause>;
+
 /** A task as it is stored and as queries return it. */
 export const taskRecord = v.strictObject({
   ...newTask.entries,
@@ -156,7 +164,8 @@ export const taskRecord = v.strictObject({
   former: v.optional(holder),
   note: v.optional(bytes()),
   question: v.optional(v.string()),
-  error: v.optional(v.string()),
+  /** The message from a worker, or the validators' cause. */
+  error: v.optional(v.union([v.string(), cause])),
   /** The nodes that wrote `note`, `question` and `error`. */
   noteBy: v.optional(knownNode),
   questionBy: v.optional(knownNode),

@@ -3,6 +3,7 @@ import type { Value } from '../../../value.ts';
 import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../machine/context.ts';
 import type { Reducer } from '../machine/reducer.ts';
 import {
+  type Cause,
   type CommandOf,
   changesOf,
   type Holder,
@@ -24,6 +25,7 @@ import {
   bytesOf,
   byVersion,
   criteriaKey,
+  errorBytes,
   newQueue,
   type Queue,
   sizeOf,
@@ -116,7 +118,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
       this.#lose(task, holder, context, holder.knows ? holder : undefined);
     } else if (state === 'waiting') this.#requeue(task, {}, context);
     else if (state === 'ready' || state === 'asking')
-      this.#giveUp(task, {}, 'Nothing was heard of it for 30 days.', context);
+      this.#giveUp(task, {}, { code: 'abandoned' }, context);
     else this.#forget(task, context);
   }
 
@@ -130,7 +132,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
       const known = fresh.get(key) ?? queue.tasks.get(key)?.record;
       if (known !== undefined && Buffer.compare(known.input, input) !== 0) return refused('ALREADY_EXISTS', { key });
       if (known !== undefined) continue;
-      if (task.notBefore > time + maxAheadMs) return refused('INVALID_ARGUMENT', { reason: 'notBefore: too far away' });
+      if (task.notBefore > time + maxAheadMs) return refused('INVALID_ARGUMENT', { reason: 'too-far-ahead' });
       const lacking = task.after.find(
         (one) => !fresh.has(one) && (queue.tasks.get(one)?.record.state ?? 'cancelled') === 'cancelled',
       );
@@ -302,7 +304,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
         const answered = record.answers?.find(([asked]) => asked === question);
         if (answered !== undefined) return done(answered[1]);
         if (record.question === question) return done();
-        if ((record.answers?.length ?? 0) >= maxQuestions) return tooMany('questions of one task', maxQuestions);
+        if ((record.answers?.length ?? 0) >= maxQuestions) return tooMany('questions-per-task', maxQuestions);
         if (!this.#hasRoom(node, question, context)) return full(context);
         this.#change(task, { question, questionBy: node, state: 'asking' }, context);
         return done();
@@ -376,10 +378,10 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
     const { maxLosses = usualLosses } = task.record;
     const losses = task.record.losses + Number(knows);
     if (losses < maxLosses) this.#requeue(task, { losses, former }, context);
-    else this.#giveUp(task, { losses }, tooManyLosses(losses), context);
+    else this.#giveUp(task, { losses }, { code: 'workers-lost', losses }, context);
   }
 
-  #giveUp(task: Task, changes: Changes, error: string, context: Context): void {
+  #giveUp(task: Task, changes: Changes, error: Cause, context: Context): void {
     this.#fail(task, { ...changes, error, errorBy: task.record.addedBy }, context);
   }
 
@@ -407,7 +409,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
       this.#end(
         task,
         'failed',
-        this.#dependencyError(task, `'${failed}' has failed. Retry that one.`, context),
+        this.#dependencyError(task, { code: 'dependency-failed', key: failed }, context),
         context,
       );
     return true;
@@ -417,10 +419,9 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
    * Returns the error for a task that ends because of a dependency, if there is space for it. Evicts nothing, because
    * the caller is iterating over tasks.
    */
-  #dependencyError({ record: { addedBy } }: Task, why: string, context: Context): Changes {
-    const error = `It waited, and ${why}`;
+  #dependencyError({ record: { addedBy } }: Task, error: Cause, context: Context): Changes {
     const { room } = this.#store;
-    const bytes = textBytes(error);
+    const bytes = errorBytes(error);
     const fits = room.bytes + bytes <= context.maxBytes && room.admits(addedBy, bytes, context.maxBytes);
     return fits ? { error, errorBy: addedBy } : {};
   }
@@ -435,7 +436,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
   /** Cancels a task and all tasks that depend on it, directly or indirectly. */
   #cancel(task: Task, context: Context): void {
     const all = new Set([task]);
-    const why = `'${task.record.key}' was cancelled or forgotten.`;
+    const why: Cause = { code: 'dependency-cancelled', key: task.record.key };
     for (const one of all) {
       this.#end(one, 'cancelled', one === task ? {} : this.#dependencyError(one, why, context), context);
       for (const follower of [...one.followers].sort(byTurn))
@@ -504,11 +505,9 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
 type Changes = { readonly [Field in keyof TaskRecord]?: TaskRecord[Field] | undefined };
 
 const full = ({ maxBytes }: Context, share = 1): Answer =>
-  tooMany('bytes of tasks, half of that for one node', Math.floor(share * maxBytes));
+  tooMany('task-bytes', Math.floor(share * maxBytes));
 const isBeside = ({ node, epoch, id }: Holder, other: Holder | undefined): other is Holder =>
   other?.node === node && other.epoch === epoch && other.id !== id;
-const tooManyLosses = (losses: number): string =>
-  `It has lost ${losses} workers: their processes ended, or stood still for longer than their lease.`;
 const noQuestion = { question: undefined, questionBy: undefined };
 
 /** Returns the deadline key of a waiting worker. The key can be parsed because node ids contain no spaces. */

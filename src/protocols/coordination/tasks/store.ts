@@ -293,7 +293,7 @@ function costsOf(queue: string, record: TaskRecord): readonly Cost[] {
   const { addedBy, noteBy, errorBy, questionBy, answers = [], former, holder = former, note, result } = record;
   const costs: Cost[] = [[addedBy, bytesOf(queue, record) + (result?.length ?? 0)]];
   if (noteBy !== undefined) costs.push([noteBy, textBytes(note)]);
-  if (errorBy !== undefined) costs.push([errorBy, textBytes(record.error)]);
+  if (errorBy !== undefined) costs.push([errorBy, errorBytes(record.error)]);
   if (questionBy !== undefined) costs.push([questionBy, textBytes(record.question)]);
   for (const [asked, answer, by] of answers) costs.push([by, textBytes(asked) + answer.length]);
   if (holder?.agent !== undefined) costs.push([holder.node, textBytes(holder.agent)]);
@@ -311,6 +311,10 @@ export function bytesOf(queue: string, { key, input, after, for: criteria, trace
 
 /** Returns an upper bound of the size of a text or value stored in a task, including its writer's node id. */
 export const textBytes = (said: string | Uint8Array | undefined): number => 96 + Buffer.byteLength(said ?? '');
+
+/** Like `textBytes`. A cause takes at most 40 bytes besides its key. */
+export const errorBytes = (error: TaskRecord['error']): number =>
+  typeof error === 'object' ? 40 + textBytes('key' in error ? error.key : '') : textBytes(error);
 
 /** Returns an upper bound of a waiting worker's size. The queue name counts twice: it is also in the deadline key. */
 export const waiterBytes = ({ queue, holder }: Waiter): number =>

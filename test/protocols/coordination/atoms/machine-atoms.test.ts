@@ -25,7 +25,7 @@ test('a counter counts, and says so when it cannot', async () => {
   expect(await seats.get()).toBe(2);
   await expect(seats.add(Number.MAX_SAFE_INTEGER)).rejects.toMatchObject({
     code: 'LIMIT_EXCEEDED',
-    data: { what: 'safe integers' },
+    data: { reason: 'unsafe-integer' },
   });
   await expect(seats.add(1.5)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(await seats.get({ consistency: 'local' })).toBe(2);

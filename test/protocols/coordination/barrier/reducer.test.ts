@@ -48,7 +48,7 @@ describe('opening', () => {
     const { at } = set({ participants: ['a', 'b'] });
     expect(at.arrive(n0, 'stranger')).toMatchObject({ code: 'NOT_PERMITTED' });
     at.arrive(n0, 'a');
-    expect(at.arrive(n1, 'a')).toMatchObject({ code: 'NOT_PERMITTED', reason: 'another node waits in this name' });
+    expect(at.arrive(n1, 'a')).toMatchObject({ code: 'NOT_PERMITTED', reason: 'name-in-use' });
     expect(at.withdraw(n1, 'a')).toEqual({ state: 'withdrawn' });
     expect(at.status()).toMatchObject({ arrived: ['a'], missing: ['b'] });
   });

@@ -326,7 +326,7 @@ describe('bounds', () => {
     for (let id = 0; id < 4_096; id++) log.take(alice, id, { name: `door ${id}` });
     expect(log.acquire(alice, 5_000, { name: 'one more' })).toEqual([
       'LIMIT_EXCEEDED',
-      { name: 'one more', limit: 4_096, what: 'locks and claims of one node' },
+      { name: 'one more', limit: 4_096, what: 'grants-per-node' },
     ]);
     log.take(bob, 1, { name: 'one more' });
     log.withdraw(alice, 0);

@@ -135,6 +135,6 @@ describe('answers', () => {
     v.setGlobalMessage((issue) => `ungültig: ${issue.type}`);
     expect(said()).toEqual(before);
     for (const answer of before)
-      expect(answer).toMatchObject(['INVALID_ARGUMENT', { reason: expect.stringContaining('not a valid') }]);
+      expect(answer).toMatchObject(['INVALID_ARGUMENT', { reason: 'malformed' }]);
   });
 });

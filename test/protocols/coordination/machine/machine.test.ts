@@ -60,8 +60,8 @@ describe('the machine', () => {
       return encodePayload({ kind: 'map.set', name: 'm', key: 'k', value, more: 1 }, 1 << 20);
     };
     const reason = (length: number) => (answerOf(apply(machine, set(length), 0)) as [string, object])[1];
-    expect(reason(60_000)).toEqual({ reason: "not a valid 'map.set'" });
-    expect(reason(70_000)).toEqual({ reason: 'not a command' });
+    expect(reason(60_000)).toEqual({ reason: 'malformed', kind: 'map.set' });
+    expect(reason(70_000)).toEqual({ reason: 'not-a-command' });
     expect(answerOf(machine.query(set(70_000)))).toMatchObject(['INVALID_ARGUMENT', {}]);
   });
 

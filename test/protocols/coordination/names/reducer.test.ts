@@ -67,7 +67,7 @@ describe('sessions', () => {
     for (let n = 0; n < maxNamesPerNode; n++) m.run('n', 0, claim(session, `x${n}`));
     expect(m.run('n', 0, claim(session, 'one more'))).toMatchObject([
       'LIMIT_EXCEEDED',
-      { what: 'exclusive names of one node' },
+      { what: 'names-per-node' },
     ]);
     expect(m.run('n', 0, claim(session, 'x7', 2))[0]).toBeGreaterThan(maxNamesPerNode);
     expect(m.run('n', 0, { kind: 'names.renew', session })).toEqual([maxNamesPerNode]);

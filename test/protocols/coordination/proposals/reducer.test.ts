@@ -181,9 +181,9 @@ describe('rules', () => {
 
   it('refuses participants named twice, a zone without participants, and bytes that are no value', () => {
     const table = new Table();
-    expect(table.open({ participants: ['ann@0', 'ann@1'] })).toBe('INVALID_ARGUMENT a participant is named twice');
-    expect(table.open({ participants: three, zones: ['eu'] })).toBe("INVALID_ARGUMENT nobody takes part in zone 'eu'");
-    expect(table.open({ participants: three, zones: ['z', 'z'] })).toBe('INVALID_ARGUMENT a zone is named twice');
+    expect(table.open({ participants: ['ann@0', 'ann@1'] })).toBe('INVALID_ARGUMENT duplicate-participant');
+    expect(table.open({ participants: three, zones: ['eu'] })).toBe('INVALID_ARGUMENT empty-zone');
+    expect(table.open({ participants: three, zones: ['z', 'z'] })).toBe('INVALID_ARGUMENT duplicate-zone');
     const bytes = { ...openCommand({ participants: three }), proposal: Uint8Array.of(0xff) };
     expect(table.submit(0, bytes)).toBe('INVALID_ARGUMENT the proposal is no value');
   });

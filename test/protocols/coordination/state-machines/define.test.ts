@@ -116,7 +116,7 @@ test('commands are checked by their schema, and given as it makes them', () => {
   expect(machine.start().apply(4, context)).toEqual({
     ok: false,
     code: 'INVALID_ARGUMENT',
-    data: { reason: 'not a valid command' },
+    data: { reason: 'invalid-input' },
   });
   expect(() => machine.checkCommand('4')).not.toThrow();
   expect(() => machine.checkCommand(4)).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
