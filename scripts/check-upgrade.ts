@@ -29,12 +29,15 @@ const workflow = mesh.workflows.define('w', async (flow) => {
 });
 const keeper = await mesh.agents.start('keeper', { id: 'keeper' });
 const run = await workflow.start(null, { id: 'run' });
+const barrier = await coordination.barrier({ id: 'b', participants: ['keeper', 'guest'], leaseMs: 600_000 });
 const { token } = await coordination.lock('l');
 if (isOld) {
   await map.set('node', { id: mesh.id, token });
   await tasks.add({ key: 'open', input: 7 });
   await keeper.set('saved');
   for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
+  // The process ends while this waits.
+  barrier.arrive({ as: 'guest', timeoutMs: 600_000 }).catch(() => undefined);
   // Enough for a checkpoint, and for commands after it.
   for (let count = 0; count < 1_000; count++) await counter.add(1);
 } else {
@@ -44,6 +47,7 @@ if (isOld) {
   assert.equal(await counter.add(1), 1_001);
   assert.equal((await tasks.take()).input, 7);
   assert.equal(await keeper.get(), 'saved');
+  assert.equal((await barrier.arrive({ as: 'keeper' })).arrived, 2);
   await run.approve('continue', { approved: true, by: 'ada' });
   assert.equal(await run.result(), 'old');
 }
@@ -59,7 +63,9 @@ try {
     execFileSync('npm', ['install', '--no-audit', '--no-fund', version], { cwd, stdio: 'inherit' });
     execFileSync(process.execPath, ['program.mjs', `${index}`], { cwd, env, stdio: 'inherit' });
   }
-  console.log('The new version has the identity, counter, map, tokens, task, agent state and workflow of the old one.');
+  console.log(
+    'The new version has the identity, counter, map, tokens, task, barrier, agent state and workflow of the old one.',
+  );
 } finally {
   rmSync(cwd, { recursive: true, force: true });
 }

@@ -2,6 +2,7 @@
 import { QuorateError } from '../errors.ts';
 import type { NodeId } from '../node-id.ts';
 import { NetworkZoneLink } from '../protocols/coordination/barrier/network-zone-link.ts';
+import { witnessHomes } from '../protocols/coordination/barrier/witness.ts';
 import { verifyCertificate } from '../protocols/coordination/certificates/verify.ts';
 import type { OrderingStatus } from '../protocols/coordination/coordination.ts';
 import { idOf } from '../protocols/coordination/group/definition.ts';
@@ -110,6 +111,7 @@ export function followGroup<Custom>(
   const nameOf = (node: string): string => membership.nameOf(node);
   const ensureConnected = (peer: NodeId, signal?: AbortSignal): Promise<void> =>
     membership.ensureConnected(peer, signal);
+  let stopWitnessing: (() => void) | undefined;
   const ordering = new GroupOrdering({
     identity,
     meshName: name,
@@ -143,6 +145,10 @@ export function followGroup<Custom>(
       // Declare on both events, because this node may not be a validator yet when its replica starts.
       if (isValidator() && (event.kind === 'validating' || event.kind === 'group')) {
         void declare(tools, machines, stopping.signal);
+        stopWitnessing ??= witnessHomes(tools);
+      } else if (event.kind === 'group') {
+        stopWitnessing?.();
+        stopWitnessing = undefined;
       }
       tellOfGroup(assembly, event, nameOf, name);
     },

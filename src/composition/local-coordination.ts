@@ -3,6 +3,7 @@
  * It is a separate file so that such a mesh does not load the agreement protocol.
  */
 import type { Identity } from '../identity.ts';
+import { witnessHomes } from '../protocols/coordination/barrier/witness.ts';
 import { localGroupId } from '../protocols/coordination/certificates/certificate.ts';
 import { LocalOrdering } from '../protocols/coordination/local-ordering.ts';
 import { RegistryNames } from '../protocols/coordination/names/registry-names.ts';
@@ -48,6 +49,7 @@ export function localCoordination<Custom>(
     }),
   });
   void declare(tools, stateMachines(assembly));
+  witnessHomes(tools);
   const alone = foundingGroup([identity.id], 0);
   const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));
   return {

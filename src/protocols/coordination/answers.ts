@@ -11,7 +11,9 @@ export type Sentences = Partial<Record<ErrorCode, (data: ErrorData) => string | 
 
 const usual: Sentences = {
   LIMIT_EXCEEDED: (data) =>
-    data['what'] === undefined ? undefined : `The validators keep at most ${data['limit']} ${limitIn(data)}. Nothing was changed. Remove some, or wait until some have ended.`,
+    data['what'] === undefined
+      ? undefined
+      : `The validators keep at most ${data['limit']} ${limitIn(data)}. Nothing was changed. Remove some, or wait until some have ended.`,
 };
 
 /** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */

@@ -89,11 +89,15 @@ export type Reason =
   | ('attempt' | 'generation')
   | ('voted-already' | 'decided' | 'not-the-proposer')
   | ('not-invited' | 'bidding-is-over' | 'still-bidding')
-  | ('released' | 'expired' | 'withdrawn' | 'waiting' | 'unknown')
+  | ('granted' | 'released' | 'expired' | 'withdrawn' | 'waiting' | 'unknown')
   | 'ended';
 
 /** An unknown code is shown as it is. So is the sentence in a reply that was stored in format 4. */
-function worded(texts: Readonly<Record<string, string | ((data: ErrorData) => string)>>, code: string, data: ErrorData): string {
+function worded(
+  texts: Readonly<Record<string, string | ((data: ErrorData) => string)>>,
+  code: string,
+  data: ErrorData,
+): string {
   const text = (Object.hasOwn(texts, code) ? texts[code] : undefined) ?? code;
   return typeof text === 'string' ? text : text(data);
 }

@@ -4,13 +4,19 @@
  * When a stored format changes on purpose, raise its version (`log-frames.ts`, `snapshotFormat` in `machine.ts`), say so in PROTOCOL.md, and write the files anew:
  *
  *     RENEW_STORED_LOG=1 npx vitest run test/protocols/coordination/stored-log.test.ts
+ *
+ * The folder `format-4` is never renewed: the last build that wrote format 4 has written it.
  */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { decodeValue } from '../../../src/codec.ts';
 import { createIdentity } from '../../../src/identity.ts';
 import { encodePayload } from '../../../src/payload.ts';
+import { tagOf } from '../../../src/protocols/coordination/barrier/commands.ts';
+import { termsFromOptions } from '../../../src/protocols/coordination/barrier/terms.ts';
 import { defineGroup } from '../../../src/protocols/coordination/group/definition.ts';
 import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';
 import { logName, openLog } from '../../../src/protocols/pbft/driver/write-ahead-log.ts';
@@ -18,7 +24,7 @@ import type { LogRecord } from '../../../src/protocols/pbft/effects.ts';
 import { restore } from '../../../src/protocols/pbft/recovery.ts';
 import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
 import { MemoryFiles } from '../../../src/testing/memory-files.ts';
-import { type GroupNode, GroupWorld } from './group/group-world.ts';
+import { clientOf, type GroupNode, GroupWorld } from './group/group-world.ts';
 import { settle } from './local-tools.ts';
 import { allReducers, declared, Known, type Step, steps } from './machine/everything.ts';
 
@@ -35,11 +41,15 @@ const definition = defineGroup(
 );
 const [, successor] = definition.founders.validators;
 
-async function recordsIn(log: Uint8Array): Promise<readonly LogRecord[]> {
+async function diskWith(log: Uint8Array): Promise<MemoryFiles> {
   const disk = new MemoryFiles();
   const file = await disk.create(logName);
   await file.write(log, 0);
-  return (await openLog(disk, logFile, definition.id, { reserveBytes: 0 })).recovered;
+  return disk;
+}
+
+async function recordsIn(log: Uint8Array): Promise<readonly LogRecord[]> {
+  return (await openLog(await diskWith(log), logFile, definition.id, { reserveBytes: 0 })).recovered;
 }
 
 function stateAfter(records: readonly LogRecord[], machine: CoordinationMachine): ReplicaState {
@@ -107,4 +117,57 @@ it('is read, and leads to the state that it led to', async () => {
   const heir = new CoordinationMachine(allReducers());
   heir.restore(stored);
   expect(Buffer.compare(heir.snapshot(), stored)).toBe(0);
+});
+
+const earlier = (name: string): Promise<Buffer> => readFile(join(folder, 'format-4', name));
+
+it('in format 4, with commands of every kind, leads to the state that it led to', async () => {
+  const machine = new CoordinationMachine(allReducers());
+  stateAfter(await recordsIn(await earlier('log')), machine);
+  const before = decodeValue(await earlier('state'));
+  expect(before).toMatchObject({ value: { format: 4 } });
+  expect(decodeValue(machine.snapshot())).toEqual({
+    ok: true,
+    value: { ...(before.ok && (before.value as object)), format: 5 },
+  });
+});
+
+/**
+ * The first checkpoint holds the barrier 'b', at which the first validator waits as 'a', and a refusal that is stored as
+ * a sentence. The power failed when only some validators had written that checkpoint. So the others replay the
+ * same commands, and store the refusal as a code.
+ */
+it.each([0, 1, 2, 3, 4])('in format 4 lets a group go on, if %i validators have its checkpoint', async (written) => {
+  const group = new GroupWorld({ seed: 1, reducers: () => allReducers() });
+  await group.world.run(60_000); // The clocks must be later than in the run that wrote the logs.
+  for (const [index, identity] of identities.entries()) {
+    const records = await recordsIn(gunzipSync(await earlier(`validator-${index}.gz`)));
+    expect(records.at(-1)?.kind).toBe('checkpoint');
+    const disk = new MemoryFiles();
+    const log = await openLog(disk, logFile, definition.id, { reserveBytes: 0 });
+    for (const record of index < written ? records : records.slice(0, -1)) log.append(record);
+    await log.close();
+    const memory = { definition: undefined, validated: definition.id.toString() };
+    await group.start(identity, { founder: true, before: { disk, memory } });
+  }
+  const [first, second, third] = group.nodes as [GroupNode, GroupNode, GroupNode];
+  const submit = (node: GroupNode, command: { kind: string; [field: string]: unknown }) =>
+    group.world.settled(clientOf(node).repeat(command, { isPatient: true, withinMs: 60_000 }));
+  const terms = termsFromOptions({ id: 'b', participants: ['a', 'b'], leaseMs: 3_600_000 });
+  const homes = [first.id, second.id].map(tagOf);
+  expect(
+    await submit(second, { kind: 'barrier.open', id: 'b', terms, nonce: new Uint8Array(16), homes }),
+  ).toMatchObject({
+    value: { epoch: 1, generation: 1, disputed: 0 },
+  });
+  const arrival = { kind: 'barrier.arrive', at: { id: 'b', epoch: 1, generation: 1 }, as: 'b', zone: 'z', attempt: 1 };
+  expect(await submit(third, arrival)).toMatchObject({ data: { reason: 'lives-elsewhere' } });
+  expect(await submit(second, arrival)).toMatchObject({ value: { outcome: { opened: true, arrived: 2 } } });
+  const { checkpointInterval } = definition.parameters;
+  for (let n = 0; n < checkpointInterval; n++) await submit(second, { kind: 'counter.add', name: 'after', amount: 1 });
+  const isStable = ({ ordering }: GroupNode): boolean =>
+    ordering.validator?.replica.status().stable === 2 * checkpointInterval;
+  await group.world.until(() => group.nodes.every(isStable), 60_000);
+  expect(group.nodes.filter(isStable)).toHaveLength(4);
+  expect(group.nodes.flatMap(({ misbehaved }) => misbehaved)).toEqual([]);
 });

@@ -69,11 +69,19 @@ export class Attendance {
   }
 
   async #attend(): Promise<Outcome> {
+    await this.#moveToCurrent();
     for (;;) {
       const outcome = (await this.#throughZone()) ?? (await this.#direct());
       if (outcome !== undefined) return outcome;
       this.#place.attempt = this.#parts.nextAttempt(this.#place.attempt);
     }
+  }
+
+  /** Chooses the current generation, once no other node can arrive there for an agent that this node knows. */
+  async #moveToCurrent(): Promise<void> {
+    const { barrier } = this.#parts;
+    while (!barrier.isAgreed) await barrier.agreeOnHomes(this.#over.signal);
+    this.#place.at = barrier.at;
   }
 
   /**
@@ -143,12 +151,15 @@ export class Attendance {
       const answer = await tools.client.retry((within) => this.#arrive(within), this.#persistence);
       if (answer.state === 'other-generation') {
         barrier.begin(answer.generation);
-        this.#place.at = barrier.at;
+        await this.#moveToCurrent();
       } else if (answer.state === 'old-attempt') {
         this.#place.attempt = this.#parts.nextAttempt(answer.attempt);
       } else if (answer.state === 'unknown-barrier') {
         await barrier.reopen({ signal: this.#over.signal });
-        this.#place.at = barrier.at;
+        await this.#moveToCurrent();
+      } else if (answer.state === 'other-home') {
+        barrier.doubtHomes();
+        await this.#moveToCurrent();
       } else return answer;
     }
   }

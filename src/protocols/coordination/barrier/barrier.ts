@@ -19,6 +19,8 @@ export interface BarrierOptions extends OrderingOptions {
   /**
    * The participants: a list of agents, or a count. With a count, the barrier cannot name the missing participants, or
    * detect the loss of one that never arrived. Give either this or `perZone`.
+   *
+   * Only its own node can arrive for a registered agent. Any node can arrive under a name that is not registered.
    */
   readonly participants?: readonly AgentId[] | number;
   /** The number of participants expected from each zone. */
@@ -26,8 +28,7 @@ export interface BarrierOptions extends OrderingOptions {
   /**
    * - `flat` (default): each participant contacts the validators.
    * - `hierarchical`: one node per zone batches the zone's arrivals and forwards the outcome. This reduces the load on
-   *   the validators, and adds one hop. If that node is malicious, a participant can pass with a generation that did
-   *   not count it.
+   *   the validators, and adds one hop.
    */
   readonly strategy?: 'flat' | 'hierarchical';
   /** Default `wait`. */
@@ -98,7 +99,7 @@ export interface Barrier {
    * - `TIMED_OUT`: only this caller gets it, and its arrival is withdrawn. If `data.withdrawn` is false, the withdrawal
    *   was not confirmed, and the arrival expires with its lease. If the generation opens before the withdrawal, the
    *   call resolves instead.
-   * - `NOT_PERMITTED`: the name is not a participant, or another node is using it.
+   * - `NOT_PERMITTED`: the name is not a participant, belongs to an agent of another node, or another node is using it.
    * - `LIMIT_EXCEEDED`: all participants expected from this zone have already arrived.
    *
    * @example

@@ -1,13 +1,16 @@
 /** Commands and queries of the barrier reducer, and the signed statement of an arrival. */
+import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { Writer } from '../../../byte-fields.ts';
 import { bytesOf, node, whole } from '../machine/shapes.ts';
-import { nameSchema, termsSchema } from './terms.ts';
+import { maxParticipants, nameSchema, termsSchema } from './terms.ts';
 
 /** Maximum number of arrivals in one command. Each costs every replica one signature check. */
 export const maxRelayedArrivals = 64;
 /** Maximum number of participants reported lost in one command. */
 export const maxReports = 32;
+/** Maximum number of participants in one dispute, and in a validator's answer to it. */
+export const maxDisputed = 64;
 
 const positive = whole(1);
 /** Identifies one generation of one barrier. A barrier that was removed and recreated has a new epoch. */
@@ -22,11 +25,34 @@ export const signatureSchema = bytesOf(64);
 export const attemptSchema = positive;
 const lostSchema = v.pipe(v.array(nameSchema), v.maxLength(maxReports));
 
+/** Returns a digest of 128 bits. It stands for a node id or an arrival, so that 1,024 of them fit into one message. */
+export const tagOf = (text: string): string => hash('sha256', text, 'hex').slice(0, 32);
+/** The tag of the node on which a participant lives, or '' if that is unknown. */
+const homeSchema = v.pipe(v.string(), v.regex(/^(?:[\da-f]{32})?$/));
+const homesSchema = v.pipe(v.array(v.strictTuple([nameSchema, homeSchema])), v.maxLength(maxDisputed));
+
+/** The topic of disputes. No barrier has the empty id. */
+export const disputeTopic = 'barrier/';
+/** The node `by` disagrees with the recorded homes of these participants. */
+export const disputeSchema = v.strictObject({ at: atSchema, by: node, homes: homesSchema });
+
+export const participantOf = (node: string, as: string): string => `${node}/${as}`;
+export const arrivalTag = (participant: string, attempt: number): string => tagOf(`${attempt}/${participant}`);
+
 /** The fields that identify one attempt of a participant. */
 export const tryEntries = { at: atSchema, as: nameSchema, attempt: attemptSchema };
 
 export const commandSchema = v.variant('kind', [
-  v.strictObject({ kind: v.literal('barrier.open'), id: nameSchema, terms: termsSchema, nonce: nonceSchema }),
+  v.strictObject({
+    kind: v.literal('barrier.open'),
+    id: nameSchema,
+    terms: termsSchema,
+    nonce: nonceSchema,
+    /** The home of each named participant according to the caller's registry, in the order of the terms. */
+    homes: v.optional(v.pipe(v.array(homeSchema), v.maxLength(maxParticipants))),
+  }),
+  /** A validator's answer to a dispute: where these participants live according to its registry. */
+  v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, homes: homesSchema }),
   v.strictObject({ kind: v.literal('barrier.arrive'), ...tryEntries, zone: nameSchema }),
   v.strictObject({
     kind: v.literal('barrier.relay'),
@@ -48,6 +74,7 @@ export type RelayedArrival = Extract<BarrierCommand, { kind: 'barrier.relay' }>[
 export const querySchema = v.variant('kind', [
   v.strictObject({ kind: v.literal('barrier.status'), id: nameSchema }),
   v.strictObject({ kind: v.literal('barrier.outcome'), at: atSchema }),
+  v.strictObject({ kind: v.literal('barrier.counted'), at: atSchema }),
 ]);
 export type BarrierQuery = v.InferOutput<typeof querySchema>;
 
@@ -65,7 +92,11 @@ export const outcomeSchema = v.strictObject({
 });
 export type Outcome = v.InferOutput<typeof outcomeSchema>;
 
-/** An outcome together with its barrier, as stated by events and certificates. */
+/** An outcome, and the `arrivalTag` of each arrival that it counted. */
+export const countedSchema = v.strictObject({ outcome: outcomeSchema, counted: v.array(v.string()) });
+export type Counted = v.InferOutput<typeof countedSchema>;
+
+/** An outcome together with its barrier, as stated by events. */
 export const announcementSchema = v.strictObject({ id: nameSchema, epoch: positive, outcome: outcomeSchema });
 export type Announcement = v.InferOutput<typeof announcementSchema>;
 

@@ -5,7 +5,7 @@
  * Invariants:
  * - An arrival counts once per participant, however often and by whichever route it is submitted.
  * - A withdrawn attempt never counts afterwards.
- * - A node can renew or withdraw only its own arrivals. It can arrive in any name in which no other node waits.
+ * - A node can renew or withdraw only its own arrivals. It cannot arrive for a participant whose home is another node.
  * - A participant that renews its lease is not lost, even if other nodes report it.
  * - A participant that never arrived is lost once two nodes report it, so one false report cannot break a barrier.
  *
@@ -17,7 +17,8 @@ import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
 import { type Answer, refused } from '../machine/context.ts';
 import { node, row } from '../machine/shapes.ts';
-import { type GenerationRef, nonceSchema, type Outcome, outcomeSchema } from './commands.ts';
+import { type GenerationRef, nonceSchema, type Outcome, outcomeSchema, participantOf, tagOf } from './commands.ts';
+import { Homes } from './homes.ts';
 import { type BarrierTerms, expectedOf, nameSchema, shareOf, termsSchema } from './terms.ts';
 
 const maxEnded = 4;
@@ -39,8 +40,6 @@ export interface Ended {
   readonly attended: ReadonlyMap<string, number>;
 }
 
-const participantOf = (node: string, as: string): string => `${node}/${as}`;
-
 export class Generations {
   readonly id: string;
   readonly terms: BarrierTerms;
@@ -60,6 +59,7 @@ export class Generations {
   readonly reports = new Map<string, string>();
   /** The highest attempt that each participant withdrew in this generation. */
   readonly withdrawn = new Map<string, number>();
+  readonly homes = new Homes();
   /** Oldest first. */
   ended: readonly Ended[] = [];
   readonly #named: ReadonlySet<string> | undefined;
@@ -105,6 +105,7 @@ export class Generations {
     if (this.#named?.has(as) === false) {
       return refused('NOT_PERMITTED', { ...about, reason: 'not-a-participant' });
     }
+    if (!this.homes.admits(as, node)) return refused('NOT_PERMITTED', { ...about, reason: 'lives-elsewhere' });
     if (present !== undefined && present.node !== node) {
       return refused('NOT_PERMITTED', { ...about, reason: 'name-in-use' });
     }
@@ -126,6 +127,23 @@ export class Generations {
     this.reported.delete(as);
     this.reports.delete(as);
     return undefined;
+  }
+
+  isNamed(agent: string): boolean {
+    return this.#named?.has(agent) === true;
+  }
+
+  /** Returns whether a node other than `home` waits in this participant's name. */
+  waitsElsewhere(agent: string, home: string): boolean {
+    const present = this.arrivals.get(agent);
+    return present !== undefined && tagOf(present.node) !== home;
+  }
+
+  /** Sets a participant's home. What another node did in its name no longer counts in this generation. */
+  moveHome(agent: string, home: string): void {
+    this.homes.recorded.set(agent, home);
+    if (this.waitsElsewhere(agent, home)) this.arrivals.delete(agent);
+    this.lapsed.delete(agent);
   }
 
   place(arrival: Arrival): void {
@@ -292,6 +310,7 @@ function dropOldest(map: Map<string, unknown>): void {
 
 /** Serializes a barrier. Lists keep their order, because it is part of the state. */
 export function snapshotOfBarrier(barrier: Generations): Value {
+  const { recorded, witnessed } = barrier.homes;
   return {
     id: barrier.id,
     terms: barrier.terms,
@@ -305,11 +324,15 @@ export function snapshotOfBarrier(barrier: Generations): Value {
     reports: [...barrier.reports],
     withdrawn: [...barrier.withdrawn],
     ended: barrier.ended.map(({ outcome, attended }) => ({ outcome, attended: [...attended] })),
+    // Omitted if empty, so that a barrier keeps the size that it had in format 4 while an old log is replayed.
+    ...(recorded.size > 0 && { homes: [...recorded] }),
+    ...(witnessed.size > 0 && { witnessed: [...witnessed].map(([agent, seen]) => [agent, [...seen]]) }),
   };
 }
 
 const arrivalRow = row({ node, as: nameSchema, zone: nameSchema, attempt: v.number(), until: v.number() });
 const pairs = v.array(v.strictTuple([v.string(), v.number()]));
+const tags = v.array(v.strictTuple([v.string(), v.string()]));
 const schema = v.array(
   v.strictObject({
     id: nameSchema,
@@ -324,6 +347,8 @@ const schema = v.array(
     reports: v.array(v.strictTuple([nameSchema, node])),
     withdrawn: pairs,
     ended: v.array(v.strictObject({ outcome: outcomeSchema, attended: pairs })),
+    homes: v.optional(tags, []),
+    witnessed: v.optional(v.array(v.strictTuple([nameSchema, tags])), []),
   }),
 );
 
@@ -339,6 +364,8 @@ export function barriersFromSnapshot(snapshot: Value): Generations[] {
     for (const [agent, reporter] of saved.reports) barrier.reports.set(agent, reporter);
     for (const [participant, attempt] of saved.withdrawn) barrier.withdrawn.set(participant, attempt);
     barrier.ended = saved.ended.map(({ outcome, attended }) => ({ outcome, attended: new Map(attended) }));
+    for (const [agent, home] of saved.homes) barrier.homes.recorded.set(agent, home);
+    for (const [agent, seen] of saved.witnessed) barrier.homes.witnessed.set(agent, new Map(seen));
     return barrier;
   });
 }

@@ -2,20 +2,21 @@
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../errors.ts';
 import { accepted, understood } from '../answers.ts';
-import { reasonIn } from '../refusals.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Sent } from '../client.ts';
 import type { Answer } from '../machine/context.ts';
 import type { OrderingOptions } from '../ordering.ts';
+import { reasonIn } from '../refusals.ts';
 import type { CoordinationTools } from '../tools.ts';
 import type { Counting } from './barrier.ts';
 import {
   type Announcement,
   announcementSchema,
   attemptSchema,
+  type Counted,
+  countedSchema,
   type GenerationRef,
   nonceSchema,
-  type Outcome,
   outcomeSchema,
   type RelayedArrival,
   topicOf,
@@ -45,9 +46,16 @@ export type ArrivalAnswer =
   | Standing
   | { readonly state: 'other-generation'; readonly generation: number }
   | { readonly state: 'old-attempt'; readonly attempt: number }
-  | { readonly state: 'unknown-barrier' };
+  | { readonly state: 'unknown-barrier' }
+  /** The participant lives on this node, but the validators have recorded another home. */
+  | { readonly state: 'other-home' };
 
-const openedSchema = v.object({ epoch: attemptSchema, nonce: nonceSchema, generation: attemptSchema });
+const openedSchema = v.object({
+  epoch: attemptSchema,
+  nonce: nonceSchema,
+  generation: attemptSchema,
+  disputed: v.optional(v.number(), 0),
+});
 const relayedSchema = v.object({ refused: v.array(v.number()) });
 const statusSchema = v.object({
   epoch: v.number(),
@@ -83,14 +91,25 @@ export class GroupClient {
     this.#counters = counters;
   }
 
-  async open(id: string, terms: BarrierTerms, options: OrderingOptions): Promise<v.InferOutput<typeof openedSchema>> {
-    const answer = await this.#submit({ kind: 'barrier.open', id, terms, nonce: this.#tools.rng.bytes(16) }, options);
+  async open(
+    id: string,
+    terms: BarrierTerms,
+    homes: readonly string[],
+    options: OrderingOptions,
+  ): Promise<v.InferOutput<typeof openedSchema>> {
+    const nonce = this.#tools.rng.bytes(16);
+    const answer = await this.#submit(
+      { kind: 'barrier.open', id, terms, nonce, ...(homes.length > 0 && { homes }) },
+      options,
+    );
     return understood(openedSchema, accepted(answer, sentences));
   }
 
   async arrive(arrival: Try & { readonly zone: string }, options: OrderingOptions): Promise<ArrivalAnswer> {
     const answer = await this.#submit({ kind: 'barrier.arrive', ...arrival }, options);
     if (!answer.ok && answer.code === 'NOT_FOUND') return { state: 'unknown-barrier' };
+    const isElsewhere = !answer.ok && answer.data['reason'] === 'lives-elsewhere';
+    if (isElsewhere && this.#tools.locate(arrival.as)?.node === this.#tools.self) return { state: 'other-home' };
     if (!answer.ok && answer.code === 'CONFLICT') {
       const { generation, attempt } = answer.data;
       if (typeof generation === 'number') return { state: 'other-generation', generation };
@@ -125,12 +144,11 @@ export class GroupClient {
    * Returns the outcome of a generation, or undefined if it is still open or the query failed. Participants then learn
    * the outcome from their renewals.
    */
-  async outcome(at: GenerationRef): Promise<Outcome | undefined> {
+  async counted(at: GenerationRef): Promise<Counted | undefined> {
     this.#counters.toGroup += 1;
     try {
-      const answer = await this.#tools.client.query({ kind: 'barrier.outcome', at });
-      const standing = understood(standingSchema, accepted(answer, sentences));
-      return standing.state === 'over' ? standing.outcome : undefined;
+      const answer = await this.#tools.client.query({ kind: 'barrier.counted', at });
+      return understood(v.optional(countedSchema), accepted(answer, sentences));
     } catch (error) {
       if (!(error instanceof QuorateError)) this.#tools.onError(error, 'asking how a barrier ended');
       return undefined;
@@ -145,7 +163,7 @@ export class GroupClient {
 
   certify(at: GenerationRef): Promise<Certificate> {
     this.#counters.toGroup += 1;
-    return this.#tools.client.certify({ kind: 'barrier.outcome', at });
+    return this.#tools.client.certify({ kind: 'barrier.counted', at });
   }
 
   /** Subscribes to the outcomes of a barrier. Calls `onDoubt` when an event may have been missed. */

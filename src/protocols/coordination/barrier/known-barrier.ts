@@ -1,10 +1,16 @@
 /** This node's view of a barrier: its terms and its next generation. A stale view only costs a round trip. */
+import { Backoff } from '../../../backoff.ts';
+import { pause } from '../../../clock.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { OrderingOptions } from '../ordering.ts';
 import type { CoordinationTools } from '../tools.ts';
-import type { GenerationRef } from './commands.ts';
+import { type GenerationRef, tagOf } from './commands.ts';
 import type { GroupClient } from './group-client.ts';
 import { type BarrierTerms, shareOf } from './terms.ts';
+
+/** The pauses before a disputed home is checked again, in milliseconds. */
+const firstPauseMs = 50;
+const longestPauseMs = 1_000;
 
 export class KnownBarrier {
   readonly id: string;
@@ -17,6 +23,8 @@ export class KnownBarrier {
   #epoch = 0;
   #generation = 0;
   #nonce = new Uint8Array(0);
+  /** The homes that the validators last accepted from this node. Empty during a dispute. */
+  #agreed: readonly (NodeId | undefined)[] = [];
 
   constructor(id: string, terms: BarrierTerms, group: GroupClient, tools: CoordinationTools) {
     this.id = id;
@@ -36,12 +44,39 @@ export class KnownBarrier {
 
   /** Creates the barrier unless it exists, and refreshes this view. */
   async reopen(options: OrderingOptions): Promise<void> {
-    const { epoch, nonce, generation } = await this.#group.open(this.id, this.terms, options);
+    const homes = this.#homes();
+    const tags = homes.map((node) => (node === undefined ? '' : tagOf(node)));
+    const { epoch, nonce, generation, disputed } = await this.#group.open(this.id, this.terms, tags, options);
     if (epoch < this.#epoch) return;
+    this.#agreed = disputed === 0 ? homes : [];
     if (epoch > this.#epoch) this.#generation = 0;
     this.#epoch = epoch;
     this.#nonce = new Uint8Array(nonce);
     this.begin(generation);
+  }
+
+  /** Waits until the validators have the same home as the local registry for each participant that it knows. */
+  async agreeOnHomes(signal: AbortSignal): Promise<void> {
+    const { client, clock, rng } = this.#tools;
+    const backoff = new Backoff(rng, firstPauseMs, longestPauseMs);
+    while (!this.isAgreed) {
+      await client.retry((within) => this.reopen(within), { signal, withinMs: Number.POSITIVE_INFINITY });
+      if (!this.isAgreed) await pause(clock, backoff.next(), signal);
+    }
+  }
+
+  get isAgreed(): boolean {
+    return this.#homes().every((node, index) => node === undefined || node === this.#agreed[index]);
+  }
+
+  /** Notes that the validators have changed a home. */
+  doubtHomes(): void {
+    this.#agreed = [];
+  }
+
+  #homes(): (NodeId | undefined)[] {
+    const { who } = this.terms;
+    return who.kind === 'list' ? who.agents.map((agent) => this.#tools.locate(agent)?.node) : [];
   }
 
   begin(generation: number): void {

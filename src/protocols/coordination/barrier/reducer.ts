@@ -10,10 +10,13 @@ import { type Answer, type CommandContext, type Context, done, refused, tooMany 
 import type { Reducer } from '../machine/reducer.ts';
 import {
   arrivalBytes,
+  arrivalTag,
   type BarrierCommand,
   type BarrierQuery,
   commandSchema,
+  disputeTopic,
   type GenerationRef,
+  maxDisputed,
   type Outcome,
   querySchema,
   type RelayedArrival,
@@ -62,6 +65,8 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
         return this.#arrive(barrier, command, context);
       case 'barrier.relay':
         return this.#relay(barrier, command, context);
+      case 'barrier.witness':
+        return this.#witness(barrier, command, context);
       case 'barrier.renew':
         return this.#renew(barrier, command, context);
       case 'barrier.report':
@@ -77,14 +82,15 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       return barrier === undefined ? refused('NOT_FOUND', { id: query.id }) : done(statusOf(barrier));
     }
     const barrier = this.#find(query.at);
-    return barrier === undefined ? refused('NOT_FOUND', { id: query.at.id }) : stateOf(barrier, query.at.generation);
+    if (barrier === undefined) return refused('NOT_FOUND', { id: query.at.id });
+    return query.kind === 'barrier.counted' ? done(this.settled(query)) : stateOf(barrier, query.at.generation);
   }
 
   settled(query: BarrierQuery): Value | undefined {
-    if (query.kind !== 'barrier.outcome') return undefined;
-    const barrier = this.#find(query.at);
-    const ended = barrier?.endedOf(query.at.generation);
-    return barrier === undefined || ended === undefined ? undefined : announcement(barrier, ended.outcome);
+    if (query.kind !== 'barrier.counted') return undefined;
+    const ended = this.#find(query.at)?.endedOf(query.at.generation);
+    if (ended === undefined) return undefined;
+    return { outcome: ended.outcome, counted: [...ended.attended].map(([who, attempt]) => arrivalTag(who, attempt)) };
   }
 
   expire(key: string, context: Context): void {
@@ -119,7 +125,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     return barrier?.epoch === at.epoch ? barrier : undefined;
   }
 
-  #open({ id, terms, nonce }: CommandOf<'barrier.open'>, context: Context): Answer {
+  #open({ id, terms, nonce, homes }: CommandOf<'barrier.open'>, context: CommandContext): Answer {
     let barrier = this.#barriers.get(id);
     if (barrier !== undefined && !sameTerms(barrier.terms, terms)) {
       return refused('ALREADY_EXISTS', { id, existing: barrier.terms, wanted: terms });
@@ -135,7 +141,44 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       this.#places += barrier.expected;
     }
     if (barrier.arrivals.size === 0) context.schedule(`f/${id}`, context.time + forgetAfterMs);
-    return done({ epoch: barrier.epoch, nonce: barrier.nonce, generation: barrier.generation });
+    const opened = { epoch: barrier.epoch, nonce: barrier.nonce, generation: barrier.generation };
+    return done(homes === undefined ? opened : { ...opened, disputed: this.#noteHomes(barrier, homes, context) });
+  }
+
+  /** Records the homes that are new. Returns the number of those that differ from the record afterwards. */
+  #noteHomes(barrier: Generations, homes: readonly string[], context: CommandContext): number {
+    const { who } = barrier.terms;
+    const { recorded } = barrier.homes;
+    const disputed: [agent: string, recorded: string][] = [];
+    scanned(homes.length, context);
+    for (const [index, agent] of (who.kind === 'list' ? who.agents : []).entries()) {
+      const home = homes[index] ?? '';
+      if (home === '' || home === recorded.get(agent)) continue;
+      context.worked(1);
+      // Only the validators may remove an arrival, or use the space that is left.
+      const isFree = !recorded.has(agent) && !barrier.waitsElsewhere(agent, home) && !context.isFull;
+      if (isFree) barrier.moveHome(agent, home);
+      else disputed.push([agent, recorded.get(agent) ?? '']);
+    }
+    if (disputed.length > 0) {
+      context.emit(disputeTopic, { at: barrier.at, by: context.client, homes: disputed.slice(0, maxDisputed) });
+    }
+    return disputed.length;
+  }
+
+  #witness(barrier: Generations, { homes }: CommandOf<'barrier.witness'>, context: CommandContext): Answer {
+    const { client, validators } = context;
+    if (!validators.includes(client)) return refused('NOT_PERMITTED', { id: barrier.id, reason: 'not-a-validator' });
+    if (context.isFull && !this.#makeRoom(context, barrier)) {
+      return tooMany('barrier-bytes', context.maxBytes, { id: barrier.id });
+    }
+    context.worked(homes.length);
+    for (const [agent, home] of homes) {
+      if (home === '' || !barrier.isNamed(agent)) continue;
+      if (barrier.homes.witness(agent, home, client, validators)) barrier.moveHome(agent, home);
+    }
+    this.#settle(barrier, context);
+    return done();
   }
 
   #arrive(barrier: Generations, command: CommandOf<'barrier.arrive'>, context: CommandContext): Answer {

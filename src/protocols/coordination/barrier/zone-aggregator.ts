@@ -175,8 +175,8 @@ export class ZoneAggregator {
   }
 
   async #look(gathering: Gathering): Promise<void> {
-    const outcome = await this.#parts.group.outcome(gathering.at);
-    if (outcome !== undefined) await this.#conclude(gathering, outcome);
+    const ended = await this.#parts.group.counted(gathering.at);
+    if (ended !== undefined) await this.#conclude(gathering, ended.outcome);
   }
 
   /**

@@ -1,6 +1,6 @@
 /**
  * The participant's side of the zone protocol. It sends arrivals to the aggregator, and trusts an outcome only if it is
- * certified or comes directly from the validators.
+ * certified or comes directly from the validators, and has counted the arrival.
  */
 
 import * as v from 'valibot';
@@ -13,7 +13,17 @@ import { decodeCertificate } from '../certificates/certificate-codec.ts';
 import type { CoordinationTools } from '../tools.ts';
 import type { Counting } from './barrier.ts';
 import { Bell } from './bell.ts';
-import { announcementSchema, arrivalBytes, atSchema, type GenerationRef, keyOf, type Outcome } from './commands.ts';
+import {
+  arrivalBytes,
+  arrivalTag,
+  atSchema,
+  type Counted,
+  countedSchema,
+  type GenerationRef,
+  keyOf,
+  type Outcome,
+  participantOf,
+} from './commands.ts';
 import type { GroupClient, Try } from './group-client.ts';
 import type { KnownBarrier } from './known-barrier.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
@@ -121,13 +131,18 @@ export class ZoneParticipant {
     });
     if (concerned.length === 0) return;
     // If this node is the aggregator, the outcome came directly from the validators.
-    const outcome = from === this.#parts.tools.self ? frame.outcome : this.#certified(frame);
-    if (outcome === undefined) {
+    if (from === this.#parts.tools.self) {
+      this.#doubted.delete(from);
+      for (const { bell } of concerned) bell.ring(frame.outcome);
+      return;
+    }
+    const ended = this.#certified(frame);
+    if (ended === undefined) {
       void this.#ask(frame.at, concerned);
       return;
     }
     this.#doubted.delete(from);
-    this.#tell(concerned, outcome);
+    this.#tell(concerned, ended);
   }
 
   onGone(node: NodeId): void {
@@ -144,14 +159,14 @@ export class ZoneParticipant {
     return { t: 'arrive', ...arrival, nonce, zone: tools.zone, signature, share, patienceMs };
   }
 
-  #certified({ at, certificate }: OverFrame): Outcome | undefined {
+  #certified({ at, certificate }: OverFrame): Counted | undefined {
     const { check, counters } = this.#parts;
     if (certificate === null) return undefined;
     try {
       const { query, statement } = check(decodeCertificate(certificate));
       const asked = v.safeParse(askedSchema, query);
-      const said = v.safeParse(announcementSchema, statement);
-      if (asked.success && said.success && keyOf(asked.output.at) === keyOf(at)) return said.output.outcome;
+      const said = v.safeParse(countedSchema, statement);
+      if (asked.success && said.success && keyOf(asked.output.at) === keyOf(at)) return said.output;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
     }
@@ -163,14 +178,20 @@ export class ZoneParticipant {
     const key = keyOf(at);
     if (this.#asking.has(key)) return;
     this.#asking.add(key);
-    const outcome = await this.#parts.group.outcome(at);
+    const ended = await this.#parts.group.counted(at);
     this.#asking.delete(key);
-    if (outcome !== undefined) this.#tell(concerned, outcome);
+    if (ended !== undefined) this.#tell(concerned, ended);
   }
 
-  #tell(concerned: readonly RelayedTry[], outcome: Outcome): void {
-    for (const waiting of concerned) if (this.#waiting.has(waiting)) waiting.bell.ring(outcome);
+  /** An arrival that was not counted goes to the validators directly, and so to a later generation. */
+  #tell(concerned: readonly RelayedTry[], { outcome, counted }: Counted): void {
+    const tags = new Set(counted);
+    for (const waiting of concerned) {
+      if (!this.#waiting.has(waiting)) continue;
+      const tag = arrivalTag(participantOf(this.#parts.tools.self, waiting.as), waiting.attempt);
+      waiting.bell.ring(tags.has(tag) ? outcome : 'alone');
+    }
   }
 }
 
-const askedSchema = v.strictObject({ kind: v.literal('barrier.outcome'), at: atSchema });
+const askedSchema = v.strictObject({ kind: v.literal('barrier.counted'), at: atSchema });

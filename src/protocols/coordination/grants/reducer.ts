@@ -20,9 +20,9 @@ import { maxPatterns } from '../../../path-patterns.ts';
 import type { Value } from '../../../value.ts';
 import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../machine/context.ts';
 import type { Reducer } from '../machine/reducer.ts';
-import type { Reason } from '../refusals.ts';
 import { bytes, knownNode, row } from '../machine/shapes.ts';
 import { byKey, byText, Sorted } from '../machine/sorted.ts';
+import type { Reason } from '../refusals.ts';
 import { type Area, areaOf, claimsName, joinedValue, maxClaimBytes } from './area.ts';
 import { type Claim, claimKey, EndedClaims, type NodeClaims, type Resource } from './claims.ts';
 import {
@@ -198,10 +198,8 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     if (area === undefined) return undefined;
     const onPaths = [...own].filter((other) => other.area !== undefined);
     const waiting = onPaths.filter(({ token }) => token === 0).length;
-    if (onPaths.length >= maxPathClaimsPerNode)
-      return tooMany('claims-per-node', maxPathClaimsPerNode, { name });
-    if (waiting >= maxPathWaitersPerNode)
-      return tooMany('waiting-claims-per-node', maxPathWaitersPerNode, { name });
+    if (onPaths.length >= maxPathClaimsPerNode) return tooMany('claims-per-node', maxPathClaimsPerNode, { name });
+    if (waiting >= maxPathWaitersPerNode) return tooMany('waiting-claims-per-node', maxPathWaitersPerNode, { name });
     if (area.size + sizeOf(own) > maxPatternSizePerNode)
       return tooMany('pattern-size-per-node', maxPatternSizePerNode, { name });
     const inAll = area.size + sizeOf(holders.values()) + sizeOf(waiters.values());

@@ -543,8 +543,7 @@ const latestOf = (versions: readonly Versions[]): number => Math.max(...versions
 /** Returns an upper bound of the size of a worker with these workflows, including its deadline. */
 const offerBytes = (serves: Serves): number => serves.reduce((sum, [name]) => sum + 24 + Buffer.byteLength(name), 512);
 
-const full = (id: string, { maxBytes }: Context): Answer =>
-  tooMany('run-bytes', maxBytes, { id });
+const full = (id: string, { maxBytes }: Context): Answer => tooMany('run-bytes', maxBytes, { id });
 
 function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] {
   if (command.kind === 'journal.start') return [command.input];

@@ -117,8 +117,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
       for (const waiter of waiters) this.#leaveLine(waiter, context);
       this.#lose(task, holder, context, holder.knows ? holder : undefined);
     } else if (state === 'waiting') this.#requeue(task, {}, context);
-    else if (state === 'ready' || state === 'asking')
-      this.#giveUp(task, {}, { code: 'abandoned' }, context);
+    else if (state === 'ready' || state === 'asking') this.#giveUp(task, {}, { code: 'abandoned' }, context);
     else this.#forget(task, context);
   }
 
@@ -504,8 +503,7 @@ export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {
 
 type Changes = { readonly [Field in keyof TaskRecord]?: TaskRecord[Field] | undefined };
 
-const full = ({ maxBytes }: Context, share = 1): Answer =>
-  tooMany('task-bytes', Math.floor(share * maxBytes));
+const full = ({ maxBytes }: Context, share = 1): Answer => tooMany('task-bytes', Math.floor(share * maxBytes));
 const isBeside = ({ node, epoch, id }: Holder, other: Holder | undefined): other is Holder =>
   other?.node === node && other.epoch === epoch && other.id !== id;
 const noQuestion = { question: undefined, questionBy: undefined };

@@ -25,6 +25,8 @@ export class Table {
   readonly machine = new CoordinationMachine([new BarrierReducer(verify)]);
   readonly events: unknown[] = [];
   time = 1_000_000;
+  /** Default: the client of each command. */
+  validators: readonly NodeId[] | undefined;
   #seq = 0;
 
   /** The answer as the client reads it: the value, or `{ code, … }`. */
@@ -34,7 +36,7 @@ export class Table {
 
   apply(client: NodeId, command: Uint8Array): Reply {
     this.#seq += 1;
-    const context = { seq: this.#seq, time: this.time, client, validators: [client] };
+    const context = { seq: this.#seq, time: this.time, client, validators: this.validators ?? [client] };
     const answer = read(this.machine.apply(command, context));
     for (const { payload } of this.machine.takeEvents()) {
       const decoded = decodePayload(payload);

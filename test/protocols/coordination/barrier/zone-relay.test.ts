@@ -297,6 +297,32 @@ describe('when the aggregator lies', () => {
     expect(passages.map((passage) => passage?.generation)).toEqual([2, 2, 2]);
   });
 
+  test.each([true, false])(
+    'answers with a real outcome that did not count the arrival (certified: %s)',
+    async (isCertified) => {
+      let over: ZoneFrame | undefined;
+      const { zones, arrive, liar } = await withLiar((frame, _from, say) => {
+        if (frame.t !== 'arrive') return;
+        say(taken(frame) as ZoneFrame);
+        say(over as ZoneFrame);
+      });
+      const at = { id: 'b', epoch: 1, generation: 1 };
+      const come = (generation: number, as: string, zone: string): void => {
+        const arrival = { kind: 'barrier.arrive', at: { ...at, generation }, as, zone, attempt: 1 };
+        zones.order.apply(encodePayload(arrival, 1_024), liar.id);
+      };
+      for (const as of ['a', 'b', 'c']) come(1, as, 'north');
+      come(1, 'd', 'south');
+      come(2, 'a', 'north');
+      const certificate = encodeCertificate(await liar.tools.client.certify({ kind: 'barrier.counted', at }));
+      const outcome = { generation: 1, opened: true, reason: '', arrived: 4, missingUnnamed: 0, token: 2 } as const;
+      over = { t: 'over', at, outcome: { ...outcome, missing: [] }, certificate: isCertified ? certificate : null };
+      const passages = await zones.world.settled(Promise.all(arrive()));
+      expect(passages.map((passage) => passage?.generation)).toEqual([2, 2, 2]);
+      expect(zones.total('refused')).toBe(0);
+    },
+  );
+
   test('tells the group and not its zone: twice may be chance, then it is passed by', async () => {
     const { zones, arrive, liar } = await withLiar((frame, from, say) => {
       if (frame.t !== 'arrive') return;
@@ -362,7 +388,7 @@ test('a liar that shows the certificate of an earlier generation is not believed
   await zones.world.settled(Promise.all(barriers.map((barrier) => barrier.arrive())));
   const [liar, honest] = zones.nodes as [ZoneNode, ZoneNode];
   const earlier = { id: 'b', epoch: 1, generation: 1 };
-  const certificate = encodeCertificate(await liar.tools.client.certify({ kind: 'barrier.outcome', at: earlier }));
+  const certificate = encodeCertificate(await liar.tools.client.certify({ kind: 'barrier.counted', at: earlier }));
   const before = honest.barriers.counters.refused;
   let opened = false;
   void barriers[1]?.arrive({ timeoutMs: 60_000 }).then(() => {

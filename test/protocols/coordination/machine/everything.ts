@@ -9,6 +9,7 @@ import { CounterReducer, SequenceReducer } from '../../../../src/protocols/coord
 import { sealedBytes } from '../../../../src/protocols/coordination/auctions/commands.ts';
 import { AuctionReducer } from '../../../../src/protocols/coordination/auctions/reducer.ts';
 import { commitmentOf } from '../../../../src/protocols/coordination/auctions/sealing.ts';
+import { tagOf } from '../../../../src/protocols/coordination/barrier/commands.ts';
 import { BarrierReducer } from '../../../../src/protocols/coordination/barrier/reducer.ts';
 import { claimsName } from '../../../../src/protocols/coordination/grants/area.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/grants/reducer.ts';
@@ -177,6 +178,7 @@ const name = fc.oneof({ weight: 6, arbitrary: fc.constant('a') }, fc.constantFro
 const whole = (most: number) => fc.integer({ min: 1, max: most });
 const id = whole(2).map((n) => n.toString(16).padStart(32, '0'));
 const node = fc.constantFrom(...nodes);
+const home = fc.constantFrom('', ...nodes.map(tagOf));
 const stored = anyValue.map((value) => encodeValue(value)).filter(({ length }) => length < 4_000);
 const ms = fc.constantFrom(1_000, 60_000, 60_000);
 /** 0: the one that is right there (`Known`). */
@@ -269,18 +271,23 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   make('grant.renew', { id, token }),
   make('grant.release', { id, token }),
   make('grant.withdraw', { id }),
-  make('barrier.open', {
-    id: name,
-    nonce: nonce.map((bytes) => bytes.subarray(0, 16)),
-    terms: fc.record({
-      who: terms,
-      strategy: fc.constant('flat'),
-      onLost: fc.constantFrom('wait', 'break', 'proceed'),
-      deadlineMs: fc.constantFrom(null, 5_000),
-      minimum: fc.constant(1),
-      leaseMs: fc.constantFrom(500, 60_000),
-    }),
-  }),
+  make(
+    'barrier.open',
+    {
+      id: name,
+      nonce: nonce.map((bytes) => bytes.subarray(0, 16)),
+      terms: fc.record({
+        who: terms,
+        strategy: fc.constant('flat'),
+        onLost: fc.constantFrom('wait', 'break', 'proceed'),
+        deadlineMs: fc.constantFrom(null, 5_000),
+        minimum: fc.constant(1),
+        leaseMs: fc.constantFrom(500, 60_000),
+      }),
+    },
+    maybe('homes', fc.array(home, { maxLength: 3 })),
+  ),
+  make('barrier.witness', { at, homes: fc.array(fc.tuple(name, home), { maxLength: 2 }) }),
   make('barrier.arrive', { at, as: name, zone: name, attempt: whole(3) }),
   make('barrier.relay', {
     at,

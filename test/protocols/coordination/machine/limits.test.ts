@@ -134,7 +134,6 @@ describe('answers', () => {
     const before = said();
     v.setGlobalMessage((issue) => `ungültig: ${issue.type}`);
     expect(said()).toEqual(before);
-    for (const answer of before)
-      expect(answer).toMatchObject(['INVALID_ARGUMENT', { reason: 'malformed' }]);
+    for (const answer of before) expect(answer).toMatchObject(['INVALID_ARGUMENT', { reason: 'malformed' }]);
   });
 });

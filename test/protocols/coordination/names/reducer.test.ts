@@ -65,10 +65,7 @@ describe('sessions', () => {
     const m = new Subject();
     const session = m.open('n', 0);
     for (let n = 0; n < maxNamesPerNode; n++) m.run('n', 0, claim(session, `x${n}`));
-    expect(m.run('n', 0, claim(session, 'one more'))).toMatchObject([
-      'LIMIT_EXCEEDED',
-      { what: 'names-per-node' },
-    ]);
+    expect(m.run('n', 0, claim(session, 'one more'))).toMatchObject(['LIMIT_EXCEEDED', { what: 'names-per-node' }]);
     expect(m.run('n', 0, claim(session, 'x7', 2))[0]).toBeGreaterThan(maxNamesPerNode);
     expect(m.run('n', 0, { kind: 'names.renew', session })).toEqual([maxNamesPerNode]);
   });

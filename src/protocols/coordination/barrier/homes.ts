@@ -1,0 +1,39 @@
+/**
+ * The nodes on which the named participants of one barrier live. Only a participant's home may arrive in its name.
+ *
+ * The agreed state has no registry. So each node states what its own registry says when it opens the barrier, as a
+ * proposer does for voters. Unlike a proposal, a barrier outlives the moves of its agents, and anyone may open it first.
+ * So a statement that contradicts the record is a dispute, which the validators settle from their own registries.
+ *
+ * Invariants:
+ * - The first statement about a participant sets its home. After that, only the validators change it.
+ * - A change needs more than a third of the validators, so at least one of them is honest.
+ * - An honest node does not arrive while it disputes a home (`known-barrier.ts`). So a false first statement cannot
+ *   make it pass.
+ */
+import type { NodeId } from '../../../node-id.ts';
+import { maxFaulty } from '../../pbft/quorum.ts';
+import { tagOf } from './commands.ts';
+
+export class Homes {
+  /** The tag of each participant's node. A name that no node knows as an agent has none. */
+  readonly recorded = new Map<string, string>();
+  /** By participant and validator: the other home that the validator has seen. */
+  readonly witnessed = new Map<string, Map<string, string>>();
+
+  admits(agent: string, node: NodeId): boolean {
+    const home = this.recorded.get(agent);
+    return home === undefined || home === tagOf(node);
+  }
+
+  /** Notes what a validator has seen. Returns true if enough validators agree to change the home. */
+  witness(agent: string, home: string, by: NodeId, validators: readonly NodeId[]): boolean {
+    const seen = new Map([...(this.witnessed.get(agent) ?? [])].filter(([one]) => validators.includes(one as NodeId)));
+    if (home === this.recorded.get(agent)) seen.delete(by);
+    else seen.set(by, home);
+    const isProved = [...seen.values()].filter((one) => one === home).length > maxFaulty(validators.length);
+    if (isProved || seen.size === 0) this.witnessed.delete(agent);
+    else this.witnessed.set(agent, seen);
+    return isProved;
+  }
+}
