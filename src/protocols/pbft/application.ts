@@ -32,6 +32,8 @@ export interface Application {
   apply(command: Uint8Array, context: CommandContext): Uint8Array;
   /** The cost of the last command besides its result, in equivalent result bytes. Deterministic. Default 0. */
   readonly work?: number;
+  /** Changes when the same commands lead to other results or snapshots than in earlier versions. Default 0. */
+  readonly format?: number;
   /** Answers a query without changing state. Every replica must give the same answer. */
   query(query: Uint8Array, asker?: NodeId): Uint8Array;
   /** Serializes the whole state. */

@@ -65,6 +65,7 @@ function voteFor(state: ReplicaState, { head }: Snapshot): Checkpoint {
 function persistExecuted(turn: Turn, checkpoint: number): void {
   const { state, effects } = turn;
   const { epoch } = state.group;
+  const view = formatOf(state);
   for (let seq = checkpoint - parametersOf(state).checkpointInterval + 1; seq <= checkpoint; seq++) {
     const slot = state.log.slots.get(seq);
     if (slot?.committed === undefined) throw new Error(`Sequence ${seq} was executed and is not in the log.`);
@@ -72,13 +73,24 @@ function persistExecuted(turn: Turn, checkpoint: number): void {
     const batch = slot.proposal?.digest === digest ? undefined : slot.batches.get(digest);
     const message: Message =
       batch === undefined ? { type: 'committed', epoch, seq, digest } : { type: 'batch', seq, batch };
-    effects.push({ type: 'persist', record: { kind: 'executed', epoch, seq, view: 0, bytes: encodeMessage(message) } });
+    effects.push({ type: 'persist', record: { kind: 'executed', epoch, seq, view, bytes: encodeMessage(message) } });
   }
 }
 
-/** The part of `makeCheckpoint` that recovery repeats. */
-export function restoreCheckpointVote(state: ReplicaState): void {
-  voteFor(state, freeze(state));
+const formatOf = (state: ReplicaState): number => state.replicated.application.format ?? 0;
+
+/**
+ * The part of `makeCheckpoint` that recovery repeats. `format` is the application's when this replica first voted.
+ *
+ * After an upgrade the replay leads to another digest, and a peer may have made the earlier one stable. A second stable
+ * state for this sequence could split the group for good. So the replica does not vote again: it fetches that peer's
+ * state, or goes on to the next checkpoint. It must vote if the window or the epoch ends here.
+ */
+export function restoreCheckpointVote(state: ReplicaState, format: number): void {
+  const snapshot = freeze(state);
+  const { seq, group } = snapshot.head;
+  const canGoOn = group.epoch === state.group.epoch && inWindow(state, seq + parametersOf(state).checkpointInterval);
+  if (format === formatOf(state) || !canGoOn) voteFor(state, snapshot);
 }
 
 /** Rechecks the checkpoints after a restart: this replica's own vote may be the only one that was missing. */

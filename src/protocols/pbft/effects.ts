@@ -39,6 +39,7 @@ export interface LogRecord {
   readonly epoch: number;
   /** The sequence it is about; 0 for records about a view. */
   readonly seq: number;
+  /** In an `executed` record, the application's `format` instead. */
   readonly view: number;
   readonly bytes: Uint8Array;
 }

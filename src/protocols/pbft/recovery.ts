@@ -122,7 +122,7 @@ function repeatExecution(state: ReplicaState, record: LogRecord, message: Messag
   if (batch === undefined || record.seq !== executedBy(state) + 1) throw unreadable(record);
   executeBatch(state.replicated, batch, parametersOf(state));
   slot.committed = digest;
-  if (record.seq % parametersOf(state).checkpointInterval === 0) restoreCheckpointVote(state);
+  if (record.seq % parametersOf(state).checkpointInterval === 0) restoreCheckpointVote(state, record.view);
 }
 
 function restorePrepared(state: ReplicaState, certificate: PreparedCertificate): void {

@@ -36,6 +36,10 @@ export class EventfulApplication implements Application {
     return result;
   }
 
+  get format(): number {
+    return this.machine.format;
+  }
+
   get work(): number {
     return this.machine.work;
   }

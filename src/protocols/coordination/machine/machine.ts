@@ -35,6 +35,7 @@ const workBytes = 16;
 export const tickCommand: Uint8Array = encodePayload({ kind: 'tick' }, 64);
 
 export class CoordinationMachine implements Application {
+  readonly format = snapshotFormat;
   /** By name, in the order of their names. */
   readonly #reducers: ReadonlyMap<string, AnyReducer>;
   readonly #maxBytes: number | undefined;
@@ -235,7 +236,7 @@ export const orderedRead = (query: Uint8Array): Uint8Array => encodePayload({ ki
 const lostSchema = v.strictObject({ kind: v.literal('lost'), node, epoch: whole() });
 const readSchema = v.strictObject({ kind: v.literal('read'), query: v.instance(Uint8Array) });
 
-/** Increase this when versions cannot read each other's snapshots. `stored-log.test.ts` detects that. */
+/** Increase this when the same commands lead to other answers or snapshots. `stored-log.test.ts` detects that. */
 const snapshotFormat = 5;
 /** Format 5 only adds optional fields to format 4. */
 const readFormats = [4, snapshotFormat];
