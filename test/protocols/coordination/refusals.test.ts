@@ -6,6 +6,8 @@ import { expect, it } from 'vitest';
 import { decodeValue } from '../../../src/codec.ts';
 import { encodePayload } from '../../../src/payload.ts';
 import { refusalError } from '../../../src/protocols/coordination/answers.ts';
+import type { TaskRecord } from '../../../src/protocols/coordination/tasks/commands.ts';
+import { infoOf } from '../../../src/protocols/coordination/tasks/reading.ts';
 import { allReducers, Known, queries, Replica, steps } from './machine/everything.ts';
 
 const textsIn = (value: unknown): string[] => {
@@ -74,4 +76,14 @@ it.each([
   ['LIMIT_EXCEEDED', { what: 'open proposals of one node', limit: 3 }, 'at most 3 open proposals of one node.'],
 ] as const)('the client words %s %j', (code, data, words) => {
   expect(refusalError({ code, data }, {})).toMatchObject({ code, data, message: expect.stringContaining(words) });
+});
+
+it.each([
+  [{ code: 'abandoned' }, '30 days'],
+  [{ code: 'workers-lost', losses: 3 }, 'lost 3 workers'],
+  [{ code: 'dependency-failed', key: 'a' }, "'a' has failed"],
+  [{ code: 'dependency-cancelled', key: 'a' }, "'a' was cancelled"],
+  ['What a worker said.', 'What a worker said.'],
+])('the client words the error %j of a task', (error, words) => {
+  expect(infoOf({ input: encodePayload(1, 64), error } as TaskRecord).error).toContain(words);
 });

@@ -157,7 +157,7 @@ describe('rules', () => {
     expect(table.vote('ann@0 yes')).toBe('open');
     expect(table.vote('cem@2 yes')).toBe('accepted');
     const impossible = table.open({ id: 'q', participants: ['ann@0*9'], rule: { weighted: 10 } });
-    expect(impossible).toMatch(/^INVALID_ARGUMENT all participants together/);
+    expect(impossible).toBe('INVALID_ARGUMENT too-little-weight');
   });
 
   it('byzantine needs more than two thirds alike: four with one liar, three votes', () => {
@@ -185,7 +185,7 @@ describe('rules', () => {
     expect(table.open({ participants: three, zones: ['eu'] })).toBe('INVALID_ARGUMENT empty-zone');
     expect(table.open({ participants: three, zones: ['z', 'z'] })).toBe('INVALID_ARGUMENT duplicate-zone');
     const bytes = { ...openCommand({ participants: three }), proposal: Uint8Array.of(0xff) };
-    expect(table.submit(0, bytes)).toBe('INVALID_ARGUMENT the proposal is no value');
+    expect(table.submit(0, bytes)).toBe('INVALID_ARGUMENT not-encoded');
   });
 });
 

@@ -98,7 +98,7 @@ describe('a reducer that throws', () => {
     expect(inPlace.apply(1, context)).toMatchObject({ ok: false, code: 'HANDLER_FAILED' });
     expect(value(inPlace.query(0))).toMatchObject({ code: 'INVALID_ARGUMENT' });
     const promises = defineStateMachine({ ...base, apply: (async () => ({ state: 1, result: 1 })) as never }).start();
-    expect(promises.apply(1, context)).toMatchObject({ data: { message: expect.stringContaining('promise') } });
+    expect(promises.apply(1, context)).toMatchObject({ data: { reason: 'no-state' } });
     const functions = defineStateMachine({ ...base, apply: () => ({ state: 1, result: () => 1 }) }).start();
     const before = functions.snapshot();
     expect(functions.apply(1, context)).toMatchObject({ ok: false, code: 'HANDLER_FAILED' });

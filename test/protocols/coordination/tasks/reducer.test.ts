@@ -135,7 +135,7 @@ it('gives up what nobody has touched for a month, and forgets it a week later', 
   queue.add('ada', 'a');
   queue.time += keepOpenMs;
   queue.add('ada', 'b');
-  expect(queue.get('a')).toMatchObject({ state: 'failed', error: expect.stringContaining('30 days') });
+  expect(queue.get('a')).toMatchObject({ state: 'failed', error: { code: 'abandoned' } });
   queue.time += keepOpenMs;
   queue.add('ada', 'c');
   expect(queue.get('a')).toBeUndefined();
@@ -170,8 +170,8 @@ describe('tasks that wait for one that fails', () => {
   it('fail with it and name it, and come back when it is retried', () => {
     const queue = failed();
     expect(all(queue)).toEqual(['failed', 'failed', 'failed', 'failed']);
-    expect(queue.get('late')?.error).toContain("'a' has failed");
-    expect(queue.get('c')?.error).toContain("'b' has failed");
+    expect(queue.get('late')?.error).toEqual({ code: 'dependency-failed', key: 'a' });
+    expect(queue.get('c')?.error).toEqual({ code: 'dependency-failed', key: 'b' });
     expect(queue.tell('ada', 'retry', { key: 'b' })).toEqual([false]);
     queue.held('bob', 'finish', queue.take('bob') as TaskRecord, { result: one }); // x
     expect(queue.tell('ada', 'retry', { key: 'a' })).toEqual([true]);
@@ -188,7 +188,7 @@ describe('tasks that wait for one that fails', () => {
     const queue = failed();
     queue.tell('ada', 'cancel', { key: 'a' });
     expect(all(queue)).toEqual(['cancelled', 'cancelled', 'cancelled', 'cancelled']);
-    expect(queue.get('c')?.error).toContain("'a' was cancelled");
+    expect(queue.get('c')?.error).toEqual({ code: 'dependency-cancelled', key: 'a' });
   });
 
   it('are told without recursion', () => {
