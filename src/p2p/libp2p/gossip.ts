@@ -9,14 +9,18 @@
  *   Gossipsub then drops the peer permanently, although it is still connected. A periodic sweep attaches it again.
  *   If that does not help, the sweep closes the connection so that a new one is made.
  * - Gossipsub's `publish` resolves with no recipients if a message is too large, so the topic's limit is checked here.
+ * - Gossipsub expires message ids, backoffs and scores by the wall clock. When that clock is set back, nothing expires
+ *   until it has caught up. So the sweep then replaces the service. Restarting it would keep the ids of own messages.
  */
 import { type GossipSub, gossipsub, TopicValidatorResult } from '@libp2p/gossipsub';
 import {
   type Connection,
+  type Startable,
   type Stream,
   type StreamHandler,
   StreamMessageEvent,
-  serviceDependencies,
+  start,
+  stop,
 } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { Uint8ArrayList } from 'uint8arraylist';
@@ -44,6 +48,8 @@ const usualPacketBytes = 1_024;
 const sweepMs = 5_000;
 /** The connection is closed when this many sweeps in a row find a peer missing. The second sweep reattaches it. */
 const sweepsTolerated = 3;
+/** How far the wall clock may be set back before the service is replaced. Message ids are kept for 2 minutes anyway. */
+const setBackToleratedMs = 30_000;
 
 export interface GossipTopic {
   readonly maxBytes: number;
@@ -73,8 +79,13 @@ export class Gossip {
   #missing = new Map<NodeId, number>();
   /** Gossipsub's callbacks for peers that connect and disconnect. */
   #topology: Topology | undefined;
+  #components: GossipComponents | undefined;
   #service: GossipSub | undefined;
+  #replacing: Promise<void> | undefined;
+  /** The most that the wall clock was ahead of the monotonic clock while this service ran. */
+  #wallAheadMs = Number.NEGATIVE_INFINITY;
   #sweep: Timer | undefined;
+  #isRunning = false;
 
   constructor(port: GossipPort) {
     this.#port = port;
@@ -99,15 +110,53 @@ export class Gossip {
     void this.#topology?.onDisconnect?.(peerIdFromString(peer));
   }
 
-  /** Makes the service for libp2p's configuration. */
-  create({ privateKey, peerId, peerStore, connectionManager, logger, registrar }: GossipComponents): GossipSub {
+  /** Makes the service for libp2p's configuration. It starts and stops the gossipsub that is current. */
+  create({ privateKey, peerId, peerStore, connectionManager, logger, registrar }: GossipComponents): Startable {
     const shared = { privateKey, peerId, peerStore, connectionManager, logger };
-    const service = gossipsub(gossipOptions([...this.#topics.keys()]))({
-      ...shared,
-      registrar: this.#registrar(registrar),
-    });
-    // Gossipsub requires libp2p's identify service to discover peers. Here `attach` does that instead.
-    return Object.assign(service, { [serviceDependencies]: [] });
+    this.#components = { ...shared, registrar: this.#registrar(registrar) };
+    return {
+      start: () => this.#startService(),
+      stop: async () => {
+        await this.#replacing;
+        await stop(this.#service);
+      },
+    };
+  }
+
+  async #startService(): Promise<void> {
+    const service = gossipsub(gossipOptions([...this.#topics.keys()]))(this.#components as GossipComponents);
+    await start(service);
+    for (const [topic, settings] of this.#topics) {
+      service.topicValidators.set(topic, async (from, message) => {
+        const verdict = await this.#judge(topic, settings, message.data, from.toString() as NodeId);
+        return results[verdict];
+      });
+      service.subscribe(topic);
+    }
+    this.#service = service;
+    this.#wallAheadMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Broadcasts are lost until the new streams are open, as after any broken stream. */
+  async #replace(service: GossipSub): Promise<void> {
+    const { sessions } = this.#port;
+    // Reset the streams of both directions: a peer tells its topics only on a new stream.
+    for (const stream of sessions.all.flatMap(({ connection }) => connection.streams)) {
+      if (service.protocols.includes(stream.protocol)) stream.abort(new Error('Gossip starts again.'));
+    }
+    await stop(service);
+    await this.#startService();
+    for (const peer of sessions.connected) {
+      const session = sessions.live(peer);
+      if (session !== undefined) this.attach(session.connection);
+    }
+  }
+
+  /** Returns how far the wall clock was set back. Each packet calls it too, as a jump may end before the next sweep. */
+  #watchClock(): number {
+    const aheadMs = this.#port.clock.wallNow() - this.#port.clock.now();
+    this.#wallAheadMs = Math.max(this.#wallAheadMs, aheadMs);
+    return this.#wallAheadMs - aheadMs;
   }
 
   /** Returns a registrar for gossipsub. Libp2p's own would also report peers that are not admitted. */
@@ -142,6 +191,7 @@ export class Gossip {
     const parser = new FrameParser(maxPacketBytes, (packet) => {
       const header = new Uint8Array(maxHeaderBytes);
       const length = writeHeader(header, 0, packet.length);
+      this.#watchClock();
       allowance.take(Math.max(1, packet.length / usualPacketBytes));
       stream.dispatchEvent(new StreamMessageEvent(new Uint8ArrayList(header.subarray(0, length), packet)));
     });
@@ -162,26 +212,20 @@ export class Gossip {
     });
   }
 
-  start(service: GossipSub): void {
-    this.#service = service;
-    for (const [topic, settings] of this.#topics) {
-      service.topicValidators.set(topic, async (from, message) => {
-        const verdict = await this.#judge(topic, settings, message.data, from.toString() as NodeId);
-        return results[verdict];
-      });
-      service.subscribe(topic);
-    }
+  start(): void {
+    this.#isRunning = true;
     this.#scheduleSweep();
   }
 
   stop(): void {
+    this.#isRunning = false;
     this.#sweep?.cancel();
-    this.#service = undefined;
   }
 
   async publish(topic: string, data: Uint8Array): Promise<void> {
     topicFor(this.#topics, topic, data);
-    if (this.#service === undefined) throw stopped();
+    if (!this.#isRunning || this.#service === undefined) throw stopped();
+    this.#watchClock();
     await this.#service.publish(topic, data);
   }
 
@@ -215,7 +259,15 @@ export class Gossip {
 
   #repair(): void {
     const service = this.#service;
-    if (service === undefined) return;
+    if (service === undefined || this.#replacing !== undefined) return;
+    if (this.#watchClock() > setBackToleratedMs) {
+      this.#replacing = this.#replace(service)
+        .catch((error: unknown) => this.#port.reportError(error, 'gossip sweep'))
+        .finally(() => {
+          this.#replacing = undefined;
+        });
+      return;
+    }
     const isGossip = ({ direction, protocol }: Stream): boolean =>
       direction === 'outbound' && service.protocols.includes(protocol);
     // Check all peers, not a topic's subscribers, because some nodes subscribe to no topic.

@@ -182,7 +182,7 @@ export class Libp2pNetwork implements Network {
         await node.libp2p.stop();
         throw stopped();
       }
-      this.#gossip.start(node.gossipsub);
+      this.#gossip.start();
     } catch (error) {
       await this.stop();
       throw error;

@@ -1,6 +1,5 @@
 /** Creates the libp2p node of a network: its modules and settings, with the reason for each. */
 import { privateKeyFromRaw } from '@libp2p/crypto/keys';
-import type { GossipSub } from '@libp2p/gossipsub';
 import type { Connection, ConnectionProtector, Libp2p, Logger, PeerId } from '@libp2p/interface';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { Meter } from '@opentelemetry/api';
@@ -31,7 +30,6 @@ export interface NodeSettings {
 
 export interface Node {
   readonly libp2p: Libp2p;
-  readonly gossipsub: GossipSub;
   /** Returns the addresses for dialling this node directly: the announced ones, or else the listen addresses. */
   addresses(): string[];
   /** Starts listening. Throws `PORT_IN_USE`, or `INVALID_OPTIONS` for an address that cannot be used here. */
@@ -51,7 +49,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
   const { identity, clock, meter } = settings;
   let transport!: SocketTransport;
   const protocols = (isStranger: boolean): readonly string[] => (isStranger ? [helloProtocol] : libp2p.getProtocols());
-  const libp2p: Libp2p<{ gossipsub: GossipSub }> = await createLibp2p({
+  const libp2p: Libp2p = await createLibp2p({
     start: false,
     privateKey: privateKeyFromRaw(Buffer.concat([identity.seed, identity.publicKey])),
     addresses: { listen: [...settings.listen], announce: [...settings.announce] },
@@ -85,7 +83,6 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
   const announced = settings.announce.map((address) => multiaddr(address));
   return {
     libp2p,
-    gossipsub: libp2p.services.gossipsub,
     // `libp2p.getMultiaddrs` omits public addresses until they are verified from outside, by a service not used here.
     addresses: () => {
       const addresses = announced.length > 0 ? announced : transport.listeningOn;
