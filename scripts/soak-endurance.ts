@@ -6,7 +6,7 @@
  * processes use clearly more memory, handles, disk or log in the last quarter than in the third.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { benchArguments, quantile } from '../bench/harness.ts';
@@ -124,9 +124,10 @@ try {
       const end = await begin(pick(all()));
       await delay(1_000 + rng.below(7_000));
       await end();
-      const { agreedMs } = await cluster.recovered();
+      const { decidedMs, allMs, agreedMs } = await cluster.recovered();
+      const steps = `decided ${decidedMs.toFixed(0)}, executed by all ${allMs.toFixed(0)}`;
       console.log(
-        `${((performance.now() - began) / 1_000).toFixed(0)} s: ${name}, recovered in ${agreedMs.toFixed(0)} ms`,
+        `${((performance.now() - began) / 1_000).toFixed(0)} s: ${name}, recovered in ${agreedMs.toFixed(0)} ms (${steps}; machine load ${loadavg()[0]?.toFixed(1)})`,
       );
       await delay(8_000);
       for (const survivor of survivors) await survivor.sample(quarter);
