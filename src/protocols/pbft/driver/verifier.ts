@@ -10,6 +10,8 @@ import type { SignatureClaim } from '../validate.ts';
 
 /** The size of the signature cache: several windows of batches at n = 7. An entry takes about 250 bytes. */
 const maxRemembered = 20_000;
+/** The size of the cache of own signatures. They come back within a window of batches, and to most clients never. */
+const maxOwn = 1_024;
 /** The size of the key cache: more than there are validators and busy clients. */
 const maxKeys = 1_024;
 
@@ -23,6 +25,7 @@ export class SignatureVerifier {
   readonly counters = { verified: 0, remembered: 0 };
   /** Signature → signer and digest of what it signs. */
   readonly #good = new LRUCache<string, string>({ max: maxRemembered });
+  readonly #own = new LRUCache<string, string>({ max: maxOwn });
   readonly #keys = new LRUCache<NodeId, KeyObject>({ max: maxKeys });
   readonly #pool: boolean;
 
@@ -56,7 +59,7 @@ export class SignatureVerifier {
   /** Caches a signature that this node has just made. */
   remember(claim: SignatureClaim): void {
     const { signature, what } = this.#known(claim);
-    this.#good.set(signature, what);
+    this.#own.set(signature, what);
   }
 
   async #verifyInPool(claim: SignatureClaim): Promise<boolean> {
@@ -73,7 +76,7 @@ export class SignatureVerifier {
   #known({ signer, bytes, signature }: SignatureClaim): { good: boolean; signature: string; what: string } {
     const key = Buffer.from(signature.buffer, signature.byteOffset, signature.byteLength).toString('latin1');
     const what = signer + hash('sha256', bytes, 'base64');
-    const good = this.#good.get(key) === what;
+    const good = (this.#good.get(key) ?? this.#own.get(key)) === what;
     if (good) this.counters.remembered += 1;
     return { good, signature: key, what };
   }
