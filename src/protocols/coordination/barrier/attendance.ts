@@ -70,10 +70,15 @@ export class Attendance {
 
   async #attend(): Promise<Outcome> {
     await this.#moveToCurrent();
-    for (;;) {
-      const outcome = (await this.#throughZone()) ?? (await this.#direct());
-      if (outcome !== undefined) return outcome;
-      this.#place.attempt = this.#parts.nextAttempt(this.#place.attempt);
+    const stopWatching = this.#parts.barrier.watchHomes();
+    try {
+      for (;;) {
+        const outcome = (await this.#throughZone()) ?? (await this.#direct());
+        if (outcome !== undefined) return outcome;
+        this.#place.attempt = this.#parts.nextAttempt(this.#place.attempt);
+      }
+    } finally {
+      stopWatching();
     }
   }
 

@@ -1,9 +1,10 @@
 /** This node's view of a barrier: its terms and its next generation. A stale view only costs a round trip. */
 import { Backoff } from '../../../backoff.ts';
 import { pause } from '../../../clock.ts';
+import { QuorateError } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { OrderingOptions } from '../ordering.ts';
-import type { CoordinationTools } from '../tools.ts';
+import type { CoordinationTools, KnownAgent } from '../tools.ts';
 import { type GenerationRef, tagOf } from './commands.ts';
 import type { GroupClient } from './group-client.ts';
 import { type BarrierTerms, shareOf } from './terms.ts';
@@ -11,6 +12,10 @@ import { type BarrierTerms, shareOf } from './terms.ts';
 /** The pauses before a disputed home is checked again, in milliseconds. */
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
+/** How often the homes are compared with the registry while participants wait, in milliseconds. */
+const watchMs = 500;
+
+type Registration = Pick<KnownAgent, 'node' | 'claimedAt'>;
 
 export class KnownBarrier {
   readonly id: string;
@@ -23,8 +28,10 @@ export class KnownBarrier {
   #epoch = 0;
   #generation = 0;
   #nonce = new Uint8Array(0);
-  /** The homes that the validators last accepted from this node. Empty during a dispute. */
-  #agreed: readonly (NodeId | undefined)[] = [];
+  /** The registrations whose homes the validators last accepted from this node. Empty during a dispute. */
+  #agreed: readonly (Registration | undefined)[] = [];
+  #watchers = 0;
+  #watching: AbortController | undefined;
 
   constructor(id: string, terms: BarrierTerms, group: GroupClient, tools: CoordinationTools) {
     this.id = id;
@@ -44,11 +51,13 @@ export class KnownBarrier {
 
   /** Creates the barrier unless it exists, and refreshes this view. */
   async reopen(options: OrderingOptions): Promise<void> {
-    const homes = this.#homes();
+    const homes = this.#registrations().map((one) => one?.node);
     const tags = homes.map((node) => (node === undefined ? '' : tagOf(node)));
     const { epoch, nonce, generation, disputed } = await this.#group.open(this.id, this.terms, tags, options);
     if (epoch < this.#epoch) return;
-    this.#agreed = disputed === 0 ? homes : [];
+    // Read again, so that an agent which keeps registering on the same node cannot prevent the agreement.
+    const accepted = this.#registrations().map((one, index) => (one?.node === homes[index] ? one : undefined));
+    this.#agreed = disputed === 0 ? accepted : [];
     if (epoch > this.#epoch) this.#generation = 0;
     this.#epoch = epoch;
     this.#nonce = new Uint8Array(nonce);
@@ -65,8 +74,37 @@ export class KnownBarrier {
     }
   }
 
+  /** Compares registrations, not only nodes: an agent may have moved away and back, and the record only away. */
   get isAgreed(): boolean {
-    return this.#homes().every((node, index) => node === undefined || node === this.#agreed[index]);
+    return this.#registrations().every((one, index) => {
+      const agreed = this.#agreed[index];
+      return one === undefined || (one.node === agreed?.node && one.claimedAt === agreed.claimedAt);
+    });
+  }
+
+  /** Tells the validators of participants that move or appear, until each caller has called the returned function. */
+  watchHomes(): () => void {
+    this.#watchers += 1;
+    if (this.#watchers === 1 && this.terms.who.kind === 'list') {
+      this.#watching = new AbortController();
+      void this.#watch(this.#watching.signal);
+    }
+    return () => {
+      this.#watchers -= 1;
+      if (this.#watchers === 0) this.#watching?.abort();
+    };
+  }
+
+  async #watch(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await pause(this.#tools.clock, watchMs, signal);
+        await this.agreeOnHomes(signal);
+      } catch (error) {
+        // The participants learn from their own commands what is wrong with the validators.
+        if (!signal.aborted && !(error instanceof QuorateError)) this.#tools.onError(error, 'watching a barrier');
+      }
+    }
   }
 
   /** Notes that the validators have changed a home. */
@@ -74,9 +112,9 @@ export class KnownBarrier {
     this.#agreed = [];
   }
 
-  #homes(): (NodeId | undefined)[] {
+  #registrations(): (Registration | undefined)[] {
     const { who } = this.terms;
-    return who.kind === 'list' ? who.agents.map((agent) => this.#tools.locate(agent)?.node) : [];
+    return who.kind === 'list' ? who.agents.map((agent) => this.#tools.locate(agent)) : [];
   }
 
   begin(generation: number): void {

@@ -105,6 +105,56 @@ test('a node that opens the barrier first, with false homes, cannot make a parti
   expect(await second.arrive()).toEqual(await passage);
 });
 
+describe('a former home cannot arrive for an agent', () => {
+  async function scene(first: NodeId | undefined) {
+    const order = new SharedOrder([new BarrierReducer(verify)]);
+    const records = new Map([['a', { node: ada.id, zone: 'z', claimedAt: 0 }]]);
+    let claims = 0;
+    const register = (node: NodeId) => records.set('b', { node, zone: 'z', claimedAt: ++claims });
+    const locate = (agent: string) => records.get(agent);
+    if (first !== undefined) register(first);
+    witnessHomes({ ...order.node(validator), locate });
+    const barriers = new OrderedBarriers({ ...order.node(ada), locate });
+    const barrier = await barriers.barrier(options);
+    const lie = (command: object) => order.apply(encodePayload(command, 1_024), liar.id);
+    const arrival = {
+      kind: 'barrier.arrive',
+      at: { id: 'b', epoch: 1, generation: 1 },
+      as: 'b',
+      zone: 'z',
+      attempt: 1,
+    };
+    const wait = () => void barrier.arrive({ timeoutMs: 60_000 }).catch(() => undefined);
+    return { order, register, barriers, barrier, lie, arrival, wait };
+  }
+
+  test('that has moved away and back since a participant last looked', async () => {
+    const { order, register, barrier, lie, arrival, wait } = await scene(bo.id);
+    register(liar.id);
+    lie(opening([ada.id, liar.id]));
+    await order.clock.advance(1_000);
+    register(bo.id);
+    lie(arrival);
+    wait();
+    await order.clock.advance(1_000);
+    expect(await barrier.status()).toMatchObject({ generation: 1, arrived: ['a'] });
+  });
+
+  test.each([
+    ['has moved', liar.id],
+    ['was registered', undefined],
+  ])('that %s while a participant waits', async (_, first) => {
+    const { order, register, barriers, barrier, lie, arrival, wait } = await scene(first);
+    wait();
+    await order.clock.advance(1_000);
+    expect(barriers.counters.toGroup).toBe(2);
+    register(bo.id);
+    await order.clock.advance(2_000);
+    lie(arrival);
+    expect(await barrier.status()).toMatchObject({ generation: 1, arrived: ['a'] });
+  });
+});
+
 test.each(['flat', 'hierarchical'] as const)(
   '%s: agents that the mesh keeps running arrive from their new nodes',
   async (strategy) => {
