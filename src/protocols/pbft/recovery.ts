@@ -48,7 +48,7 @@ export function restore(setup: ReplicaSetup, records: readonly LogRecord[]): Rep
 function unreadable(record: LogRecord): QuorateError {
   return new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `The log of this validator holds a ${record.kind} record (sequence ${record.seq}, view ${record.view}) that cannot be read. Without it, this validator could contradict its earlier votes. Restore the file or replace the validator.`,
+    `The log of this validator holds a record (${record.kind}, sequence ${record.seq}) that cannot be read. Without it, this validator could contradict its earlier votes. Restore the file or replace the validator.`,
     { kind: record.kind, seq: record.seq, view: record.view },
   );
 }
@@ -118,6 +118,8 @@ function repeatExecution(state: ReplicaState, record: LogRecord, message: Messag
   const slot = slotAt(state.log, record.seq);
   if (message.type === 'batch') slot.batches.set(message.batch.digest, message.batch);
   const digest = message.type === 'committed' ? message.digest : message.type === 'batch' ? message.batch.digest : '';
+  // A replica that replaced its state by a fetched one has executed the later batches twice, and noted both times.
+  if (record.seq <= executedBy(state) && slot.committed === digest) return;
   const batch = digest === nullBatch.digest ? nullBatch : slot.batches.get(digest);
   if (batch === undefined || record.seq !== executedBy(state) + 1) throw unreadable(record);
   executeBatch(state.replicated, batch, parametersOf(state));

@@ -4,6 +4,7 @@ import { bodyBytes } from '../../../src/protocols/pbft/messages.ts';
 import { recordsToKeep, restore } from '../../../src/protocols/pbft/recovery.ts';
 import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
+import type { Ledger } from '../../simulation/pbft/ledger.ts';
 import { clientNode, Table } from './table.ts';
 
 type Letter = Table['letters'][number];
@@ -31,6 +32,22 @@ describe('a killed replica', () => {
     const slot = table.states[1]?.log.slots.get(2);
     expect(slot?.proposal?.digest).toBe(table.states[0]?.log.slots.get(2)?.proposal?.digest);
     expect(slot?.prepares.get(nodeNumber(1))?.digest).toBe(slot?.proposal?.digest);
+  });
+
+  it('starts although it executed a whole interval twice, before and after it fetched a state', () => {
+    const table = new Table({ n: 4, f: 1 }).open();
+    const ledger = table.states[3]?.replicated.application as Ledger;
+    ledger.chain = '77'.repeat(32);
+    const unsigned = ({ message }: Letter): boolean => message.type === 'checkpoint' && message.seq === 8;
+    for (let number = 1; number <= 7; number++) {
+      table.order(number, 'a', (letter) => unsigned(letter) || letter.message.type === 'catchUp');
+    }
+    table.pause(1_500, unsigned);
+    expect(table.disks[3]?.filter(({ kind, seq }) => kind === 'executed' && seq === 8)).toHaveLength(2);
+    table.restart(3);
+    table.pause(1_500);
+    expect(table.states.map(({ log }) => log.low)).toEqual([8, 8, 8, 8]);
+    expect(table.chains().size).toBe(1);
   });
 
   it('stays in the view change it announced', () => {
