@@ -370,7 +370,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   wake(id: AgentId): void {
     const spec = this.#supervisor.specs.newest(id)?.spec;
-    if (spec?.ending !== 'done' || spec.isDeclared || spec.parent !== undefined) return;
+    if (spec?.ending !== 'done' || !spec.hasWorked || spec.isDeclared || spec.parent !== undefined) return;
     if (id.startsWith(`${spec.kind}/`)) this.#want(spec.kind, id, {});
   }
 

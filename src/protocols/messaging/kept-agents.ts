@@ -2,7 +2,7 @@
  * Handles messages to managed agents, which the mesh keeps running. A message waits while its agent is down, and is
  * resent if it certainly did not reach the agent.
  */
-import type { Clock } from '../../clock.ts';
+import { type Clock, pause } from '../../clock.ts';
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import { isQuorateError, type QuorateError } from '../../errors.ts';
 import type { AgentId } from '../../value.ts';
@@ -63,6 +63,28 @@ export class KeptAgents {
       })
       .then(() => checkOpen(outgoing))
       .finally(unlink);
+  }
+
+  /**
+   * Delivers an acknowledged cast that has missed its agent with `error`, or throws. The sender will neither repeat it
+   * nor start the agent again, and the agent may finish more than once before it has taken all such casts.
+   */
+  async castAgain(outgoing: Outgoing, error: unknown, send: () => Promise<void>): Promise<void> {
+    const { clock, isRegistered, checkOpen } = this.#host;
+    const { agent, deadlineAt } = outgoing;
+    for (let last = error; ; ) {
+      if (!isQuorateError(last) || !isUndelivered(last) || clock.now() + againMs >= deadlineAt) throw last;
+      this.keeper?.wake(agent);
+      if (this.keeper?.keeps(agent) !== true) throw last;
+      // The registry is behind. Otherwise `send` waits for the agent.
+      if (isRegistered(agent)) await pause(clock, againMs);
+      checkOpen(outgoing);
+      try {
+        return await send();
+      } catch (failure) {
+        last = failure;
+      }
+    }
   }
 
   /**

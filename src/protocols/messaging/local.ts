@@ -238,19 +238,21 @@ export class LocalMessaging implements Messaging {
   }
 
   #sendOn(...[outgoing, isCast, resolve, reject]: Parameters<SendOn>): boolean {
-    const record = this.stopped ? undefined : this.registry.lookup(outgoing.agent);
-    if (record === undefined || record.node === this.self) {
-      const absence = this.stopped ? undefined : this.kept.absence(outgoing);
-      if (absence === undefined) return false;
-      const castAgain = (): Promise<void> => {
-        this.kept.keeper?.wake(outgoing.agent); // The sender has its acknowledgement, so it will not start the agent.
-        return this.#sendCast(outgoing);
-      };
-      if (isCast) absence.then(castAgain).then(resolve as () => void, reject);
-      else absence.then(() => this.#sendCall(outgoing, resolve, reject)).catch(reject);
+    if (this.stopped) return false;
+    const cast = (): Promise<void> => this.#sendCast(outgoing);
+    const castAgain = (error: unknown): void =>
+      void this.kept.castAgain(outgoing, error, cast).then(resolve as () => void, reject);
+    const record = this.registry.lookup(outgoing.agent);
+    if (record !== undefined && record.node !== this.self) {
+      this.callRemote(record, outgoing, isCast, resolve, isCast ? castAgain : reject);
       return true;
     }
-    this.callRemote(record, outgoing, isCast, resolve, reject);
+    const absence = this.kept.absence(outgoing);
+    if (absence === undefined) {
+      if (!isCast || record !== undefined || this.kept.keeper === undefined) return false;
+      castAgain(rejected(outgoing.agent, 'agent-gone')); // It may have finished on its next node already.
+    } else if (isCast) absence.then(cast).then(resolve as () => void, castAgain);
+    else absence.then(() => this.#sendCall(outgoing, resolve, reject)).catch(reject);
     return true;
   }
 

@@ -56,6 +56,37 @@ it('a cast by key that comes while the agent ends starts it again', async () => 
   }
 });
 
+it('casts by key that follow a move are not lost when the agent finishes after the first', async () => {
+  await using mesh = await simulateMesh({ nodes: 3, seed: 1 });
+  const [{ agents }] = mesh.nodes;
+  const disposing = Promise.withResolvers<void>();
+  const disposed = Promise.withResolvers<void>();
+  const got: number[] = [];
+  const brief = ({ done }: AgentContext) => ({
+    ping: () => null,
+    add(number: number) {
+      got.push(number);
+      done();
+    },
+    [Symbol.asyncDispose]() {
+      disposing.resolve();
+      return disposed.promise;
+    },
+  });
+  for (const node of mesh.nodes) node.agents.define('brief', brief, { restart: 'transient' });
+  await mesh.advance(2_000);
+  const agent = agents.get<ReturnType<typeof brief>>('brief', 'a');
+  await agent.ping();
+  const moved = agents.move(agent.id).catch(() => undefined); // It may finish before this node has seen it move.
+  await disposing.promise;
+  const numbers = Array.from({ length: 10 }, (_, number) => number);
+  for (const number of numbers) await agent.add.cast(number);
+  disposed.resolve();
+  await moved;
+  await mesh.advance(5_000);
+  expect(got).toEqual(numbers);
+});
+
 it('an agent is disposed of even when a call outlasts stopTimeoutMs', async () => {
   await using mesh = await simulateMesh({ nodes: 1 });
   const [{ agents }] = mesh.nodes as [Mesh];
