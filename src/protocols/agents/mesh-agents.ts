@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { checkCall, checked, text as textUpTo } from '../../arguments.ts';
-import type { Rng } from '../../clock.ts';
+import { pause, type Rng } from '../../clock.ts';
 import { openedLater } from '../../closable.ts';
 import { encodeValue } from '../../codec.ts';
 import { type Criteria, compileCriteria } from '../../crdt/registry-criteria.ts';
@@ -81,6 +81,8 @@ const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...
 /** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
 const usualPatienceMs = 60_000;
+/** The pause before a message that has missed its agent twice is sent again. Milliseconds. */
+const againMs = 50;
 /** Encoded bytes. Input and state together fit into one entry. */
 const maxInputBytes = 8_192;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
@@ -202,7 +204,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     return withId(createRef<Api>(target, id), id);
   }
 
-  /** Sends a message to the agent of a key. Starts the agent again if it finished just before the message arrived. */
+  /** Sends a message to the agent of a key. Starts the agent again whenever it finishes before the message arrives. */
   async #startAndSend<Options extends CastOptions, Result>(
     kind: string,
     id: AgentId,
@@ -217,23 +219,31 @@ export class MeshAgents implements Agents, AgentKeeper {
       options?.timeoutMs === undefined
         ? options
         : { ...options, timeoutMs: Math.max(1, Math.ceil(beganAt + options.timeoutMs - clock.now())) };
-    if (!this.#isEnding(id)) {
+    const lastTryAt = beganAt + (options?.timeoutMs ?? usualPatienceMs) - againMs;
+    for (let misses = 0; ; misses++) {
+      const waits = misses > 0 || this.#isEnding(id);
+      if (waits) await this.#untilEnded(id, (rest() ?? {}) as Patience);
       this.#want(kind, id, {});
       try {
-        return await send(message, options);
+        return await (waits ? send(copy, rest()) : send(message, options));
       } catch (error) {
         const ending = this.#supervisor.specs.newest(id)?.spec.ending;
-        const isMissed = isQuorateError(error, 'REJECTED') && isUndelivered(error);
         // Another caller may have started it again already.
-        if (!isMissed || (ending !== 'done' && ending !== undefined)) throw error;
+        if (!isMissed(error) || (ending !== 'done' && ending !== undefined)) throw error;
+        // A factory that calls `done` would do so each time.
+        const isHopeless = isQuorateError(error.cause, 'AGENT_FAILED') || clock.now() >= lastTryAt;
+        if (misses > 0 && isHopeless) throw error;
       }
+      // This node may not have heard of the end yet.
+      if (misses > 0) await pause(clock, againMs);
     }
-    await this.#until(id, () => !this.#isEnding(id), (rest() ?? {}) as Patience).catch((error: unknown) => {
-      if (options?.signal?.aborted === true) throw notDelivered(id, 'cancelled');
+  }
+
+  async #untilEnded(id: AgentId, patience: Patience): Promise<void> {
+    await this.#until(id, () => !this.#isEnding(id), patience).catch((error: unknown) => {
+      if (patience.signal?.aborted === true) throw notDelivered(id, 'cancelled');
       throw isQuorateError(error, 'TIMED_OUT') ? notBack(id, error) : error;
     });
-    this.#want(kind, id, {});
-    return send(copy, rest());
   }
 
   /** Returns whether the last run may still save a state. A new start must wait for that state. */
@@ -445,6 +455,8 @@ export class MeshAgents implements Agents, AgentKeeper {
     return `${this.#placer.planOne({ id, kind }, () => true).text.replaceAll('\n', ' ')} ${more}`;
   }
 }
+
+const isMissed = (error: unknown): error is QuorateError => isQuorateError(error, 'REJECTED') && isUndelivered(error);
 
 const withoutStop = (text: string): string => text.replace(/\.$/, '');
 

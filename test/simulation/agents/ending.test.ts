@@ -56,6 +56,23 @@ it('a cast by key that comes while the agent ends starts it again', async () => 
   }
 });
 
+it.each(['call', 'cast'])('every %s by key reaches an agent that finishes after each message', async (how) => {
+  await using mesh = await simulateMesh({ nodes: 3, seed: 1 });
+  let count = 0;
+  const brief = ({ done }: AgentContext) => ({
+    add() {
+      count += 1;
+      done();
+    },
+  });
+  for (const node of mesh.nodes) node.agents.define('brief', brief, { restart: 'transient' });
+  await mesh.advance(2_000);
+  const senders = [...mesh.nodes, ...mesh.nodes, ...mesh.nodes].map(({ agents }) => agents.get<Counter>('brief', 'a'));
+  await Promise.all(senders.map((agent) => (how === 'call' ? agent.add() : agent.add.cast())));
+  await mesh.advance(1_000);
+  expect(count).toBe(senders.length);
+});
+
 it('casts by key that follow a move are not lost when the agent finishes after the first', async () => {
   await using mesh = await simulateMesh({ nodes: 3, seed: 1 });
   const [{ agents }] = mesh.nodes;
