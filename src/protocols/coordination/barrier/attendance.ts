@@ -6,6 +6,7 @@
  */
 import { duration } from '../../../duration.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
+import { firstOf } from '../../../waiting.ts';
 import { isRetryable } from '../client.ts';
 import type { OrderingOptions } from '../ordering.ts';
 import type { CoordinationTools } from '../tools.ts';
@@ -28,6 +29,8 @@ export interface AttendanceParts {
   readonly as: string;
   readonly nextAttempt: (above: number) => number;
   readonly counters: Counting;
+  /** Aborts when the mesh stops. */
+  readonly stopping: AbortSignal;
 }
 
 export class Attendance {
@@ -44,16 +47,17 @@ export class Attendance {
   }
 
   /** Arrives, waits, and returns the outcome of the generation. */
-  async run(timeoutMs: number, signal: AbortSignal | undefined): Promise<Outcome> {
-    signal?.throwIfAborted();
-    const { barrier, as, tools } = this.#parts;
+  async run(timeoutMs: number, cancelled: AbortSignal | undefined): Promise<Outcome> {
+    const { barrier, as, tools, stopping } = this.#parts;
+    const signal = firstOf(stopping, cancelled);
+    signal.throwIfAborted();
     const timedOut = new QuorateError(
       'TIMED_OUT',
       `The barrier '${barrier.id}' did not open for '${as}' within ${duration(timeoutMs)}. Raise timeoutMs, or call status() to see which participants are missing.`,
       { name: barrier.id, afterMs: timeoutMs },
     );
     const timer = tools.clock.after(timeoutMs, () => this.#over.abort(timedOut));
-    signal?.addEventListener('abort', () => this.#over.abort(signal.reason), { signal: this.#over.signal });
+    signal.addEventListener('abort', () => this.#over.abort(signal.reason), { signal: this.#over.signal });
     try {
       const outcome = await this.#attend();
       barrier.after(this.#place.at);
@@ -217,7 +221,8 @@ export class Attendance {
    * already ended and counted this participant.
    */
   async #giveUp(reason: unknown, timedOut: QuorateError | undefined): Promise<Outcome> {
-    if (!this.#mayBeRecorded) throw reason;
+    // A participant whose mesh stops does not withdraw. Its lease expires, so that `onLost` applies.
+    if (!this.#mayBeRecorded || this.#parts.stopping.aborted) throw reason;
     const withdrawal = this.#withdraw(timedOut !== undefined);
     // A caller that aborts does not wait. The withdrawal continues in the background.
     if (timedOut === undefined) throw reason;

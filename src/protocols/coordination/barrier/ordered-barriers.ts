@@ -4,7 +4,7 @@
 import * as v from 'valibot';
 import { checkCall } from '../../../arguments.ts';
 import { neverUnhandled } from '../../../emitter.ts';
-import { QuorateError } from '../../../errors.ts';
+import { QuorateError, stopped } from '../../../errors.ts';
 import { type OptionNames, refuseUnknown } from '../../../known-names.ts';
 import { orderingArguments, orderingOptions } from '../arguments.ts';
 import type { OrderingOptions } from '../ordering.ts';
@@ -53,6 +53,7 @@ export class OrderedBarriers implements Barriers {
   readonly #relay: ZoneRelay | undefined;
   /** The name and barrier of each participant that is waiting in this process. */
   readonly #waiting = new Set<string>();
+  readonly #stopping = new AbortController();
   #attempt = 0;
 
   constructor(tools: CoordinationTools, zone?: ZoneParts) {
@@ -79,6 +80,7 @@ export class OrderedBarriers implements Barriers {
   }
 
   stop(): void {
+    this.#stopping.abort(stopped());
     this.#relay?.stop();
   }
 
@@ -103,6 +105,7 @@ export class OrderedBarriers implements Barriers {
         as,
         nextAttempt: (above) => this.#nextAttempt(above),
         counters: this.counters,
+        stopping: this.#stopping.signal,
       });
       return passageOf(barrier, await attendance.run(this.#tools.client.patience(options.timeoutMs), options.signal));
     } finally {

@@ -316,3 +316,15 @@ describe('losses', () => {
     expect(isQuorateError(stranger.error, 'INVALID_ARGUMENT')).toBe(true);
   });
 });
+
+test('a participant whose mesh stops is told at once, and is lost when its lease expires', async () => {
+  const { all, clock } = await meet({ participants: 3, onLost: 'break', leaseMs: 3_000 });
+  const [first, second] = all as [Person, Person];
+  const stopping = caught(first.barrier.arrive());
+  const staying = caught(second.barrier.arrive());
+  await settle();
+  first.barriers.stop();
+  expect(await stopping).toEqual(error('STOPPED'));
+  await clock.advance(5_000);
+  expect(await staying).toEqual(error('BARRIER_BROKEN', { reason: 'lost' }));
+});
