@@ -83,8 +83,13 @@ export async function makeTeam<Reply>(
     { restart: 'temporary', consistency: 'strong', startTimeoutMs: assemblyMs, description: `The team ${name}` },
   );
   const dissolve = async (): Promise<void> => {
-    // Another node may have a team of that name.
-    if (tools.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await tools.agents.stop(id);
+    try {
+      // Another node may have a team of that name.
+      if (tools.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await tools.agents.stop(id);
+    } catch (error) {
+      // The team ends with its node.
+      if (!isQuorateError(error, 'STOPPED')) throw error;
+    }
     await kind[Symbol.asyncDispose]();
     members[Symbol.dispose]();
     limiter?.[Symbol.dispose]();

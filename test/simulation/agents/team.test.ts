@@ -101,6 +101,15 @@ describe('a team', () => {
     await made;
   });
 
+  it('can be disposed of after its node has stopped', async () => {
+    await using mesh = await office();
+    const [a, b] = mesh.nodes as [Mesh, Mesh];
+    await b.agents.start('reviewer', { id: 'rita' });
+    const team = await a.agents.team('contracts', { roles: { reviewer: { kind: 'reviewer' } } });
+    await a.stop();
+    await expect(team[Symbol.asyncDispose]()).resolves.toBeUndefined();
+  });
+
   it('says which role it cannot fill', async () => {
     await using mesh = await office();
     const [a] = mesh.nodes as [Mesh];
