@@ -1,6 +1,6 @@
 /** Two nodes that each founded a group of validators, under one mesh name, and meet. */
 import { expect, test } from 'vitest';
-import { beside, directory, eventsOf, failure, node } from './mesh-nodes.ts';
+import { beside, directory, eventsOf, failure, node, quiet } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 
 test('everybody is told, one group grants nothing more, and its node joins the other by a restart', async () => {
@@ -22,8 +22,11 @@ test('everybody is told, one group grants nothing more, and its node joins the o
   expect(await friend.coordination.counter('builds').add(1)).toBe(2);
 
   await second.stop();
-  const joined = await beside([first], { mesh: 'laptops', dataDir });
+  const warnings: string[] = [];
+  const logger = { ...quiet, warn: (message: string) => void warnings.push(message) };
+  const joined = await beside([first], { mesh: 'laptops', dataDir, logger });
   expect(await joined.coordination.counter('builds').add(1)).toBe(3);
+  expect(warnings.filter((message) => message.includes('follows another group of validators'))).toHaveLength(1);
   // Also as a validator, although it has the log of its former group.
   await first.coordination.validators.add(joined.id);
   await pollUntil(() => joined.status().coordination.replica !== undefined);
@@ -59,4 +62,20 @@ test('a node whose group gave way to one that has ended by now goes on with its 
 
   const again = await node({ mesh: 'laptops', dataDir });
   expect(await again.coordination.counter('builds').add(1)).toBe(11);
+});
+
+test('a node that has followed another group gets its own data back when it founds its group again', async () => {
+  const founder = { mesh: 'laptops', coordination: { validators: ['self' as const] } };
+  const dataDir = await directory();
+  const own = await node({ ...founder, dataDir });
+  await own.coordination.counter('builds').add(10);
+  await own.stop();
+  const other = await node({ ...founder, dataDir: await directory() });
+  const following = await beside([other], { mesh: 'laptops', dataDir });
+  expect(await following.coordination.counter('builds').add(1)).toBe(1);
+  await following.stop();
+  await other.stop();
+
+  const again = await node({ ...founder, dataDir });
+  expect(await again.coordination.counter('builds').get()).toBe(10);
 });

@@ -49,6 +49,8 @@ export interface FinderParts {
   readonly onSuccession: (from: NodeId, succession: Uint8Array) => void;
   /** `from` lists the peers that the group was learnt from, if any. */
   readonly onFound: (definition: GroupDefinition, from: readonly NodeId[]) => void;
+  /** Called when this node follows another group than the one that an earlier run saved. */
+  readonly onReplaced: (former: GroupDefinition, definition: GroupDefinition) => void;
   /** Called when a rival group appears or disappears, or when precedence changes. */
   readonly onRivalry: (rivalry: Rivalry | undefined) => void;
   readonly onConflict: (message: string) => void;
@@ -65,6 +67,8 @@ export class GroupFinder {
   #hasStarted = false;
   #isStopped = false;
   #definition: GroupDefinition | undefined;
+  /** The group that an earlier run saved, if another one has taken precedence. */
+  #former: GroupDefinition | undefined;
   /** The group that enough peers have named. It is kept in case this node has not started yet. */
   #heard: { readonly definition: GroupDefinition; readonly from: readonly NodeId[] } | undefined;
   /** The peers that were asked. Once a caller waits for the group, all peers are asked. */
@@ -227,6 +231,8 @@ export class GroupFinder {
   #follow(definition: GroupDefinition, from: readonly NodeId[]): void {
     if (this.#definition !== undefined || this.#isStopped) return;
     this.#definition = definition;
+    const former = this.#former;
+    if (former !== undefined && idOf(former) !== idOf(definition)) this.#parts.onReplaced(former, definition);
     this.#parts.onFound(definition, from);
     this.rivals.judge();
     this.#found.resolve();
@@ -238,6 +244,7 @@ export class GroupFinder {
     const definition = this.#acceptable((await memory.load()) ?? new Uint8Array(0));
     const standing = this.rivals.standing?.group;
     const isReplaced = pinned === undefined && standing !== undefined && definition && standing !== idOf(definition);
+    if (isReplaced) this.#former = definition;
     return isReplaced ? undefined : definition;
   }
 

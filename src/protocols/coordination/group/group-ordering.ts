@@ -233,6 +233,10 @@ export class GroupOrdering implements Ordering {
         }
         this.#open(definition);
       },
+      onReplaced: (former, definition) => {
+        const message = `From now on this node follows another group of validators for '${meshName}' than at its last start. The locks, tasks and shared data of the former group are not carried over. To go back, see "Two groups of validators" in docs/operations.md.`;
+        log('warn', message, { former: idOf(former), group: idOf(definition) });
+      },
       onRivalry: (rivalry) => onEvent({ kind: 'rivalry', rivalry }),
       onConflict: (message) => log('error', message),
     });
