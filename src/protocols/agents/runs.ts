@@ -186,7 +186,7 @@ export class Runs {
     const spec = this.#specs.newest(id)?.spec;
     const error = isQuorateError(reason, 'ALREADY_REGISTERED')
       ? 'its id is still taken. It starts by itself when the holder releases the id, or about half a minute after the holder has crashed.'
-      : textOf(reason);
+      : textOf(reason).replace(/^QuorateError: /, '');
     if (spec?.term === term && spec.host === this.#self && spec.error !== error) this.#specs.write(id, spec, { error });
   }
 

@@ -110,6 +110,14 @@ describe('a team', () => {
     await expect(team[Symbol.asyncDispose]()).resolves.toBeUndefined();
   });
 
+  it('says in plain words that it waits for the validators', async () => {
+    await using mesh = await office();
+    const [a] = mesh.nodes as [Mesh];
+    mesh.partition([a]);
+    const made = a.agents.team('contracts', { roles: { reviewer: { kind: 'reviewer' } } });
+    await expect(made).rejects.toThrow('was not ready within 2 min: Too few validators');
+  });
+
   it('says which role it cannot fill', async () => {
     await using mesh = await office();
     const [a] = mesh.nodes as [Mesh];
