@@ -19,6 +19,8 @@ export default defineConfig({
     maxWorkers: 3,
     // Files share workers, so each must undo its changes to globals. A worker per file would take a third longer.
     isolate: false,
+    // Node.js loads the sources itself. Under Vite's module runner, each use of an imported name calls a getter.
+    experimental: { viteModuleRunner: false, nodeLoader: false },
     // Simulations make much short-lived garbage. A larger young generation saves a tenth of their time.
     execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
   },
