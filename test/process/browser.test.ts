@@ -1,6 +1,6 @@
 /** Pages in a real browser as members of a mesh. */
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Mesh } from '../../src/mesh.ts';
 import type { NodeId } from '../../src/node-id.ts';
 import type { MeshOptions } from '../../src/options.ts';
@@ -31,6 +31,7 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
   beforeAll(async () => {
     pages = await Pages.open();
   });
+  afterEach(() => pages.closeAll());
   afterAll(async () => {
     await pages[Symbol.asyncDispose]();
     expect(pages.errors).toEqual([]);

@@ -34,8 +34,18 @@ const quiet = [
   ...['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
   ...['--disable-component-update', '--disable-sync'],
 ];
+/** Chromium heeds only the last such list, so this one repeats what matters here of Playwright's. */
+const unwantedFeatures = [
+  ...['DestroyProfileOnBrowserClose', 'HttpsUpgrades', 'HttpsFirstBalancedModeAutoEnable', 'PaintHolding'],
+  ...['MediaRouter', 'LensOverlay', 'OptimizationHints', 'NetworkTimeServiceQuerying', 'AimEnabled', 'PreconnectToSearch'],
+  // The menus of the address bar are pages, which take a second of processor time to load in each window.
+  ...['WebUIOmniboxPopup', 'WebUIOmniboxAimPopup'],
+];
 export const startBrowser = (): Promise<Browser> =>
-  chromium.launch({ executablePath: chromiumProgram as string, args: quiet });
+  chromium.launch({
+    executablePath: chromiumProgram as string,
+    args: [...quiet, `--disable-features=${unwantedFeatures.join()}`],
+  });
 
 const html = `<!doctype html>
 <link rel="icon" href="data:,">
@@ -96,6 +106,11 @@ export class Pages implements AsyncDisposable {
     const page = await this.page();
     await page.goto(`${page.url()}example/index.html?node=${encodeURIComponent(node)}`);
     return page;
+  }
+
+  /** Closes all pages. Their nodes would otherwise keep dialling. */
+  async closeAll(): Promise<void> {
+    await Promise.all(this.#browser.contexts().map((context) => context.close()));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
