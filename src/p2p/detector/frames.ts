@@ -10,7 +10,7 @@
  *
  * A frame of another length or number is refused; numbers are append only.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { NodeId } from '../../node-id.ts';
 
 export const controlProtocol = '/quorate/control/1';
@@ -27,37 +27,31 @@ export type ControlFrame =
 
 /** Returns a node's short name in a ping-req: the first 8 bytes of the SHA-256 of its id, in hexadecimal. */
 export function targetKey(id: NodeId): string {
-  return createHash('sha256').update(id).digest('hex').slice(0, 16);
+  return hash('sha256', id, 'hex').slice(0, 16);
 }
 
 export function encodeControlFrame(frame: ControlFrame): Uint8Array {
   switch (frame.type) {
     case 'probe':
-      return withSeq(1, 7, frame.seq, (view) => view.setUint16(5, clampLag(frame.lagMs)));
+      return withLag(withSeq(1, 7, frame.seq), frame.lagMs);
     case 'ack':
-      return withSeq(2, 15, frame.seq, (view, bytes) => {
-        view.setUint16(5, clampLag(frame.lagMs));
-        bytes.set(frame.digest.subarray(0, digestLength), 7);
-      });
+      return withBytes(withLag(withSeq(2, 15, frame.seq), frame.lagMs), 7, frame.digest);
     case 'ping-req':
-      return withSeq(3, 13, frame.seq, (_view, bytes) => bytes.set(Buffer.from(frame.target, 'hex').subarray(0, 8), 5));
+      return withBytes(withSeq(3, 13, frame.seq), 5, Buffer.from(frame.target, 'hex'));
     case 'ping-reply':
-      return withSeq(4, 6, frame.seq, (view) => view.setUint8(5, frame.ok ? 1 : 0));
+      return withBytes(withSeq(4, 6, frame.seq), 5, Uint8Array.of(frame.ok ? 1 : 0));
   }
 }
 
 /** Decodes a frame. Returns undefined if `bytes` is not a valid frame. */
 export function decodeControlFrame(bytes: Uint8Array): ControlFrame | undefined {
   if (bytes.length < 6) return undefined;
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const seq = view.getUint32(1);
+  const seq = u16At(bytes, 1) * 0x1_0000 + u16At(bytes, 3);
   switch (bytes[0]) {
     case 1:
-      return bytes.length === 7 ? { type: 'probe', seq, lagMs: view.getUint16(5) } : undefined;
+      return bytes.length === 7 ? { type: 'probe', seq, lagMs: u16At(bytes, 5) } : undefined;
     case 2:
-      return bytes.length === 15
-        ? { type: 'ack', seq, lagMs: view.getUint16(5), digest: bytes.slice(7, 15) }
-        : undefined;
+      return bytes.length === 15 ? { type: 'ack', seq, lagMs: u16At(bytes, 5), digest: bytes.slice(7, 15) } : undefined;
     case 3:
       return bytes.length === 13
         ? { type: 'ping-req', seq, target: Buffer.from(bytes.subarray(5, 13)).toString('hex') }
@@ -71,20 +65,26 @@ export function decodeControlFrame(bytes: Uint8Array): ControlFrame | undefined 
   }
 }
 
-function withSeq(
-  type: number,
-  length: number,
-  seq: number,
-  fill: (view: DataView, bytes: Uint8Array) => void,
-): Uint8Array {
+// These helpers use no DataView and no subarray. Either would make V8 move a small array out of its heap, which is slow.
+
+const u16At = (bytes: Uint8Array, at: number): number => ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
+
+function withSeq(type: number, length: number, seq: number): Uint8Array {
   const bytes = new Uint8Array(length);
-  const view = new DataView(bytes.buffer);
-  view.setUint8(0, type);
-  view.setUint32(1, seq);
-  fill(view, bytes);
+  bytes[0] = type;
+  for (let at = 1; at <= 4; at++) bytes[at] = seq >>> (32 - 8 * at);
   return bytes;
 }
 
-function clampLag(lagMs: number): number {
-  return Math.max(0, Math.min(maxLagMs, Math.round(lagMs)));
+function withLag(bytes: Uint8Array, lagMs: number): Uint8Array {
+  const clamped = Math.max(0, Math.min(maxLagMs, Math.round(lagMs)));
+  bytes[5] = clamped >>> 8;
+  bytes[6] = clamped;
+  return bytes;
+}
+
+/** Fills `bytes` from `start` to its end with the beginning of `source`. */
+function withBytes(bytes: Uint8Array, start: number, source: Uint8Array): Uint8Array {
+  for (let at = start; at < bytes.length; at++) bytes[at] = source[at - start] ?? 0;
+  return bytes;
 }

@@ -106,11 +106,11 @@ export class Flood {
   /** Marks a message as seen. Returns false if it was seen before. */
   #markSeen(topic: Topic, { id }: Message): boolean {
     const now = this.#port.clock.now();
+    if (now - (topic.seen.get(id) ?? Number.NEGATIVE_INFINITY) < seenForMs) return false;
     for (const [old, at] of topic.seen) {
       if (now - at < seenForMs && topic.seen.size < maxSeen) break;
       topic.seen.delete(old);
     }
-    if (topic.seen.has(id)) return false;
     topic.seen.set(id, now);
     return true;
   }

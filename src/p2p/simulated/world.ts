@@ -295,9 +295,12 @@ function blocks(rule: PartitionRule, from: SimulatedNetwork, to: SimulatedNetwor
 }
 
 /** Resolves when no promise job or tick is pending. A tick runs after all of them, and a second covers follow-ups. */
-async function settle(): Promise<void> {
-  for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => process.nextTick(resolve));
+function settle(): Promise<void> {
+  return new Promise((resolve) => process.nextTick(tickAgain, resolve));
 }
+
+const resolved = Promise.resolve();
+const tickAgain = (resolve: () => void): void => void resolved.then(() => process.nextTick(resolve));
 
 async function turn(): Promise<void> {
   for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => setImmediate(resolve));

@@ -32,6 +32,8 @@ export class WatchList {
   #watched = new Set<NodeId>();
   /** The last reported subjects as text, so that only changes are reported. */
   #told = '';
+  /** What `#told` was computed from. Most changes of the view leave it the same. */
+  #basis = '';
   #unrestSince: number | undefined;
   /** The nodes that this node observes according to the rings. */
   #wanted: readonly NodeId[] = [];
@@ -106,7 +108,11 @@ export class WatchList {
         if (other !== this.#self && ids.size < most) ids.add(other);
       }
     }
-    const subjects = [...ids].sort().map((id) => this.#subject(id));
+    const sorted = [...ids].sort();
+    const basis = `${this.#view.rings.version} ${sorted.join()}`;
+    if (basis === this.#basis) return;
+    this.#basis = basis;
+    const subjects = sorted.map((id) => this.#subject(id));
     const told = subjects.map(({ id, periodMs, helpers }) => `${id} ${periodMs} ${helpers.join()}`).join(';');
     if (told === this.#told) return;
     this.#told = told;

@@ -76,5 +76,5 @@ export class PeerDigests {
 }
 
 function textOf(digest: Uint8Array): string {
-  return Buffer.from(digest.buffer, digest.byteOffset, digest.length).toString('latin1');
+  return String.fromCharCode(...digest);
 }
