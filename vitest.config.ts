@@ -8,6 +8,8 @@ export default defineConfig({
       QUORATE_STATE_DIR: '',
       // The processes that tests start take half as long to load the sources.
       NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node'),
+      // No test needs them, and each process would take a tenth longer to start.
+      NODE_EXTRA_CA_CERTS: '',
     },
     include: ['test/**/*.test.ts'],
     setupFiles: ['test/setup.ts'],

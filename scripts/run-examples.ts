@@ -12,6 +12,8 @@ import { execArgv } from '../test/programs.ts';
 /** Only an example that hangs takes so long, also on a slow and busy machine. */
 const limitMs = 600_000;
 const root = join(import.meta.dirname, '..');
+/** No example needs extra certificates, and each process would take a tenth longer to start. */
+const env = { ...process.env, NO_COLOR: '1', NODE_EXTRA_CA_CERTS: '' };
 
 interface Ended {
   readonly code: number | null;
@@ -26,7 +28,7 @@ async function runToEnd(file: string): Promise<Ended> {
   const child = spawn(process.execPath, [file], {
     cwd: root,
     // In the environment rather than as an argument: an example may start processes of its own.
-    env: { ...process.env, NODE_OPTIONS: execArgv.join(' '), NO_COLOR: '1', QUORATE_STATE_DIR: state },
+    env: { ...env, NODE_OPTIONS: execArgv.join(' '), QUORATE_STATE_DIR: state },
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });

@@ -37,7 +37,14 @@ const quiet = [
 /** Chromium heeds only the last such list, so this one repeats what matters here of Playwright's. */
 const unwantedFeatures = [
   ...['DestroyProfileOnBrowserClose', 'HttpsUpgrades', 'HttpsFirstBalancedModeAutoEnable', 'PaintHolding'],
-  ...['MediaRouter', 'LensOverlay', 'OptimizationHints', 'NetworkTimeServiceQuerying', 'AimEnabled', 'PreconnectToSearch'],
+  ...[
+    'MediaRouter',
+    'LensOverlay',
+    'OptimizationHints',
+    'NetworkTimeServiceQuerying',
+    'AimEnabled',
+    'PreconnectToSearch',
+  ],
   // The menus of the address bar are pages, which take a second of processor time to load in each window.
   ...['WebUIOmniboxPopup', 'WebUIOmniboxAimPopup'],
 ];

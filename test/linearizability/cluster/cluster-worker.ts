@@ -5,6 +5,7 @@
  * Two things that no public interface offers are taken from inside: connections are cut by the network's own bans, and the owner of a name is
  * asked of the validators rather than of the local view.
  */
+import { flushCompileCache } from 'node:module';
 import { createMesh, type Mesh } from '../../../src/mesh.ts';
 import type { NodeId } from '../../../src/node-id.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
@@ -183,6 +184,7 @@ async function answerTo(worker: Worker, task: Task): Promise<Answer<unknown>> {
 
 try {
   const mesh = await createMesh(JSON.parse(process.argv[2] ?? '') as Setup);
+  flushCompileCache(); // A killed process writes none, and the next one would take twice as long to start.
   const worker = new Worker(mesh);
   process.on('message', async ({ number, task }: Request) => {
     say({ type: 'answer', number, answer: await answerTo(worker, task) });
