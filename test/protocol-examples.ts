@@ -399,7 +399,7 @@ function statementExample(): string {
 function arrivalExample(): string {
   const nonce = Uint8Array.from({ length: 16 }, (_, index) => index);
   const at = { id: 'epoch', epoch: 9, generation: 2 };
-  return layout(arrivalBytes({ at, nonce, zone: 'eu-1', as: 'trainer', attempt: 1 }), [
+  return layout(arrivalBytes({ at, nonce, zone: 'eu-1', as: 'trainer', attempt: 1, time: 100 }), [
     [26, 'length 25, domain "quorate/barrier-arrival/1"'],
     [6, 'barrier "epoch"'],
     [17, 'nonce of the barrier'],
@@ -408,6 +408,7 @@ function arrivalExample(): string {
     [5, 'zone "eu-1"'],
     [8, 'as "trainer"'],
     [1, 'attempt 1'],
+    [1, 'time 100'],
   ]);
 }
 

@@ -120,6 +120,7 @@ describe('strong claims of a hostile member', () => {
         { t: 'refused', at: place, as: 'east', attempt: 1 },
         {
           t: 'arrive',
+          time: 0,
           at: place,
           as: 'west',
           attempt: 1,

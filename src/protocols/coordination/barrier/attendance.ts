@@ -126,7 +126,9 @@ export class Attendance {
 
   /** Arrives directly at the validators. Returns undefined if the arrival expired and must be repeated. */
   async #direct(): Promise<Outcome | undefined> {
-    const { group, barrier } = this.#parts;
+    const { group, barrier, zone } = this.#parts;
+    // The relayed arrival may have been refused for its time.
+    if (zone !== undefined) barrier.checkTime();
     const bell = new Bell<Announcement | 'look'>(this.#parts.tools.clock);
     // Subscribe before arriving, so that the outcome cannot be missed.
     const unsubscribe = group.hear(barrier.id, {

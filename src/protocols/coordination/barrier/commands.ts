@@ -33,8 +33,8 @@ const homesSchema = v.pipe(v.array(v.strictTuple([nameSchema, homeSchema])), v.m
 
 /** The topic of disputes. No barrier has the empty id. */
 export const disputeTopic = 'barrier/';
-/** The node `by` disagrees with the recorded homes of these participants. */
-export const disputeSchema = v.strictObject({ at: atSchema, by: node, homes: homesSchema });
+/** The node `by` disagrees with the recorded homes of these participants, at the agreed `time`. */
+export const disputeSchema = v.strictObject({ at: atSchema, by: node, time: whole(), homes: homesSchema });
 
 export const participantOf = (node: string, as: string): string => `${node}/${as}`;
 export const arrivalTag = (participant: string, attempt: number): string => tagOf(`${attempt}/${participant}`);
@@ -51,15 +51,23 @@ export const commandSchema = v.variant('kind', [
     /** The home of each named participant according to the caller's registry, in the order of the terms. */
     homes: v.optional(v.pipe(v.array(homeSchema), v.maxLength(maxParticipants))),
   }),
-  /** A validator's answer to a dispute: where these participants live according to its registry. */
-  v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, homes: homesSchema }),
+  /** A validator's answer to the dispute of `time`: where these participants live according to its registry. */
+  v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, time: whole(), homes: homesSchema }),
   v.strictObject({ kind: v.literal('barrier.arrive'), ...tryEntries, zone: nameSchema }),
   v.strictObject({
     kind: v.literal('barrier.relay'),
     at: atSchema,
     zone: nameSchema,
     arrivals: v.pipe(
-      v.array(v.strictObject({ node, as: nameSchema, attempt: attemptSchema, signature: signatureSchema })),
+      v.array(
+        v.strictObject({
+          node,
+          as: nameSchema,
+          attempt: attemptSchema,
+          time: v.optional(whole()),
+          signature: signatureSchema,
+        }),
+      ),
       v.minLength(1),
       v.maxLength(maxRelayedArrivals),
     ),
@@ -116,14 +124,16 @@ export interface ArrivalStatement {
    * Increases with each attempt of the participant. A withdrawn attempt is void, even if another node relays it later.
    */
   readonly attempt: number;
+  /** The agreed time of signing, as the node estimates it. Absent only in logs of format 4: no node signs without it. */
+  readonly time?: number | undefined;
 }
 
 const text = new TextEncoder();
 const domain = text.encode('quorate/barrier-arrival/1');
 
 /** Returns the bytes that a node signs so that another node can relay its arrival. */
-export function arrivalBytes({ at, nonce, zone, as, attempt }: ArrivalStatement): Uint8Array {
-  return new Writer()
+export function arrivalBytes({ at, nonce, zone, as, attempt, time }: ArrivalStatement): Uint8Array {
+  const writer = new Writer()
     .bytes(domain)
     .bytes(text.encode(at.id))
     .bytes(nonce)
@@ -131,6 +141,6 @@ export function arrivalBytes({ at, nonce, zone, as, attempt }: ArrivalStatement)
     .uint(at.generation)
     .bytes(text.encode(zone))
     .bytes(text.encode(as))
-    .uint(attempt)
-    .finish();
+    .uint(attempt);
+  return (time === undefined ? writer : writer.uint(time)).finish();
 }

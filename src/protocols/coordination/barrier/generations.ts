@@ -333,6 +333,7 @@ export function snapshotOfBarrier(barrier: Generations): Value {
 const arrivalRow = row({ node, as: nameSchema, zone: nameSchema, attempt: v.number(), until: v.number() });
 const pairs = v.array(v.strictTuple([v.string(), v.number()]));
 const tags = v.array(v.strictTuple([v.string(), v.string()]));
+const reports = v.array(v.strictTuple([v.string(), v.strictTuple([v.string(), v.number()])]));
 const schema = v.array(
   v.strictObject({
     id: nameSchema,
@@ -348,7 +349,7 @@ const schema = v.array(
     withdrawn: pairs,
     ended: v.array(v.strictObject({ outcome: outcomeSchema, attended: pairs })),
     homes: v.optional(tags, []),
-    witnessed: v.optional(v.array(v.strictTuple([nameSchema, tags])), []),
+    witnessed: v.optional(v.array(v.strictTuple([nameSchema, reports])), []),
   }),
 );
 

@@ -54,7 +54,8 @@ const openedSchema = v.object({
   epoch: attemptSchema,
   nonce: nonceSchema,
   generation: attemptSchema,
-  disputed: v.optional(v.number(), 0),
+  time: v.number(),
+  disputed: v.number(),
 });
 const relayedSchema = v.object({ refused: v.array(v.number()) });
 const statusSchema = v.object({
@@ -98,10 +99,7 @@ export class GroupClient {
     options: OrderingOptions,
   ): Promise<v.InferOutput<typeof openedSchema>> {
     const nonce = this.#tools.rng.bytes(16);
-    const answer = await this.#submit(
-      { kind: 'barrier.open', id, terms, nonce, ...(homes.length > 0 && { homes }) },
-      options,
-    );
+    const answer = await this.#submit({ kind: 'barrier.open', id, terms, nonce, homes }, options);
     return understood(openedSchema, accepted(answer, sentences));
   }
 

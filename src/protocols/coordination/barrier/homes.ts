@@ -8,18 +8,26 @@
  * Invariants:
  * - The first statement about a participant sets its home. After that, only the validators change it.
  * - A change needs more than a third of the validators, so at least one of them is honest.
+ * - A report counts only for a short time after the dispute that it answers, however late it is executed.
  * - An honest node does not arrive while it disputes a home (`known-barrier.ts`). So a false first statement cannot
  *   make it pass.
  */
 import type { NodeId } from '../../../node-id.ts';
 import { maxFaulty } from '../../pbft/quorum.ts';
+import type { Context } from '../machine/context.ts';
 import { tagOf } from './commands.ts';
+
+/** How long a report counts, in milliseconds. Nodes repeat a dispute every second, and so the validators report anew. */
+const reportMs = 10_000;
+
+/** The home that a validator has seen, and the agreed time of the dispute that made it look. */
+type Report = readonly [home: string, time: number];
 
 export class Homes {
   /** The tag of each participant's node. A name that no node knows as an agent has none. */
   readonly recorded = new Map<string, string>();
   /** By participant and validator: the other home that the validator has seen. */
-  readonly witnessed = new Map<string, Map<string, string>>();
+  readonly witnessed = new Map<string, Map<string, Report>>();
 
   admits(agent: string, node: NodeId): boolean {
     const home = this.recorded.get(agent);
@@ -27,11 +35,14 @@ export class Homes {
   }
 
   /** Notes what a validator has seen. Returns true if enough validators agree to change the home. */
-  witness(agent: string, home: string, by: NodeId, validators: readonly NodeId[]): boolean {
-    const seen = new Map([...(this.witnessed.get(agent) ?? [])].filter(([one]) => validators.includes(one as NodeId)));
+  witness(agent: string, by: NodeId, report: Report, { time, validators }: Context): boolean {
+    const [home] = report;
+    const seen = new Map(this.witnessed.get(agent)).set(by, report);
     if (home === this.recorded.get(agent)) seen.delete(by);
-    else seen.set(by, home);
-    const isProved = [...seen.values()].filter((one) => one === home).length > maxFaulty(validators.length);
+    for (const [one, [, since]] of seen) {
+      if (since + reportMs <= time || !validators.includes(one as NodeId)) seen.delete(one);
+    }
+    const isProved = [...seen.values()].filter(([one]) => one === home).length > maxFaulty(validators.length);
     if (isProved || seen.size === 0) this.witnessed.delete(agent);
     else this.witnessed.set(agent, seen);
     return isProved;

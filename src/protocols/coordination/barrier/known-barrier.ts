@@ -30,6 +30,9 @@ export class KnownBarrier {
   #nonce = new Uint8Array(0);
   /** The registrations whose homes the validators last accepted from this node. Empty during a dispute. */
   #agreed: readonly (Registration | undefined)[] = [];
+  /** Agreed time minus the local monotonic clock. */
+  #timeOffset = 0;
+  #nextTimeCheck = 0;
   #watchers = 0;
   #watching: AbortController | undefined;
 
@@ -49,12 +52,28 @@ export class KnownBarrier {
     return this.#nonce;
   }
 
+  /** An estimate of the agreed time. It does not depend on this node's wall clock. */
+  get time(): number {
+    return Math.floor(this.#tools.clock.now() + this.#timeOffset);
+  }
+
+  /** Corrects the estimate in the background, at most once in each renewal interval. */
+  checkTime(): void {
+    const { clock, onError } = this.#tools;
+    if (clock.now() < this.#nextTimeCheck) return;
+    this.#nextTimeCheck = clock.now() + this.renewMs;
+    this.reopen({}).catch((error: unknown) => {
+      if (!(error instanceof QuorateError)) onError(error, 'asking for the agreed time at a barrier');
+    });
+  }
+
   /** Creates the barrier unless it exists, and refreshes this view. */
   async reopen(options: OrderingOptions): Promise<void> {
     const homes = this.#registrations().map((one) => one?.node);
     const tags = homes.map((node) => (node === undefined ? '' : tagOf(node)));
-    const { epoch, nonce, generation, disputed } = await this.#group.open(this.id, this.terms, tags, options);
+    const { epoch, nonce, generation, time, disputed } = await this.#group.open(this.id, this.terms, tags, options);
     if (epoch < this.#epoch) return;
+    this.#timeOffset = time - this.#tools.clock.now();
     // Read again, so that an agent which keeps registering on the same node cannot prevent the agreement.
     const accepted = this.#registrations().map((one, index) => (one?.node === homes[index] ? one : undefined));
     this.#agreed = disputed === 0 ? accepted : [];

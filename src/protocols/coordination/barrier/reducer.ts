@@ -1,7 +1,7 @@
 /**
  * The barrier reducer. The rules for generations are in `generations.ts`. A command for an ended generation changes
  * nothing, and returns the outcome if that is still stored. An aggregator (`barrier.relay`) can only add arrivals that
- * the participant's node has signed for this exact generation.
+ * the participant's node has signed for this exact generation, and only around the time of signing.
  */
 import { encodeValue } from '../../../codec.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -142,7 +142,11 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     }
     if (barrier.arrivals.size === 0) context.schedule(`f/${id}`, context.time + forgetAfterMs);
     const opened = { epoch: barrier.epoch, nonce: barrier.nonce, generation: barrier.generation };
-    return done(homes === undefined ? opened : { ...opened, disputed: this.#noteHomes(barrier, homes, context) });
+    return done(
+      homes === undefined
+        ? opened
+        : { ...opened, time: context.time, disputed: this.#noteHomes(barrier, homes, context) },
+    );
   }
 
   /** Records the homes that are new. Returns the number of those that differ from the record afterwards. */
@@ -161,12 +165,17 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       else disputed.push([agent, recorded.get(agent) ?? '']);
     }
     if (disputed.length > 0) {
-      context.emit(disputeTopic, { at: barrier.at, by: context.client, homes: disputed.slice(0, maxDisputed) });
+      context.emit(disputeTopic, {
+        at: barrier.at,
+        by: context.client,
+        time: context.time,
+        homes: disputed.slice(0, maxDisputed),
+      });
     }
     return disputed.length;
   }
 
-  #witness(barrier: Generations, { homes }: CommandOf<'barrier.witness'>, context: CommandContext): Answer {
+  #witness(barrier: Generations, { time, homes }: CommandOf<'barrier.witness'>, context: CommandContext): Answer {
     const { client, validators } = context;
     if (!validators.includes(client)) return refused('NOT_PERMITTED', { id: barrier.id, reason: 'not-a-validator' });
     if (context.isFull && !this.#makeRoom(context, barrier)) {
@@ -175,7 +184,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     context.worked(homes.length);
     for (const [agent, home] of homes) {
       if (home === '' || !barrier.isNamed(agent)) continue;
-      if (barrier.homes.witness(agent, home, client, validators)) barrier.moveHome(agent, home);
+      if (barrier.homes.witness(agent, client, [home, time], context)) barrier.moveHome(agent, home);
     }
     this.#settle(barrier, context);
     return done();
@@ -204,7 +213,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     const turnedAway: number[] = [];
     for (const [index, arrival] of arrivals.entries()) {
       // The command's own signature covers the client's arrivals.
-      const signed = arrival.node === client || this.#isSigned(barrier, zone, arrival, context);
+      const signed = arrival.node === client || this.#isFreshlySigned(barrier, zone, arrival, context);
       const { node, as, attempt } = arrival;
       if (!signed || this.#admit(barrier, { node, as, zone, attempt }, context) !== undefined) turnedAway.push(index);
     }
@@ -240,14 +249,16 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     this.#places -= barrier.expected;
   }
 
-  #isSigned(
+  #isFreshlySigned(
     barrier: Generations,
     zone: string,
-    { node, as, attempt, signature }: RelayedArrival,
+    { node, as, attempt, time, signature }: RelayedArrival,
     context: Context,
   ): boolean {
+    // The window is shorter than a lease, so a repeated arrival cannot bring back a participant that it let lapse.
+    if (time !== undefined && Math.abs(context.time - time) >= barrier.terms.leaseMs / 2) return false;
     context.worked(workOfSignature);
-    const statement = arrivalBytes({ at: barrier.at, nonce: barrier.nonce, zone, as, attempt });
+    const statement = arrivalBytes({ at: barrier.at, nonce: barrier.nonce, zone, as, attempt, time });
     return this.#verify(node, statement, signature);
   }
 

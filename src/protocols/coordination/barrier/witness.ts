@@ -19,7 +19,7 @@ export function witnessHomes({ client, locate, onError }: CoordinationTools): ()
       if (homes.length === 0) return;
       answering.add(dispute.by);
       client
-        .submit({ kind: 'barrier.witness', at: dispute.at, homes })
+        .submit({ kind: 'barrier.witness', at: dispute.at, time: dispute.time, homes })
         .catch((error: unknown) => {
           if (!isExpected(error)) onError(error, 'reporting where the participants of a barrier live');
         })

@@ -6,6 +6,7 @@
 import type { Timer } from '../../../clock.ts';
 import { QuorateError } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
+import { Allowances } from '../../../p2p/allowance.ts';
 import { encodeCertificate } from '../certificates/certificate-codec.ts';
 import type { CoordinationTools } from '../tools.ts';
 import type { Counting } from './barrier.ts';
@@ -24,6 +25,11 @@ import { type ArriveFrame, maxZoneMessageBytes, type ZoneFrame } from './zone-fr
 const maxGatherings = 1_000;
 /** Maximum number of participants per node in one generation. */
 const maxPerNode = 256;
+/**
+ * Rate limit per node for arrivals that were relayed in vain. Honest nodes cause some too, so a node that exceeds it is
+ * not banned. Its participants contact the validators directly, at their own cost.
+ */
+const refusalsPerSecond = 5;
 /**
  * A generation is dropped after this time, in milliseconds. Participants then learn the outcome from their renewals.
  */
@@ -61,21 +67,23 @@ export interface AggregatorParts {
 export class ZoneAggregator {
   readonly #parts: AggregatorParts;
   readonly #gatherings = new Map<string, Gathering>();
+  readonly #refusals: Allowances;
 
   constructor(parts: AggregatorParts) {
     this.#parts = parts;
+    this.#refusals = new Allowances(parts.tools.clock, refusalsPerSecond, maxPerNode);
   }
 
   onArrive(from: NodeId, frame: ArriveFrame): void {
     const gathering = this.#admit(from, frame);
-    const { at, as, attempt, signature } = frame;
+    const { at, as, attempt, time, signature } = frame;
     if (gathering === undefined) {
       this.#parts.counters.refused += 1;
       this.#parts.send(from, { t: 'refused', at, as, attempt });
       return;
     }
     const key = `${from}/${as}`;
-    gathering.entries.set(key, { node: from, as, attempt, signature: new Uint8Array(signature) });
+    gathering.entries.set(key, { node: from, as, attempt, time, signature: new Uint8Array(signature) });
     gathering.unsent.add(key);
     gathering.share = Math.max(gathering.share, frame.share);
     this.#parts.send(from, { t: 'taken', at, as, attempt });
@@ -88,7 +96,7 @@ export class ZoneAggregator {
   }
 
   #admit(from: NodeId, frame: ArriveFrame): Gathering | undefined {
-    if (frame.zone !== this.#parts.tools.zone) return undefined;
+    if (frame.zone !== this.#parts.tools.zone || this.#refusals.of(from).left < 1) return undefined;
     const known = this.#gatherings.get(keyOf(frame.at));
     // Further arrivals could hold the outcome back without end, or be mistaken for ones that it counted.
     if (known?.outcome !== undefined) return undefined;
@@ -166,6 +174,7 @@ export class ZoneAggregator {
 
   #refuse(gathering: Gathering, arrival: RelayedArrival | undefined): void {
     if (arrival === undefined) return;
+    this.#refusals.of(arrival.node).take(1);
     const key = `${arrival.node}/${arrival.as}`;
     if (gathering.entries.get(key) !== arrival) return;
     gathering.entries.delete(key);

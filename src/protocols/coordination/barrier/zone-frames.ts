@@ -15,6 +15,7 @@ const frameSchema = v.variant('t', [
     ...tryEntries,
     nonce: nonceSchema,
     zone: nameSchema,
+    time: whole(),
     signature: signatureSchema,
     /** The number of participants that the sender expects from the zone, or 0 if that is unknown. */
     share: whole(0, maxParticipants),

@@ -151,12 +151,12 @@ export class ZoneParticipant {
 
   #frame(arrival: Try, barrier: KnownBarrier): ZoneFrame {
     const { tools } = this.#parts;
-    const { nonce } = barrier;
-    const signature = tools.sign(arrivalBytes({ ...arrival, nonce, zone: tools.zone }));
+    const { nonce, time } = barrier;
+    const signature = tools.sign(arrivalBytes({ ...arrival, nonce, zone: tools.zone, time }));
     const share = barrier.shareOf(tools.zone);
     // Short enough that the arrival is relayed before its first renewal.
     const patienceMs = share === 0 ? unknownShareMs : Math.min(maxPatienceMs, Math.floor(barrier.renewMs / 4));
-    return { t: 'arrive', ...arrival, nonce, zone: tools.zone, signature, share, patienceMs };
+    return { t: 'arrive', ...arrival, nonce, zone: tools.zone, time, signature, share, patienceMs };
   }
 
   #certified({ at, certificate }: OverFrame): Counted | undefined {

@@ -27,8 +27,8 @@ describe('the validators', () => {
     const table = new Table();
     table.validators = [10, 11, 12, 13].map((n) => identityOf(n).id);
     const at = new At(table, table.submit(ada.id, opening(homes, given))['epoch'] as number);
-    const witness = (by: NodeId | undefined, home: NodeId) =>
-      table.submit(by as NodeId, { kind: 'barrier.witness', at: at.ref, homes: [['b', tagOf(home)]] });
+    const witness = (by: NodeId | undefined, home: NodeId, time = table.time) =>
+      table.submit(by as NodeId, { kind: 'barrier.witness', at: at.ref, time, homes: [['b', tagOf(home)]] });
     return { table, at, witness };
   }
 
@@ -50,6 +50,21 @@ describe('the validators', () => {
     expect(at.arrive(liar.id, 'b')).toMatchObject(elsewhere);
     witness(second, liar.id);
     expect(at.arrive(bo.id, 'b')).toMatchObject(elsewhere);
+    expect(at.arrive(liar.id, 'b')).toEqual({ state: 'gathering' });
+  });
+
+  test('do not count an old report, even if it is executed late', () => {
+    const { table, at, witness } = opened([ada.id, bo.id]);
+    const [first, second, lying] = table.validators ?? [];
+    const disputedAt = table.time;
+    witness(first, liar.id);
+    table.pass(10_000);
+    table.machine.restore(table.machine.snapshot());
+    witness(lying, liar.id);
+    witness(second, liar.id, disputedAt);
+    expect(at.arrive(liar.id, 'b')).toMatchObject(elsewhere);
+    table.pass(9_999);
+    witness(first, liar.id);
     expect(at.arrive(liar.id, 'b')).toEqual({ state: 'gathering' });
   });
 

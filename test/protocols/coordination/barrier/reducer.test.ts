@@ -248,6 +248,26 @@ describe('by way of an aggregator', () => {
     expect(at.relay(n1, 'north', told)).toMatchObject({ state: 'over', refused: [0, 1] });
   });
 
+  test('it cannot keep a dead participant waiting by repeating its arrival', () => {
+    const { table, at } = set({ participants: 2, onLost: 'break' });
+    const arrival = at.signed(nodes[0] as (typeof nodes)[0], 'x', 'z');
+    for (let n = 0; n < 15; n++) {
+      at.relay(n1, 'z', [arrival]);
+      table.pass(lease / 10);
+    }
+    expect(at.outcome()).toMatchObject({ outcome: { reason: 'lost' } });
+  });
+
+  test('it cannot save an arrival for later, or change or remove its time', () => {
+    const { table, at } = set({ participants: 2 });
+    const arrival = at.signed(nodes[0] as (typeof nodes)[0], 'x', 'z');
+    const { time: _, ...timeless } = arrival;
+    table.pass(lease / 2);
+    expect(at.relay(n1, 'z', [arrival, { ...arrival, time: table.time }, timeless])).toMatchObject({
+      refused: [0, 1, 2],
+    });
+  });
+
   test('it cannot invent, move, repeat or revive an arrival', () => {
     const { at } = set({ perZone });
     const [i0, i1] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];

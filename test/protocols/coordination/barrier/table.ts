@@ -107,8 +107,9 @@ export class At {
 
   /** An arrival as its node signs it for an aggregator. */
   signed(by: Identity, as: string, zone: string, attempt = this.attempt) {
-    const signature = by.sign(arrivalBytes({ at: this.ref, nonce, zone, as, attempt }));
-    return { node: by.id, as, attempt, signature };
+    const { time } = this.#table;
+    const signature = by.sign(arrivalBytes({ at: this.ref, nonce, zone, as, attempt, time }));
+    return { node: by.id, as, attempt, time, signature };
   }
 
   outcome(): Reply {

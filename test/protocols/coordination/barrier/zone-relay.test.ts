@@ -85,6 +85,35 @@ describe('a hierarchical barrier', () => {
     expect(zones.total('arrivedDirectly')).toBe(0);
   });
 
+  test.each([-1, 1])('if agreed time is off by %i minutes, participants arrive directly once', async (minutes) => {
+    const zones = await Zones.make({ north: 3 });
+    const barriers = await zones.open({ ...terms, perZone: { north: 3 }, onLost: 'break' });
+    // Agreed time never goes back. It stands still while the nodes' clocks go on.
+    zones.order.clock.wallNow = () => zones.world.clock.wallNow() + minutes * 60_000;
+    await zones.world.run(5_000);
+    for (const generation of [1, 2]) {
+      const passages = await zones.world.settled(Promise.all(barriers.map((barrier) => barrier.arrive())));
+      expect(passages[0]).toMatchObject({ generation, arrived: 3 });
+      expect(zones.total('arrivedDirectly')).toBe(2);
+    }
+  });
+
+  test('arrivals that grow old while the validators have no quorum are repeated directly', async () => {
+    const zones = await Zones.make({ north: 3 });
+    const barriers = await zones.open({ ...terms, perZone: { north: 3 }, onLost: 'break' });
+    const quorum = Promise.withResolvers<void>();
+    for (const { tools } of zones.nodes) {
+      const submit = tools.ordering.submit.bind(tools.ordering);
+      tools.ordering.submit = (...given) => quorum.promise.then(() => submit(...given));
+    }
+    const passages = Promise.all(barriers.map((barrier) => barrier.arrive({ timeoutMs: 60_000 })));
+    await zones.world.run(30_000);
+    quorum.resolve();
+    for (const passage of await zones.world.settled(passages))
+      expect(passage).toMatchObject({ generation: 1, arrived: 3 });
+    expect(zones.total('arrivedDirectly')).toBe(2);
+  });
+
   test('where nobody can know the share of a zone, whoever comes together is told together', async () => {
     const zones = await Zones.make(two);
     const barriers = await zones.open({ participants: 8, strategy: 'hierarchical' });
@@ -326,8 +355,8 @@ describe('when the aggregator lies', () => {
   test('tells the group and not its zone: twice may be chance, then it is passed by', async () => {
     const { zones, arrive, liar } = await withLiar((frame, from, say) => {
       if (frame.t !== 'arrive') return;
-      const { at, as, attempt, zone, signature } = frame;
-      const arrivals = [{ node: from, as, attempt, signature }];
+      const { at, as, attempt, zone, time, signature } = frame;
+      const arrivals = [{ node: from, as, attempt, time, signature }];
       zones.order.apply(encodePayload({ kind: 'barrier.relay', at, zone, arrivals }, 4_096), liar.id);
       say(taken(frame) as ZoneFrame);
     });
@@ -427,6 +456,7 @@ describe('what comes from the zone', () => {
       attempt: 1,
       nonce: new Uint8Array(16),
       zone: 'north',
+      time: 0,
       signature: new Uint8Array(64),
       share: 4,
       patienceMs: 10,
@@ -448,7 +478,7 @@ describe('what comes from the zone', () => {
   const forged = (patienceMs: number): Uint8Array =>
     encodeZoneFrame({
       ...{ t: 'arrive', at: { id: 'b', epoch: 1, generation: 1 }, as: 'x', attempt: 1, zone: 'north', patienceMs },
-      ...{ nonce: new Uint8Array(16), signature: new Uint8Array(64), share: 1_024 },
+      ...{ nonce: new Uint8Array(16), signature: new Uint8Array(64), time: 0, share: 1_024 },
     });
 
   test('a node that asks the aggregator for much patience does not hold up the others', async () => {
@@ -482,6 +512,17 @@ describe('what comes from the zone', () => {
     expect(passed).toBe(2);
   });
 
+  test('a node whose arrivals the validators keep refusing is no longer relayed', async () => {
+    const zones = await Zones.make({ north: 2 });
+    await zones.open({ participants: 2, strategy: 'hierarchical' });
+    const [aggregator, liar] = north(zones) as [ZoneNode, ZoneNode];
+    for (let n = 0; n < 600; n++) {
+      liar.link.send(aggregator.id, forged(0));
+      await zones.world.run(5);
+    }
+    expect(aggregator.barriers.counters.relayCommands).toBeLessThan(300);
+  });
+
   test('a flood is counted and not worked on', async () => {
     const zones = await Zones.make({ north: 2 });
     const [aggregator, other] = north(zones) as [ZoneNode, ZoneNode];
@@ -513,6 +554,7 @@ describe('what comes from the zone', () => {
         ...one,
         nonce: fc.uint8Array({ minLength: 16, maxLength: 16 }),
         zone: fc.constant('z'),
+        time: fc.nat(),
         signature: fc.uint8Array({ minLength: 64, maxLength: 64 }),
         share: fc.nat({ max: 1_024 }),
         patienceMs: fc.nat({ max: 60_000 }),

@@ -287,7 +287,11 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     },
     maybe('homes', fc.array(home, { maxLength: 3 })),
   ),
-  make('barrier.witness', { at, homes: fc.array(fc.tuple(name, home), { maxLength: 2 }) }),
+  make('barrier.witness', {
+    at,
+    time: fc.constantFrom(0, 2 ** 50),
+    homes: fc.array(fc.tuple(name, home), { maxLength: 2 }),
+  }),
   make('barrier.arrive', { at, as: name, zone: name, attempt: whole(3) }),
   make('barrier.relay', {
     at,
