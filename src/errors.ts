@@ -95,7 +95,11 @@ export class QuorateError extends Error {
 
 /** Reports whether `error` is a `QuorateError` and, if `code` is given, whether it has that code. */
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
-  return error instanceof QuorateError && (code === undefined || error.code === code);
+  try {
+    return error instanceof QuorateError && (code === undefined || error.code === code);
+  } catch {
+    return false; // `instanceof` throws for a revoked proxy, and applications can throw anything.
+  }
 }
 
 /** Returns the message of any thrown value, even one that is not an `Error`. */

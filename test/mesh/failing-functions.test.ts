@@ -109,3 +109,17 @@ it('a listener that is no function is refused', () => {
     expect(listen).toThrow('The listener must be a function.');
   }
 });
+
+it('a task and a step that throw something that cannot be looked at', async () => {
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  const throws = (): never => {
+    throw proxy;
+  };
+  const tasks = mesh.coordination.tasks('q');
+  await tasks.add({ key: 'a', input: 1, attempts: 1 });
+  void tasks.work(throws);
+  await expect(tasks.result('a', { timeoutMs: 4_000 })).rejects.toMatchObject({ code: 'HANDLER_FAILED' });
+  const run = await mesh.workflows.define('w', (flow) => flow.step('s', throws)).start();
+  await expect(run.result({ timeoutMs: 4_000 })).rejects.toMatchObject({ code: 'WORKFLOW_FAILED' });
+});
