@@ -16,3 +16,14 @@ export class AsyncLocalStorage<Store> {
     }
   }
 }
+
+/** Only calls the function, because browsers have no asynchronous context to restore. */
+export class AsyncResource {
+  runInAsyncScope<This, Given extends unknown[], Result>(
+    run: (this: This, ...given: Given) => Result,
+    self: This,
+    ...given: Given
+  ): Result {
+    return run.apply(self, given);
+  }
+}

@@ -2,6 +2,7 @@
  * Delivers messages to the handlers of this process. Each agent has one mailbox and a limit on concurrent invocations.
  * Every message is answered exactly once. Local and remote callers are treated alike.
  */
+import { AsyncResource } from 'node:async_hooks';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Clock } from '../../clock.ts';
 import { ignorePromise, isThenable } from '../../emitter.ts';
@@ -68,6 +69,11 @@ export class Dispatcher implements RunHost {
   readonly #keyed: KeyedRuns;
   readonly #boxes = new Map<AgentId, AgentBox>();
   readonly #agentLimits = new Map<AgentId, AgentLimits>();
+  /**
+   * The asynchronous context of all handlers. Otherwise a handler would inherit the `AsyncLocalStorage` of whichever
+   * call happened to schedule it, or to open its connection.
+   */
+  readonly context = new AsyncResource('quorate.handler');
   #ready: Invocation[] = [];
   #scheduled = false;
   #draining = false;
@@ -172,7 +178,7 @@ export class Dispatcher implements RunHost {
         return;
       case 'run':
         this.#active += 1;
-        if (direct) this.#run(box, invocation);
+        if (direct) this.context.runInAsyncScope(this.#run, this, box, invocation);
         else this.#schedule(invocation);
     }
   }
@@ -339,7 +345,7 @@ export class Dispatcher implements RunHost {
       else if (this.#handlers.get(invocation.agent) !== invocation.handler) {
         this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
         this.#free(box, invocation);
-      } else this.#run(box, invocation);
+      } else this.context.runInAsyncScope(this.#run, this, box, invocation);
     }
   };
 

@@ -1,0 +1,36 @@
+/** Applications keep the user or the request in an `AsyncLocalStorage`. No handler may see that of another call. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { expect, it } from 'vitest';
+import { createMesh } from '../../src/index.ts';
+
+it.each([1, 64])('runs handlers in the context in which the mesh was created, %i at a time', async (concurrency) => {
+  const user = new AsyncLocalStorage<string>();
+  await using mesh = await user.run('nobody', () => createMesh());
+  await mesh.registry.register('who', async () => user.getStore());
+  mesh.setAgentLimits('who', { concurrency });
+  const seen = ['ada', 'bob', 'eve'].map((name) =>
+    user.run(name, async () => [await mesh.call('who', null), user.getStore()]),
+  );
+  expect(await Promise.all(seen)).toEqual([
+    ['nobody', 'ada'],
+    ['nobody', 'bob'],
+    ['nobody', 'eve'],
+  ]);
+});
+
+it('does the same for a stream, as it would on another node', async () => {
+  const user = new AsyncLocalStorage<string>();
+  await using mesh = await user.run('nobody', () => createMesh());
+  await mesh.registry.register('who', async function* () {
+    yield user.getStore();
+    yield user.getStore();
+  });
+  const seen: unknown[] = [];
+  await user.run('ada', async () => {
+    for await (const item of mesh.stream('who', null)) seen.push([item, user.getStore()]);
+  });
+  expect(seen).toEqual([
+    ['nobody', 'ada'],
+    ['nobody', 'ada'],
+  ]);
+});
