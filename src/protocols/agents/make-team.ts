@@ -9,6 +9,7 @@ import { checked, checkOptions, functionOf, numberFrom, oneOf, text, wholeFrom }
 import type { Criteria } from '../../crdt/registry-criteria.ts';
 import { isQuorateError, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
+import { copyPayload } from '../../payload-copy.ts';
 import type { AgentId, Value } from '../../value.ts';
 import type { Infrastructure } from '../infrastructure/infrastructure.ts';
 import type { RateLimiter } from '../infrastructure/limiter/limiter.ts';
@@ -63,9 +64,10 @@ export async function makeTeam<Reply>(
   let limiter: RateLimiter | undefined;
   const askAll = async (message: unknown, { role, ...asked }: AskAllOptions = {}): Promise<Answers<Reply>> => {
     checked(askArguments, { role });
+    const copy = copyPayload(message); // The caller may change it meanwhile.
     const agents = Object.entries(await members.all()).flatMap(([each, ids]) => ((role ?? each) === each ? ids : []));
     await limiter?.acquire(asked.signal && { signal: asked.signal });
-    return tools.messaging.callAll<Reply>(agents, message, { method: 'ask', ...asked });
+    return tools.messaging.callAll<Reply>(agents, copy, { method: 'ask', ...asked });
   };
   const ask = async (message: unknown, asked?: AskAllOptions): Promise<JointAnswer<Reply>> =>
     answer(await askAll(message, asked));

@@ -196,8 +196,10 @@ export class MeshAgents implements Agents, AgentKeeper {
       cast: neverUnhandled((_, message, options) =>
         this.#startAndSend(kind, id, message, options, (...sent) => messaging.cast(id, ...sent)),
       ),
-      stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) =>
-        openedLater(async () => (await open<Item>(message, options))[Symbol.asyncIterator]()),
+      stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
+        const copy = copyPayload(message); // The stream opens when it is read.
+        return openedLater(async () => (await open<Item>(copy, options))[Symbol.asyncIterator]());
+      },
     };
     const open = <Item>(message: unknown, options?: StreamOptions) =>
       this.#startAndSend(kind, id, message, options, async (sent) => messaging.stream<Item>(id, sent, options));

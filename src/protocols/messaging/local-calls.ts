@@ -20,6 +20,8 @@ export class LocalCall extends Invocation {
     reject: (error: QuorateError) => void,
   ) {
     super(dispatcher, outgoing.agent, copyPayload(outgoing.message), outgoing.deadlineAt, outgoing);
+    // If the call has to follow its agent, the caller may have modified its own object by then.
+    outgoing.message = this.message;
     this.#outgoing = outgoing;
     this.#sendOn = dispatcher.sendOn;
     this.#resolve = resolve;
@@ -67,7 +69,7 @@ class LocalCast extends Invocation {
 
   constructor(dispatcher: Dispatcher, outgoing: Outgoing) {
     super(dispatcher, outgoing.agent, copyPayload(outgoing.message), outgoing.deadlineAt, outgoing);
-    // If the cast has to follow its agent, the sender may have modified its own object by then.
+    // Keep only one copy while the cast is queued.
     outgoing.message = this.message;
     this.#outgoing = outgoing;
     this.#sendOn = dispatcher.sendOn;

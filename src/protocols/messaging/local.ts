@@ -1,6 +1,9 @@
 /**
  * Messaging within one process: agent selection, deadlines, retries and running handlers. `ClusterMessaging` adds
  * delivery to agents on other nodes.
+ *
+ * A message is copied before the method that takes it returns. It may be sent much later, or more than once, and the
+ * caller is free to change its object meanwhile.
  */
 
 import type { Clock, Rng } from '../../clock.ts';
@@ -286,24 +289,27 @@ export class LocalMessaging implements Messaging {
   #callNow<Reply>(
     scope: Invocation | undefined,
     target: AgentId | Criteria,
-    message: unknown,
+    given: unknown,
     options: CallOptions | undefined,
     soughtAt?: number,
   ): Promise<Reply> {
-    if (options !== undefined) {
-      try {
-        checkMessageOptions('call', options);
-      } catch (error) {
-        return Promise.reject(error);
-      }
+    const isDirect = this.#attempts.policy === undefined && typeof target === 'string' && isPlain(options);
+    let message = given;
+    try {
+      if (options !== undefined) checkMessageOptions('call', options);
+      // A direct call to a local agent is copied at once by `LocalCall`, and one copy is enough.
+      const isCopiedAtOnce = isDirect && this.seek === undefined && this.dispatcher.has(target);
+      if (soughtAt === undefined && !isCopiedAtOnce) message = copyPayload(given);
+    } catch (error) {
+      return Promise.reject(error);
     }
     if (this.seek !== undefined && soughtAt === undefined) {
-      return this.#sought(target, message, options, (sent, at) => this.#callNow(scope, target, sent, options, at));
+      return this.#sought(target, options, (at) => this.#callNow(scope, target, message, options, at));
     }
     this.#budget.onCall();
     const beganAt = soughtAt ?? this.clock.now();
     const latest = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
-    if (this.#attempts.policy === undefined && typeof target === 'string' && isPlain(options)) {
+    if (isDirect) {
       const deadlineAt = Math.min(latest, beganAt + this.timeoutFor(target, options));
       return this.#attempt<Reply>(new Outgoing(this.self, target, message, beganAt, deadlineAt, options, scope));
     }
@@ -327,13 +333,14 @@ export class LocalMessaging implements Messaging {
   async #castNow(
     scope: Invocation | undefined,
     target: AgentId | Criteria,
-    message: unknown,
+    given: unknown,
     options: CastOptions | undefined,
     soughtAt?: number,
   ): Promise<void> {
     if (options !== undefined) checkMessageOptions('cast', options);
+    const message = soughtAt === undefined ? copyPayload(given) : given;
     if (this.seek !== undefined && soughtAt === undefined) {
-      return this.#sought(target, message, options, (sent, at) => this.#castNow(scope, target, sent, options, at));
+      return this.#sought(target, options, (at) => this.#castNow(scope, target, message, options, at));
     }
     // A cast outlives the call in which it is made, so it does not inherit that call's deadline.
     const beganAt = soughtAt ?? this.clock.now();
@@ -353,20 +360,21 @@ export class LocalMessaging implements Messaging {
   #streamFrom<Item>(
     scope: Invocation | undefined,
     target: AgentId | Criteria,
-    message: unknown,
+    given: unknown,
     options: StreamOptions | undefined,
   ): AsyncIterable<Item> {
     if (options !== undefined) checkMessageOptions('stream', options);
+    const message = copyPayload(given);
     const telemetry = this.#telemetry;
-    const open = (sent: unknown) => {
-      if (telemetry === undefined) return this.#openStream<Item>(scope, target, sent, options ?? {});
+    const open = () => {
+      if (telemetry === undefined) return this.#openStream<Item>(scope, target, message, options ?? {});
       const work = clientSpan(target, options, scope, this.#kindOf);
       return tracedStream(telemetry, work, (trace) =>
-        this.#openStream<Item>(scope, target, sent, withTrace(options, trace) ?? {}),
+        this.#openStream<Item>(scope, target, message, withTrace(options, trace) ?? {}),
       );
     };
-    if (this.seek === undefined) return { [Symbol.asyncIterator]: () => open(message) };
-    const seekAndOpen = () => this.#sought(target, message, options, async (sent) => open(sent));
+    if (this.seek === undefined) return { [Symbol.asyncIterator]: open };
+    const seekAndOpen = () => this.#sought(target, options, async () => open());
     return { [Symbol.asyncIterator]: () => openedLater(seekAndOpen) };
   }
 
@@ -376,21 +384,18 @@ export class LocalMessaging implements Messaging {
    */
   async #sought<Result>(
     target: AgentId | Criteria,
-    message: unknown,
     options: CastOptions | undefined,
-    send: (message: unknown, beganAt: number) => Promise<Result>,
+    send: (beganAt: number) => Promise<Result>,
   ): Promise<Result> {
     const beganAt = this.clock.now();
     const isOfMesh = (options?.resolve?.scope ?? 'cluster') === 'cluster';
     const sought = isOfMesh && !this.stopped ? this.seek?.(target) : undefined;
-    if (sought === undefined) return send(message, beganAt);
-    // The caller may modify the message during the lookup.
-    const copy = copyPayload(message);
+    if (sought === undefined) return send(beganAt);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
     await untilAborted(within(this.clock, timeoutMs, sought), signal).catch((error: unknown) => {
       if (signal?.aborted !== true) throw error; // The attempt reports the cancellation.
     });
-    return send(copy, beganAt);
+    return send(beganAt);
   }
 
   // Hooks for remote agents. `ClusterMessaging` overrides them.

@@ -4,6 +4,7 @@ import { checkCall, checked, functionOf, wholeFrom } from '../../arguments.ts';
 import { duration } from '../../duration.ts';
 import { neverUnhandled } from '../../emitter.ts';
 import { QuorateError } from '../../errors.ts';
+import { copyPayload } from '../../payload-copy.ts';
 import type { Value } from '../../value.ts';
 import { encodedWithin, givenName } from '../coordination/arguments.ts';
 import { maxNameLength, maxValueBytes } from '../coordination/machine/limits.ts';
@@ -139,12 +140,13 @@ export function flowOver(execution: Execution, { version, startChild, executionO
     }),
     child: neverUnhandled(async (workflow, input, options = {}) => {
       checkCall('flow.child', childArguments, options, { workflow });
+      const copy = copyPayload(input); // The code may change it before the child starts.
       const run: Parameters<Flow['step']>[1] = async ({ key, signal }) => {
         const childId = options.id ?? key;
         if (childId.length > maxNameLength) throw childIdTooLong();
         execution.awaited.add(childId);
         try {
-          const child = await startChild(workflow, input, { id: childId, signal });
+          const child = await startChild(workflow, copy, { id: childId, signal });
           if (withAwaited(childId, executionOf).has(id)) throw waitsForItself(id, childId);
           return await child.result({ signal });
         } finally {

@@ -110,16 +110,18 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
 
   finish(result?: Result | PromiseLike<Result>): Promise<void> {
     let unfit: unknown;
-    const succeed = (value: Result | undefined): void =>
-      this.#decision.resolve(() => {
-        try {
-          const bytes = encodedWithin(maxValueBytes, 'The result of a task', value, encodePayload);
-          return this.#command('finish', { result: bytes });
-        } catch (error) {
+    const succeed = (value: Result | undefined): void => {
+      try {
+        // Encoded at once, because the caller may change the value afterwards.
+        const bytes = encodedWithin(maxValueBytes, 'The result of a task', value, encodePayload);
+        this.#decision.resolve(() => this.#command('finish', { result: bytes }));
+      } catch (error) {
+        this.#decision.resolve(() => {
           unfit = error;
           return this.#failure(error, false); // A retry would produce an equally invalid result.
-        }
-      });
+        });
+      }
+    };
     if (this.#ending !== undefined) ignorePromise(result);
     else if (!isThenable(result)) succeed(result);
     // Until the promise settles, `fail` and `giveBack` can still decide. The promise may be waiting for them.

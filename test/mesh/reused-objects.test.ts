@@ -1,0 +1,91 @@
+/** A program may change an object as soon as it has handed it over, however long the mesh takes to send it. */
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { type Mesh, majority } from '../../src/index.ts';
+import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
+
+interface Numbered {
+  n: number;
+}
+
+const echo = {
+  ask: ({ n }: Numbered) => n,
+  async *items({ n }: Numbered) {
+    yield n;
+  },
+};
+let sim: SimulatedMesh;
+let a: Mesh;
+let b: Mesh;
+
+beforeEach(async () => {
+  sim = await simulateMesh({ nodes: 2, seed: 1 });
+  [a, b] = sim.nodes as unknown as [Mesh, Mesh];
+});
+afterEach(() => sim[Symbol.asyncDispose]());
+
+/** Hands over one object three times, with 1, 2 and 3 in it, and then spoils it. */
+function thrice<Result>(send: (value: Numbered) => Result): Promise<Awaited<Result>[]> {
+  const value = { n: 0 };
+  const sent = [1, 2, 3].map((n) => send(Object.assign(value, { n })));
+  value.n = -1;
+  return Promise.all(sent);
+}
+
+it('calls and casts that wait for their agent to start', async () => {
+  const heard: number[] = [];
+  b.agents.define('echo', () => ({ ...echo, hear: ({ n }: Numbered) => void heard.push(n) }));
+  await sim.advance(1_000);
+  expect(await thrice((value) => a.agents.get<typeof echo>('echo', 'x').ask(value))).toEqual([1, 2, 3]);
+  await thrice((value) => a.agents.get<{ hear(value: Numbered): void }>('echo', 'y').hear.cast(value));
+  await sim.advance(1_000);
+  expect(heard).toEqual([1, 2, 3]);
+});
+
+it('calls that follow their agent to another node', async () => {
+  for (const node of [a, b]) node.agents.define('echo', () => echo);
+  await sim.advance(1_000);
+  const agent = await a.agents.start<typeof echo>('echo', { id: 'echo' });
+  for (let move = 0; move < 2; move++) {
+    const moved = a.agents.move('echo');
+    const answers = [];
+    for (let ms = 0; ms < 20; ms++) {
+      answers.push(thrice((value) => agent.ask(value)));
+      await sim.advance(1);
+    }
+    await moved;
+    expect(new Set((await Promise.all(answers)).map(String))).toEqual(new Set(['1,2,3']));
+  }
+});
+
+it('streams, which open when they are read', async () => {
+  b.agents.define('echo', () => echo);
+  await b.registry.register('plain', echo);
+  await sim.advance(1_000);
+  for (const agent of [a.ref<typeof echo>('plain'), a.agents.get<typeof echo>('echo', 'x')]) {
+    const items = [];
+    for (const stream of await thrice((value) => agent.items.stream(value))) {
+      for await (const item of stream) items.push(item);
+    }
+    expect(items).toEqual([1, 2, 3]);
+  }
+});
+
+it('questions to a team', async () => {
+  a.agents.define('echo', () => echo);
+  const team = await a.agents.team('team', { roles: { all: { kind: 'echo', count: 1 } }, answer: majority });
+  expect(await thrice((value) => team.ask(value))).toMatchObject([{ value: 1 }, { value: 2 }, { value: 3 }]);
+});
+
+it('results of tasks', async () => {
+  const tasks = a.coordination.tasks<null, Numbered>('q');
+  const keys = await tasks.add([{ input: null }, { input: null }, { input: null }]);
+  const taken = [await tasks.take(), await tasks.take(), await tasks.take()];
+  await thrice((value) => taken.shift()?.finish(value));
+  expect(await Promise.all(keys.map((key) => tasks.result(key)))).toEqual([{ n: 1 }, { n: 2 }, { n: 3 }]);
+});
+
+it('inputs of child runs', async () => {
+  a.workflows.define('child', (_, { n }: Numbered) => n);
+  const parent = a.workflows.define('parent', (flow) => thrice((value) => flow.child('child', value)));
+  expect(await (await parent.start()).result()).toEqual([1, 2, 3]);
+});
