@@ -34,3 +34,16 @@ it('does the same for a stream, as it would on another node', async () => {
     ['nobody', 'ada'],
   ]);
 });
+
+it('does the same for the factories of agents', async () => {
+  const user = new AsyncLocalStorage<string>();
+  await using mesh = await user.run('nobody', () => createMesh());
+  user.run('admin', () =>
+    mesh.agents.define('account', () => {
+      const madeFor = user.getStore();
+      return { who: () => madeFor };
+    }),
+  );
+  const ask = (name: string) => mesh.agents.get<{ who(): string }>('account', name).who();
+  expect(await Promise.all(['ada', 'bob'].map((name) => user.run(name, ask, name)))).toEqual(['nobody', 'nobody']);
+});
