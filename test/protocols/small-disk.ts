@@ -5,6 +5,13 @@ import { MemoryFiles } from '../../src/testing/memory-files.ts';
 export class SmallDisk extends MemoryFiles {
   isFull = false;
   written = 0;
+  /** The code of the error with which a sync of the directory fails. It needs a file descriptor. */
+  syncError: string | undefined;
+
+  override async sync(): Promise<void> {
+    if (this.syncError !== undefined) throw Object.assign(new Error(this.syncError), { code: this.syncError });
+    await super.sync();
+  }
 
   override async create(name: string): Promise<LogFile> {
     const file = await super.create(name);

@@ -1,6 +1,7 @@
 /**
  * Manages the lifecycle of this process's validator. It starts once, and a failure is permanent, because a restart does
- * not repair a broken disk. The exception is a full disk: the validator then restarts from its log, as after a crash.
+ * not repair a broken disk. The exceptions are a full disk and a lack of file descriptors: the validator then restarts
+ * from its log, as after a crash.
  *
  * The seat announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
@@ -43,7 +44,9 @@ export interface SeatParts {
 
 /** The system's error codes for a full disk. */
 const fullDisk: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
-/** The interval between restarts while the disk is full, in milliseconds. */
+/** The codes of the shortages that can end while the process runs. */
+const shortages: ReadonlySet<string | undefined> = new Set([...fullDisk, 'EMFILE', 'ENFILE']);
+/** The interval between restarts during a shortage, in milliseconds. */
 const retryMs = 5_000;
 /** Votes for different validators within this time count as simultaneous. Milliseconds; a guess. */
 const contestMs = 5_000;
@@ -133,7 +136,7 @@ export class ValidatorSeat {
     this.#validator = undefined;
     this.#parts.rivals.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
-    if (this.#isStopped || !isFullDisk(error)) return;
+    if (this.#isStopped || !hasCode(error, shortages)) return;
     this.#retry = this.#parts.tools.clock.after(retryMs, () => {
       this.#starting = this.#start(definition);
     });
@@ -197,8 +200,10 @@ export class ValidatorSeat {
   }
 }
 
-export const isFullDisk = (error: unknown): boolean =>
-  error instanceof Error && (fullDisk.has(codeOf(error)) || isFullDisk(error.cause));
+const hasCode = (error: unknown, codes: ReadonlySet<string | undefined>): boolean =>
+  error instanceof Error && (codes.has(codeOf(error)) || hasCode(error.cause, codes));
+
+export const isFullDisk = (error: unknown): boolean => hasCode(error, fullDisk);
 
 function asFailure(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;

@@ -138,7 +138,7 @@ function recordsOf(content: Uint8Array, file: string, groupId: Uint8Array): LogR
 const outOfDescriptors: ReadonlySet<string> = new Set(['EMFILE', 'ENFILE']);
 
 /** After these errors the validator resumes without a restart. */
-const passing: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT']);
+const passing: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', ...outOfDescriptors]);
 
 const reasons: Readonly<Record<string, string>> = {
   ENOSPC: 'the disk is full. Free some space',

@@ -90,6 +90,22 @@ describe('a group of validators', () => {
     await group.world.settled(add(node, 1));
   });
 
+  test.each(['EMFILE', 'ENFILE'])('decides again after its log could not be opened for a while: %s', async (code) => {
+    const group = new GroupWorld({ seed: 5, validators: 1, f: 0, reducers });
+    const disk = new SmallDisk();
+    disk.isFull = true;
+    const before = { disk, memory: { definition: undefined, validated: undefined } };
+    const node = await group.start(createIdentity(new Uint8Array(32).fill(1)), { founder: true, before });
+    disk.isFull = false;
+    disk.syncError = code;
+    await group.world.run(6_000);
+    expect(node.ordering.failure?.message).toContain(code);
+    disk.syncError = undefined;
+    await group.world.run(6_000);
+    expect(node.ordering.failure).toBeUndefined();
+    await group.world.settled(add(node, 1));
+  });
+
   test('without a quorum says which validators are missing, within the deadline', async () => {
     const group = new GroupWorld({ seed: 3, reducers });
     const nodes = await group.found();
