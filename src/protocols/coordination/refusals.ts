@@ -86,7 +86,7 @@ export type Limit = keyof typeof limits;
 /** The other codes are handled or worded by the client of one primitive. */
 export type Reason =
   | keyof typeof reasons
-  | ('attempt' | 'generation')
+  | ('attempt' | 'generation' | 'homes')
   | ('voted-already' | 'decided' | 'not-the-proposer')
   | ('not-invited' | 'bidding-is-over' | 'still-bidding')
   | ('granted' | 'released' | 'expired' | 'withdrawn' | 'waiting' | 'unknown')

@@ -38,12 +38,15 @@ export class Attendance {
   readonly #over = new AbortController();
   readonly #persistence = { signal: this.#over.signal, withinMs: Number.POSITIVE_INFINITY };
   readonly #place: { at: GenerationRef; attempt: number };
+  /** The nonce that the barrier had when this node agreed with its homes. */
+  #nonce: Uint8Array;
   /** The validators may have recorded an arrival of this participant. */
   #mayBeRecorded = false;
 
   constructor(parts: AttendanceParts) {
     this.#parts = parts;
     this.#place = { at: parts.barrier.at, attempt: parts.nextAttempt(0) };
+    this.#nonce = parts.barrier.nonce;
   }
 
   /** Arrives, waits, and returns the outcome of the generation. */
@@ -91,6 +94,7 @@ export class Attendance {
     const { barrier } = this.#parts;
     while (!barrier.isAgreed) await barrier.agreeOnHomes(this.#over.signal);
     this.#place.at = barrier.at;
+    this.#nonce = barrier.nonce;
   }
 
   /**
@@ -100,7 +104,7 @@ export class Attendance {
     const { zone, barrier, as, tools } = this.#parts;
     if (zone === undefined) return undefined;
     this.#mayBeRecorded = true;
-    const relayed = await zone.arrive({ ...this.#place, as }, barrier, this.#over.signal);
+    const relayed = await zone.arrive({ ...this.#place, as, nonce: this.#nonce }, barrier, this.#over.signal);
     if (relayed === undefined) return undefined;
     try {
       for (;;) {
@@ -180,7 +184,7 @@ export class Attendance {
     const before = this.#mayBeRecorded;
     this.#mayBeRecorded = true;
     try {
-      return await group.arrive({ ...this.#place, as, zone: tools.zone }, options);
+      return await group.arrive({ ...this.#place, as, zone: tools.zone, nonce: this.#nonce }, options);
     } catch (error) {
       const mayHaveRun = isQuorateError(error, 'UNKNOWN_OUTCOME') || this.#over.signal.aborted;
       if (!mayHaveRun) this.#mayBeRecorded = before;
@@ -198,7 +202,10 @@ export class Attendance {
     const { group, barrier, as } = this.#parts;
     const lost = barrier.vanished().slice(0, maxReports);
     try {
-      return await group.renew({ ...this.#place, as, lost }, { signal: this.#over.signal, timeoutMs: barrier.renewMs });
+      const renewal = { ...this.#place, as, lost, nonce: barrier.nonce };
+      const standing = await group.renew(renewal, { signal: this.#over.signal, timeoutMs: barrier.renewMs });
+      if (standing.state === 'gathering' && standing.moved) barrier.doubtHomes();
+      return standing;
     } catch (error) {
       this.#over.signal.throwIfAborted();
       if (isRetryable(error)) return undefined;

@@ -21,6 +21,8 @@ export type GenerationRef = v.InferOutput<typeof atSchema>;
 export const keyOf = ({ id, epoch, generation }: GenerationRef): string => `${epoch}/${generation}/${id}`;
 
 export const nonceSchema = bytesOf(16);
+/** The nonce that the barrier had when the caller last compared the homes. Absent in logs of format 4. */
+const knownNonce = v.optional(nonceSchema);
 export const signatureSchema = bytesOf(64);
 export const attemptSchema = positive;
 const lostSchema = v.pipe(v.array(nameSchema), v.maxLength(maxReports));
@@ -53,7 +55,7 @@ export const commandSchema = v.variant('kind', [
   }),
   /** A validator's answer to the dispute of `time`: where these participants live according to its registry. */
   v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, time: whole(), homes: homesSchema }),
-  v.strictObject({ kind: v.literal('barrier.arrive'), ...tryEntries, zone: nameSchema }),
+  v.strictObject({ kind: v.literal('barrier.arrive'), ...tryEntries, zone: nameSchema, nonce: knownNonce }),
   v.strictObject({
     kind: v.literal('barrier.relay'),
     at: atSchema,
@@ -72,7 +74,7 @@ export const commandSchema = v.variant('kind', [
       v.maxLength(maxRelayedArrivals),
     ),
   }),
-  v.strictObject({ kind: v.literal('barrier.renew'), ...tryEntries, lost: lostSchema }),
+  v.strictObject({ kind: v.literal('barrier.renew'), ...tryEntries, lost: lostSchema, nonce: knownNonce }),
   v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
   v.strictObject({ kind: v.literal('barrier.withdraw'), ...tryEntries }),
 ]);
@@ -116,7 +118,7 @@ export const topicOf = (id: string): string => `barrier/${id}`;
 
 export interface ArrivalStatement {
   readonly at: GenerationRef;
-  /** A random value chosen when the barrier was created. It prevents replay of the statement in another mesh. */
+  /** The barrier's random value. It prevents replay of the statement in another mesh, or after a change of homes. */
   readonly nonce: Uint8Array;
   readonly zone: string;
   readonly as: string;

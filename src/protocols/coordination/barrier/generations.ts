@@ -12,7 +12,9 @@
  * Source: the cyclic barrier for shared memory (Hensgen, Finkel, Manber, 1988), with leases added because participants
  * can fail.
  */
+import { hash } from 'node:crypto';
 import * as v from 'valibot';
+import { sameBytes } from '../../../byte-fields.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { Value } from '../../../value.ts';
 import { type Answer, refused } from '../machine/context.ts';
@@ -45,7 +47,8 @@ export class Generations {
   readonly terms: BarrierTerms;
   /** A fencing token. A recreated barrier has a higher epoch than its predecessor. */
   readonly epoch: number;
-  readonly nonce: Uint8Array;
+  /** Each arrival names it. It changes whenever the validators change a home. */
+  nonce: Uint8Array;
   readonly expected: number;
   generation = 1;
   firstArrivalAt: number | undefined;
@@ -144,6 +147,17 @@ export class Generations {
     this.homes.recorded.set(agent, home);
     if (this.waitsElsewhere(agent, home)) this.arrivals.delete(agent);
     this.lapsed.delete(agent);
+  }
+
+  /** Changes a home as the validators have confirmed. Each node must compare the homes again before it arrives. */
+  confirmMove(agent: string, home: string): void {
+    this.moveHome(agent, home);
+    this.nonce = new Uint8Array(hash('sha256', this.nonce, 'buffer').subarray(0, this.nonce.length));
+  }
+
+  /** Returns whether the validators have changed a home since they gave out this nonce. */
+  hasMovedSince(nonce: Uint8Array | undefined): boolean {
+    return nonce !== undefined && !sameBytes(nonce, this.nonce);
   }
 
   place(arrival: Arrival): void {

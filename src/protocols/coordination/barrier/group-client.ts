@@ -24,7 +24,8 @@ import {
 import type { BarrierTerms } from './terms.ts';
 
 const standingSchema = v.variant('state', [
-  v.object({ state: v.literal('gathering') }),
+  /** `moved`: the validators have changed a home since they gave out the nonce of this renewal. */
+  v.object({ state: v.literal('gathering'), moved: v.optional(v.boolean()) }),
   v.object({ state: v.literal('over'), outcome: outcomeSchema }),
   /** The generation ended so long ago that its outcome is no longer stored. */
   v.object({ state: v.literal('forgotten') }),
@@ -41,13 +42,18 @@ export interface Try {
   readonly attempt: number;
 }
 
+/** An attempt, with the nonce that the barrier had when this node agreed with its homes. */
+export interface AgreedTry extends Try {
+  readonly nonce: Uint8Array;
+}
+
 /** The reply to an arrival: its status, or what to correct before the next attempt. */
 export type ArrivalAnswer =
   | Standing
   | { readonly state: 'other-generation'; readonly generation: number }
   | { readonly state: 'old-attempt'; readonly attempt: number }
   | { readonly state: 'unknown-barrier' }
-  /** The participant lives on this node, but the validators have recorded another home. */
+  /** The validators have recorded another home for a participant than this node has agreed to. */
   | { readonly state: 'other-home' };
 
 const openedSchema = v.object({
@@ -103,13 +109,14 @@ export class GroupClient {
     return understood(openedSchema, accepted(answer, sentences));
   }
 
-  async arrive(arrival: Try & { readonly zone: string }, options: OrderingOptions): Promise<ArrivalAnswer> {
+  async arrive(arrival: AgreedTry & { readonly zone: string }, options: OrderingOptions): Promise<ArrivalAnswer> {
     const answer = await this.#submit({ kind: 'barrier.arrive', ...arrival }, options);
     if (!answer.ok && answer.code === 'NOT_FOUND') return { state: 'unknown-barrier' };
     const isElsewhere = !answer.ok && answer.data['reason'] === 'lives-elsewhere';
     if (isElsewhere && this.#tools.locate(arrival.as)?.node === this.#tools.self) return { state: 'other-home' };
     if (!answer.ok && answer.code === 'CONFLICT') {
-      const { generation, attempt } = answer.data;
+      const { generation, attempt, reason } = answer.data;
+      if (reason === 'homes') return { state: 'other-home' };
       if (typeof generation === 'number') return { state: 'other-generation', generation };
       if (typeof attempt === 'number') return { state: 'old-attempt', attempt };
     }
@@ -126,7 +133,7 @@ export class GroupClient {
     return { standing: understood(standingSchema, value), refused: understood(relayedSchema, value).refused };
   }
 
-  renew(renewal: Try & { readonly lost: readonly string[] }, options: OrderingOptions): Promise<Standing> {
+  renew(renewal: AgreedTry & { readonly lost: readonly string[] }, options: OrderingOptions): Promise<Standing> {
     return this.#standing({ kind: 'barrier.renew', ...renewal }, options);
   }
 

@@ -11,6 +11,7 @@
  * - A report counts only for a short time after the dispute that it answers, however late it is executed.
  * - An honest node does not arrive while it disputes a home (`known-barrier.ts`). So a false first statement cannot
  *   make it pass.
+ * - A change also changes the barrier's nonce, which arrivals name. So no node arrives without having seen the change.
  */
 import type { NodeId } from '../../../node-id.ts';
 import { maxFaulty } from '../../pbft/quorum.ts';

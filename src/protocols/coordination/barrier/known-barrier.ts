@@ -30,6 +30,8 @@ export class KnownBarrier {
   #nonce = new Uint8Array(0);
   /** The registrations whose homes the validators last accepted from this node. Empty during a dispute. */
   #agreed: readonly (Registration | undefined)[] = [];
+  /** True if the validators have changed a home since then. That counts even if no participant is registered. */
+  #isDoubted = false;
   /** Agreed time minus the local monotonic clock. */
   #timeOffset = 0;
   #nextTimeCheck = 0;
@@ -77,6 +79,7 @@ export class KnownBarrier {
     // Read again, so that an agent which keeps registering on the same node cannot prevent the agreement.
     const accepted = this.#registrations().map((one, index) => (one?.node === homes[index] ? one : undefined));
     this.#agreed = disputed === 0 ? accepted : [];
+    this.#isDoubted = false;
     if (epoch > this.#epoch) this.#generation = 0;
     this.#epoch = epoch;
     this.#nonce = new Uint8Array(nonce);
@@ -95,6 +98,7 @@ export class KnownBarrier {
 
   /** Compares registrations, not only nodes: an agent may have moved away and back, and the record only away. */
   get isAgreed(): boolean {
+    if (this.#isDoubted) return false;
     return this.#registrations().every((one, index) => {
       const agreed = this.#agreed[index];
       return one === undefined || (one.node === agreed?.node && one.claimedAt === agreed.claimedAt);
@@ -128,7 +132,7 @@ export class KnownBarrier {
 
   /** Notes that the validators have changed a home. */
   doubtHomes(): void {
-    this.#agreed = [];
+    this.#isDoubted = true;
   }
 
   #registrations(): (Registration | undefined)[] {

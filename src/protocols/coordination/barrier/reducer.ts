@@ -184,7 +184,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     context.worked(homes.length);
     for (const [agent, home] of homes) {
       if (home === '' || !barrier.isNamed(agent)) continue;
-      if (barrier.homes.witness(agent, client, [home, time], context)) barrier.moveHome(agent, home);
+      if (barrier.homes.witness(agent, client, [home, time], context)) barrier.confirmMove(agent, home);
     }
     this.#settle(barrier, context);
     return done();
@@ -197,6 +197,10 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       // This may be a retry of an arrival that was already counted.
       if (barrier.attended(at.generation, client, as, attempt)) return stateOf(barrier, at.generation);
       return refused('CONFLICT', { reason: 'generation', generation: barrier.generation });
+    }
+    // An arrival that is counted already must stay in this generation. Its renewals tell it of the change.
+    if (barrier.hasMovedSince(command.nonce) && barrier.arrivalOf(client, as) === undefined) {
+      return refused('CONFLICT', { reason: 'homes' });
     }
     const refusal = this.#admit(barrier, { node: client, as, zone, attempt }, context);
     if (refusal !== undefined) return refusal;
@@ -212,8 +216,9 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     }
     const turnedAway: number[] = [];
     for (const [index, arrival] of arrivals.entries()) {
-      // The command's own signature covers the client's arrivals.
-      const signed = arrival.node === client || this.#isFreshlySigned(barrier, zone, arrival, context);
+      // The command's own signature covers the client's arrivals, but not the nonce, which matters if there are homes.
+      const isCovered = arrival.node === client && barrier.homes.recorded.size === 0;
+      const signed = isCovered || this.#isFreshlySigned(barrier, zone, arrival, context);
       const { node, as, attempt } = arrival;
       if (!signed || this.#admit(barrier, { node, as, zone, attempt }, context) !== undefined) turnedAway.push(index);
     }
@@ -270,7 +275,10 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     arrival.until = context.time + barrier.terms.leaseMs;
     barrier.report(context.client, lost);
     this.#settle(barrier, context);
-    return stateOf(barrier, at.generation);
+    return done({
+      ...stateValue(barrier, at.generation),
+      ...(barrier.hasMovedSince(command.nonce) && { moved: true }),
+    });
   }
 
   #report(barrier: Generations, { at, lost }: CommandOf<'barrier.report'>, context: CommandContext): Answer {

@@ -24,7 +24,7 @@ import {
   type Outcome,
   participantOf,
 } from './commands.ts';
-import type { GroupClient, Try } from './group-client.ts';
+import type { AgreedTry, GroupClient, Try } from './group-client.ts';
 import type { KnownBarrier } from './known-barrier.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
 
@@ -92,7 +92,7 @@ export class ZoneParticipant {
   }
 
   /** Sends the arrival to the aggregator. Returns undefined if the aggregator does not accept it promptly. */
-  async arrive(arrival: Try, barrier: KnownBarrier, signal: AbortSignal): Promise<RelayedTry | undefined> {
+  async arrive(arrival: AgreedTry, barrier: KnownBarrier, signal: AbortSignal): Promise<RelayedTry | undefined> {
     const by = this.#parts.aggregator(arrival.at.id);
     if ((this.#distrusted.get(by) ?? 0) > this.#clock.now()) return undefined;
     const relayed: RelayedTry = { ...arrival, by, bell: new Bell(this.#clock), isTaken: false };
@@ -149,14 +149,14 @@ export class ZoneParticipant {
     for (const { by, bell } of this.#waiting) if (by === node) bell.ring('alone');
   }
 
-  #frame(arrival: Try, barrier: KnownBarrier): ZoneFrame {
+  #frame(arrival: AgreedTry, barrier: KnownBarrier): ZoneFrame {
     const { tools } = this.#parts;
-    const { nonce, time } = barrier;
-    const signature = tools.sign(arrivalBytes({ ...arrival, nonce, zone: tools.zone, time }));
+    const { time } = barrier;
+    const signature = tools.sign(arrivalBytes({ ...arrival, zone: tools.zone, time }));
     const share = barrier.shareOf(tools.zone);
     // Short enough that the arrival is relayed before its first renewal.
     const patienceMs = share === 0 ? unknownShareMs : Math.min(maxPatienceMs, Math.floor(barrier.renewMs / 4));
-    return { t: 'arrive', ...arrival, nonce, zone: tools.zone, time, signature, share, patienceMs };
+    return { t: 'arrive', ...arrival, zone: tools.zone, time, signature, share, patienceMs };
   }
 
   #certified({ at, certificate }: OverFrame): Counted | undefined {

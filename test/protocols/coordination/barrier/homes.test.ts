@@ -68,6 +68,14 @@ describe('the validators', () => {
     expect(at.arrive(liar.id, 'b')).toEqual({ state: 'gathering' });
   });
 
+  test('refuse an arrival that was signed before they changed a home, also from the aggregator itself', () => {
+    const { table, at, witness } = opened([ada.id, bo.id]);
+    const signed = at.signed(ada, 'a', 'z');
+    for (const by of table.validators ?? []) witness(by, liar.id);
+    table.machine.restore(table.machine.snapshot());
+    for (const by of [liar, ada]) expect(at.relay(by.id, 'z', [signed])).toMatchObject({ refused: [0] });
+  });
+
   test('do not let a mere statement remove a waiting participant', () => {
     const { table, at } = opened([ada.id, undefined]);
     at.arrive(bo.id, 'b');
@@ -120,6 +128,18 @@ test('a node that opens the barrier first, with false homes, cannot make a parti
   expect(await second.arrive()).toEqual(await passage);
 });
 
+test('a node that knows none of the agents arrives after the validators have changed a home', async () => {
+  const order = new SharedOrder([new BarrierReducer(verify)]);
+  order.node(validator);
+  const barrier = await new OrderedBarriers(order.node(ada)).barrier(options);
+  const at = { id: 'b', epoch: 1, generation: 1 };
+  const report = { kind: 'barrier.witness', at, time: order.clock.wallNow(), homes: [['b', tagOf(bo.id)]] };
+  order.apply(encodePayload(report, 1_024), validator.id);
+  void barrier.arrive({ as: 'a' }).catch(() => undefined);
+  await settle();
+  expect(await barrier.status()).toMatchObject({ arrived: ['a'] });
+});
+
 describe('a former home cannot arrive for an agent', () => {
   async function scene(first: NodeId | undefined) {
     const order = new SharedOrder([new BarrierReducer(verify)]);
@@ -154,6 +174,23 @@ describe('a former home cannot arrive for an agent', () => {
     await order.clock.advance(1_000);
     expect(await barrier.status()).toMatchObject({ generation: 1, arrived: ['a'] });
   });
+
+  test.each(['before it arrives', 'while it waits'])(
+    'after a late report has changed the record behind a participant, %s',
+    async (when) => {
+      const { order, barrier, lie, arrival, wait } = await scene(bo.id);
+      if (when === 'while it waits') wait();
+      await order.clock.advance(1_000);
+      const time = order.clock.wallNow();
+      const late = { kind: 'barrier.witness', at: arrival.at, time, homes: [['b', tagOf(liar.id)]] };
+      order.apply(encodePayload(late, 1_024), validator.id);
+      await order.clock.advance(30_000);
+      lie(arrival);
+      if (when === 'before it arrives') wait();
+      await order.clock.advance(1_000);
+      expect(await barrier.status()).toMatchObject({ generation: 1, arrived: ['a'] });
+    },
+  );
 
   test.each([
     ['has moved', liar.id],
