@@ -26,10 +26,12 @@ const maxGatherings = 1_000;
 /** Maximum number of participants per node in one generation. */
 const maxPerNode = 256;
 /**
- * Rate limit per node for arrivals that were relayed in vain. Honest nodes cause some too, so a node that exceeds it is
+ * Rate limit per node for arrivals that were repeated, or relayed in vain. Honest nodes cause some too, so a node that exceeds it is
  * not banned. Its participants contact the validators directly, at their own cost.
  */
 const refusalsPerSecond = 5;
+/** Rate limit per node for the commands that it causes. They count against this node's share at the validators. */
+const commandsPerSecond = 50;
 /**
  * A generation is dropped after this time, in milliseconds. Participants then learn the outcome from their renewals.
  */
@@ -68,10 +70,12 @@ export class ZoneAggregator {
   readonly #parts: AggregatorParts;
   readonly #gatherings = new Map<string, Gathering>();
   readonly #refusals: Allowances;
+  readonly #commands: Allowances;
 
   constructor(parts: AggregatorParts) {
     this.#parts = parts;
     this.#refusals = new Allowances(parts.tools.clock, refusalsPerSecond, maxPerNode);
+    this.#commands = new Allowances(parts.tools.clock, commandsPerSecond, maxPerNode);
   }
 
   onArrive(from: NodeId, frame: ArriveFrame): void {
@@ -83,6 +87,7 @@ export class ZoneAggregator {
       return;
     }
     const key = `${from}/${as}`;
+    if (gathering.entries.has(key)) this.#refusals.of(from).take(1);
     gathering.entries.set(key, { node: from, as, attempt, time, signature: new Uint8Array(signature) });
     gathering.unsent.add(key);
     gathering.share = Math.max(gathering.share, frame.share);
@@ -105,6 +110,9 @@ export class ZoneAggregator {
       const ofNode = [...known.entries.values()].filter(({ node }) => node === from).length;
       if (ofNode >= maxPerNode) return undefined;
     }
+    // The first arrival that is not submitted yet causes a command. Later ones join it.
+    const isFirst = known === undefined || known.unsent.size === 0;
+    if (isFirst && from !== this.#parts.tools.self && !this.#commands.of(from).allows()) return undefined;
     // The channel authenticates the node. The validators check the signature; a bad one does not affect other arrivals.
     return known ?? this.#begin(frame.at);
   }

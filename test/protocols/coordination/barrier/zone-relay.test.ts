@@ -4,7 +4,9 @@ import type { NodeId } from '../../../../src/node-id.ts';
 import type { Channel } from '../../../../src/p2p/network.ts';
 import { encodePayload } from '../../../../src/payload.ts';
 import type { Barrier, BarrierPassage } from '../../../../src/protocols/coordination/barrier/barrier.ts';
+import { arrivalBytes } from '../../../../src/protocols/coordination/barrier/commands.ts';
 import { zoneProtocol } from '../../../../src/protocols/coordination/barrier/network-zone-link.ts';
+import { termsFromOptions } from '../../../../src/protocols/coordination/barrier/terms.ts';
 import {
   decodeZoneFrame,
   encodeZoneFrame,
@@ -521,6 +523,27 @@ describe('what comes from the zone', () => {
       await zones.world.run(5);
     }
     expect(aggregator.barriers.counters.relayCommands).toBeLessThan(300);
+  });
+
+  test.each([
+    ['repeats a valid arrival', 300, () => ({ as: 'x', generation: 1 }), 2],
+    ['opens one generation after another', 450, (n: number) => ({ as: 'x', generation: n + 1 }), 1],
+  ])('a node that %s cannot send all its commands through the aggregator', async (_, most, vary, participants) => {
+    const zones = await Zones.make({ north: 2 });
+    const options = { id: 'b', participants, strategy: 'hierarchical', leaseMs: 600_000 } as const;
+    const nonce = new Uint8Array(16);
+    const [aggregator, liar] = north(zones) as [ZoneNode, ZoneNode];
+    const opening = { kind: 'barrier.open', id: 'b', terms: termsFromOptions(options), nonce };
+    zones.order.apply(encodePayload(opening, 1_024), liar.id);
+    const time = Math.floor(zones.world.clock.wallNow());
+    for (let n = 0; n < 600; n++) {
+      const { as, generation } = vary(n);
+      const arrival = { at: { id: 'b', epoch: 1, generation }, as, attempt: 1, nonce, zone: 'north', time };
+      const signature = liar.tools.sign(arrivalBytes(arrival));
+      liar.link.send(aggregator.id, encodeZoneFrame({ t: 'arrive', ...arrival, signature, share: 1, patienceMs: 0 }));
+      await zones.world.run(5);
+    }
+    expect(aggregator.barriers.counters.relayCommands).toBeLessThan(most);
   });
 
   test('a flood is counted and not worked on', async () => {
