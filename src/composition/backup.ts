@@ -5,8 +5,8 @@
  * one. So it keeps its identity only if it is the sole validator. Otherwise it gets a new identity, and may be promoted
  * like any new member.
  */
-import { mkdir, open, readdir, readFile } from 'node:fs/promises';
-import { dirname, join, sep } from 'node:path';
+import { mkdir, open, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import * as v from 'valibot';
@@ -16,7 +16,7 @@ import { decodeValue, encodeValue } from '../codec.ts';
 import { isPlainObject } from '../crdt/registry-record.ts';
 import { messageOf, QuorateError } from '../errors.ts';
 import type { NodeId } from '../node-id.ts';
-import { layout, lockDataDir, otherLayout } from '../p2p/data-dir.ts';
+import { layout, lockDataDir, namesInDataDir, otherLayout } from '../p2p/data-dir.ts';
 import { identityIn } from '../p2p/key-file.ts';
 import { createWhole, unusable, whyOfDisk } from '../p2p/whole-file.ts';
 import { decodeDefinition, defineGroup, type GroupDefinition } from '../protocols/coordination/group/definition.ts';
@@ -67,9 +67,8 @@ const readAgainMs = 20;
 export async function backupDataDir(dataDir: string, file: string): Promise<void> {
   const files: Record<string, Uint8Array> = {};
   try {
-    for (const found of await readdir(dataDir, { recursive: true })) {
-      const name = found.replaceAll(sep, '/');
-      const path = join(dataDir, found);
+    for (const name of await namesInDataDir(dataDir)) {
+      const path = join(dataDir, name);
       if (isKept(name)) files[name] = name.endsWith(logName) ? await readValidatorLog(path) : await readFile(path);
     }
     if (files[keyName] === undefined) throw new Error('no node has run there. Choose the directory of a node');
@@ -141,7 +140,7 @@ export async function restoreDataDir(
   const isNew = isValidator && validator === 'new';
   const lock = await lockDataDir(dataDir);
   try {
-    if ((await readdir(dataDir, { recursive: true })).some((name) => isKept(name.replaceAll(sep, '/')))) {
+    if ((await namesInDataDir(dataDir)).some(isKept)) {
       throw new Error('a node has run there already. Choose a new directory');
     }
     // Write the key last, so that an interrupted restore leaves no usable node.

@@ -92,7 +92,9 @@ export async function lockDataDir(path: string): Promise<DataDirLock> {
   };
   let released: Promise<void> | undefined;
   try {
-    await writeFile(owner, `process ${process.pid} on ${hostname()}\n`, { mode: 0o600 });
+    // Create the file anew, because a write would follow a link.
+    await rm(owner, { force: true });
+    await writeFile(owner, `process ${process.pid} on ${hostname()}\n`, { mode: 0o600, flag: 'wx' });
   } catch (cause) {
     await letGo();
     throw unusable(path, cause);
@@ -126,12 +128,30 @@ export function otherLayout(found: string): string {
   return `a newer version of Quorate has written it (layout ${found}; this one reads ${layout}). Start that version, or choose another directory`;
 }
 
+/** The folders that a node creates for its logs. */
+const ownFolder = /^(mesh|(mesh\/)?validator(-[0-9a-f]{16})?)$/;
+
+/**
+ * Returns the names in a data directory and in the node's own folders, with `/` as the separator. Other folders are not
+ * entered: they may belong to the user or to another node, or be links that lead anywhere, also in a circle.
+ */
+export async function namesInDataDir(path: string, folder = ''): Promise<string[]> {
+  const names = (await readdir(join(path, folder))).map((name) => (folder === '' ? name : `${folder}/${name}`));
+  const below = names.filter((name) => ownFolder.test(name)).map((name) => namesInDataDir(path, name).catch(noFolder));
+  return [...names, ...(await Promise.all(below)).flat()];
+}
+
+function noFolder(error: unknown): string[] {
+  if (codeOf(error) === 'ENOTDIR' || codeOf(error) === 'ENOENT') return [];
+  throw error;
+}
+
 /** Removes unused files left by a start or a compaction that was killed or ran out of disk space. */
 async function removeLeftovers(path: string): Promise<void> {
-  for (const name of await readdir(path, { recursive: true }).catch(() => [])) {
+  for (const name of await namesInDataDir(path).catch(() => [])) {
     const file = join(path, name);
     // Only the owner of the lock writes a file of that name.
-    const isLog = name.endsWith('.next');
+    const isLog = name.endsWith('.log.next');
     if (isLog || (isTemporary(name) && (await isOld(file)))) await rm(file, { force: true }).catch(() => undefined);
   }
 }

@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { backupDataDir, restoreDataDir } from '../../src/composition/backup.ts';
 import { ensureNodeKey } from '../../src/composition/node-key.ts';
 import { checkLayout, lockDataDir } from '../../src/p2p/data-dir.ts';
 import { lookAtDisk } from '../../src/p2p/disk-room.ts';
@@ -106,6 +107,28 @@ describe('the lock of a data directory', () => {
     expect(go.filter((name) => left.includes(name))).toEqual([]);
     expect(stay.filter((name) => left.includes(name))).toEqual(stay);
     await lock.release();
+  });
+
+  it('changes no file of the user or of another node, in it or behind a link', async () => {
+    const data = join(dir, 'data');
+    const stay = ['outside/precious', 'outside/pbft.log.next', 'data/notes.next', 'data/other/feeds.log.next'];
+    for (const folder of ['outside', 'data/other']) await mkdir(join(dir, folder), { recursive: true });
+    for (const name of stay) await writeFile(join(dir, name), 'x');
+    await symlink(join(dir, 'outside/precious'), join(data, 'node.owner'));
+    await symlink(join(dir, 'outside'), join(data, 'link'));
+    await (await lockDataDir(data)).release();
+    for (const name of stay) expect(await readFile(join(dir, name), 'utf8')).toBe('x');
+  });
+
+  it('is locked, backed up and restored although it has links to itself', async () => {
+    const [from, to] = [join(dir, 'from'), join(dir, 'to')];
+    for (const data of [from, to]) {
+      await mkdir(data);
+      for (const name of ['x', 'y']) await symlink('.', join(data, name));
+    }
+    const id = await ensureNodeKey(from);
+    await backupDataDir(from, join(dir, 'backup'));
+    expect(await restoreDataDir(join(dir, 'backup'), to)).toMatchObject({ id });
   });
 
   it('says when the path cannot be used', async () => {
