@@ -209,7 +209,9 @@ export function replace(file: string, text: string, mode: number): void {
   const target = existsSync(file) ? realpathSync(file) : file;
   const next = `${target}.${process.pid}.new`;
   try {
-    writeFileSync(next, text, { mode: 0o600, flush: true });
+    // Create the file anew, because a write would follow a link, and a checkout may contain any link.
+    rmSync(next, { force: true });
+    writeFileSync(next, text, { mode: 0o600, flush: true, flag: 'wx' });
     chmodSync(next, mode);
     renameSync(next, target);
   } catch (cause) {
