@@ -17,6 +17,7 @@ import { GuardedStream } from './guarded-stream.ts';
 import type { Invocation } from './invocation.ts';
 import { invitesRetry } from './outcome.ts';
 import { Outgoing } from './outgoing.ts';
+import { readTicket } from './receipts.ts';
 
 export interface AttemptsHost {
   readonly self: NodeId;
@@ -102,7 +103,9 @@ export class Attempts {
       });
     // The common case saves a promise, which is a large part of what a closed breaker costs.
     if (retries === 0 && typeof target === 'string') {
-      return this.#once(request, target, true, send, new Answerer(request, this.#host));
+      // The receipt for a message of an outbox names its agent, so another agent could run it a second time.
+      const withFallbacks = readTicket(options?.idempotencyKey) === undefined;
+      return this.#once(request, target, withFallbacks, send, new Answerer(request, this.#host));
     }
     return this.#repeat(request, retries, send);
   }

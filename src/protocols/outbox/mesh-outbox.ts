@@ -442,7 +442,8 @@ export class MeshOutbox implements Outbox {
         const last = String(error.data['node']);
         sending.reached = [...new Set([...former, isNodeId(last) ? last : node])];
       }
-      if (isUnknown || isQuorateError(error, 'NOT_DELIVERED') || invitesRetry(error, false)) return false;
+      const isNotReached = isQuorateError(error, 'NOT_DELIVERED') || isHeldBack(error);
+      if (isUnknown || isNotReached || invitesRetry(error, false)) return false;
       throw error;
     }
   }
@@ -450,6 +451,10 @@ export class MeshOutbox implements Outbox {
 
 /** Describes the span of one delivery. Without it, all messages would share the trace of the first in the queue. */
 const delivery = (): Work => ({ name: 'deliver from outbox', kind: 'internal', details: {} });
+
+/** Returns whether a breaker or a rate limit of this node stopped the call. The receiver has refused nothing then. */
+const isHeldBack = (error: unknown): boolean =>
+  isQuorateError(error, 'REJECTED') && ['circuit-open', 'rate-limited'].includes(String(error.data['reason']));
 
 const never = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY] as const;
 const gapOf = (from: readonly [number, number], to: readonly [number, number]): number =>

@@ -50,3 +50,29 @@ it("keeps a receiver's note exactly until the zone has removed its last message,
   await settle();
   expect([...entries.keys()]).toEqual([]);
 });
+
+it('waits for a rate limit of its own node', async () => {
+  await using mesh = await createMesh();
+  const received: number[] = [];
+  await mesh.registry.register('office', (sold: number) => received.push(sold));
+  const limit = { id: 'office', agent: 'office', requestsPerSecond: 5, burst: 1, whenExceeded: 'reject' } as const;
+  mesh.infrastructure.rateLimiter(limit);
+  const kept = await Promise.all([1, 2, 3].map((sold) => mesh.outbox.cast('office', sold)));
+  await Promise.all(kept.map((one) => one.applied()));
+  expect(received).toEqual([1, 2, 3]);
+});
+
+it.each([[[]], [['backup']]])('waits for an open breaker, and sends nothing to its fallbacks %j', async (fallbacks) => {
+  await using mesh = await createMesh();
+  const received: string[] = [];
+  await mesh.registry.register('backup', () => received.push('backup'));
+  await mesh.registry.register('office', (isBad: boolean) => {
+    if (isBad) throw new Error('The database is down.');
+    received.push('office');
+  });
+  const breaker = { agent: 'office', failureThreshold: 1, recoveryTimeMs: 500, fallbackAgents: fallbacks };
+  mesh.infrastructure.circuitBreaker(breaker);
+  await expect(mesh.call('office', true)).rejects.toThrow('database');
+  await (await mesh.outbox.cast('office', false)).applied();
+  expect(received).toEqual(['office']);
+});
