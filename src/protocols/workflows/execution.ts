@@ -38,6 +38,7 @@ import {
 } from './failures.ts';
 import { OwnJournal } from './own-journal.ts';
 import type { Slots } from './slots.ts';
+import type { Outcomes } from './unwritten-outcomes.ts';
 import type { StepContext, StepOptions } from './workflows.ts';
 
 export interface ExecutionParts {
@@ -48,11 +49,8 @@ export interface ExecutionParts {
   readonly code: (execution: Execution, input: Value) => unknown;
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Slots;
-  /**
-   * Returns the outcomes of steps that ran on this node and are not in the journal yet. They outlive the execution,
-   * because this node may lose the run and get it back. `startedAt` distinguishes runs that reuse an id.
-   */
-  readonly outcomesOf: (startedAt: number) => Map<string, Written>;
+  /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
+  readonly outcomesOf: (startedAt: number) => Outcomes;
   /** How long this node keeps its runs without renewing its lease. */
   readonly leaseMs: number;
   /** Returns this node's estimate of agreed time. */
@@ -100,7 +98,7 @@ export class Execution {
   readonly #calls: Call[] = [];
   readonly #journal: OwnJournal;
   /** Replaced by `outcomesOf` when the first entry is read. */
-  #outcomes = new Map<string, Written>();
+  #outcomes: Outcomes = new Map<string, Written>();
   /** Nodes that lost the run since its last progress. The next step may be what crashed them. */
   #losses = 0;
   /** The names of the calls in the journal, by number. */

@@ -17,7 +17,6 @@ import {
   nodeTopic,
   ownedSchema,
   type Serves,
-  type Written,
 } from '../coordination/journal/commands.ts';
 import { KeptLease, leaseFromNow } from '../coordination/lease.ts';
 import { maxValueBytes } from '../coordination/machine/limits.ts';
@@ -27,6 +26,7 @@ import { Execution } from './execution.ts';
 import { type FlowParts, flowOver } from './flow.ts';
 import { runHandle, statusOf } from './run-handle.ts';
 import { Slots } from './slots.ts';
+import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import type {
   Flow,
   ListRunsOptions,
@@ -51,8 +51,6 @@ const leaseMs = 10_000;
 /** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
 const drainMs = 5_000;
 const leaveMs = 1_000;
-/** Maximum number of runs whose unwritten step outcomes this node keeps after losing the run. */
-const maxRemembered = 100;
 /** Delay before a retry after the validators rejected this node's workflows. */
 const refusedMs = 10_000;
 
@@ -76,8 +74,7 @@ export class MeshWorkflows implements Workflows {
   readonly #tools: CoordinationTools;
   readonly #definitions: Definition[] = [];
   readonly #executions = new Map<string, Execution>();
-  /** Unwritten step outcomes by version, start time and run id, most recently used last. */
-  readonly #outcomes = new Map<string, Map<string, Written>>();
+  readonly #outcomes = new UnwrittenOutcomes();
   readonly #stopping = new AbortController();
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
@@ -288,21 +285,12 @@ export class MeshWorkflows implements Workflows {
     };
     const execution = new Execution({
       ...{ tools: this.#tools, id, workflow, token, slots: definition.slots, leaseMs },
-      outcomesOf: (startedAt) => this.#outcomesOf(`${version} ${startedAt} ${id}`),
+      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${id}`),
       code: (self, input) => definition.code(flowOver(self, parts), input as never),
       agreedNow: () => this.#agreed.time + clock.now() - this.#agreed.heardAt,
     });
     this.#executions.set(id, execution);
     void execution.start();
-  }
-
-  #outcomesOf(run: string): Map<string, Written> {
-    const outcomes = this.#outcomes.get(run) ?? new Map();
-    this.#outcomes.delete(run);
-    this.#outcomes.set(run, outcomes);
-    const [oldest = run] = this.#outcomes.keys();
-    if (this.#outcomes.size > maxRemembered) this.#outcomes.delete(oldest);
-    return outcomes;
   }
 }
 

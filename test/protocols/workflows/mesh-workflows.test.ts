@@ -496,3 +496,19 @@ it('a made-up id of a run is valid, or the error says what to do', async () => {
   expect(await outcomeOf(shared, (await child.start()).result())).toBe(1);
   await workflows.stop();
 });
+
+it('steps that end while the lease is lost are not repeated, however many runs there are', async () => {
+  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const workflows = new MeshWorkflows(shared.node());
+  const paid = Promise.withResolvers<void>();
+  const pay = vi.fn(() => paid.promise);
+  const { start } = workflows.define('pay', (flow) => flow.step('pay', pay), { concurrency: 120 });
+  const runs = await Promise.all(Array.from({ length: 120 }, () => start()));
+  await until(shared, () => pay.mock.calls.length === 120);
+  shared.clock.sleep(15_000);
+  shared.tick();
+  paid.resolve();
+  await outcomeOf(shared, Promise.all(runs.map((run) => run.result())));
+  expect(pay).toHaveBeenCalledTimes(120);
+  await workflows.stop();
+});
