@@ -68,12 +68,14 @@ export class HeldGrant implements Permit, Leadership {
   }
 
   release(): Promise<void> {
-    if (this.#release === undefined) {
-      const wasHeld = this.held;
-      if (wasHeld) this.#end('released');
-      this.#release ??= wasHeld ? this.#giveBack() : Promise.resolve();
+    if (this.#release === undefined && this.held) {
+      // Set first, because a listener of `signal` may call this method again.
+      const { promise, resolve } = Promise.withResolvers<void>();
+      this.#release = promise;
+      this.#end('released');
+      resolve(this.#giveBack());
     }
-    return this.#release;
+    return this.#release ?? Promise.resolve();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

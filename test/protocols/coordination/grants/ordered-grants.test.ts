@@ -73,6 +73,14 @@ describe('a lock', () => {
     expect(third.value?.token).toBeGreaterThan(second.value?.token as number);
   });
 
+  it('is released although a listener of its signal releases it too', async () => {
+    const { a, b } = mesh();
+    const lock = await a.grants.lock('door');
+    lock.signal.addEventListener('abort', () => void lock.release());
+    await lock.release();
+    expect(await b.grants.inspect('door')).toBeUndefined();
+  });
+
   it('is released at the end of its block', async () => {
     const { a, b } = mesh();
     {
