@@ -213,7 +213,7 @@ export class Execution {
     }
     // Waiting for a child takes no slot, because the child run may need that slot.
     const slots = isChild ? undefined : this.#parts.slots;
-    const terms = { key: this.#keyOf(number), ...options, name };
+    const terms = { ...options, key: options.key ?? this.#keyOf(number), name };
     const performing = this.#try(run, terms, this.#ending.signal, slots)
       .then((tried) => void this.#writeOutcome({ ...tried, call: number, name }))
       // The step was abandoned. It failed or never started, so there is nothing to undo.

@@ -512,3 +512,10 @@ it('steps that end while the lease is lost are not repeated, however many runs t
   expect(pay).toHaveBeenCalledTimes(120);
   await workflows.stop();
 });
+
+it('a step whose key is given as undefined gets the default key', async () => {
+  await using mesh = await createMesh();
+  const options = { key: undefined } as never;
+  mesh.workflows.define('pay', (flow) => flow.step('pay', ({ key }) => key, options));
+  expect(await (await mesh.workflows.start('pay', null, { id: 'order' })).result()).toBe('order/0');
+});
