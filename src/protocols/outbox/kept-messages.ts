@@ -57,9 +57,12 @@ interface Addition<Item> extends PromiseWithResolvers<void> {
   isSent: boolean;
 }
 
-/** Maximum number and total size of the messages in one command, which is limited to 64 KiB. */
+/**
+ * Maximum number and total size of the messages that are stored together. With their keys they must fit into one
+ * command (`firstPart`). Otherwise an error would not tell which of them are stored.
+ */
 const maxTogether = 64;
-const maxBytesTogether = 32 * 1024;
+const maxBytesTogether = 24 * 1024;
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 const hasEnded: ReadonlySet<string> = new Set(['done', 'failed', 'cancelled']);

@@ -1,5 +1,8 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { createMesh } from '../../../src/index.ts';
+import { OrderedTasks } from '../../../src/protocols/coordination/tasks/ordered-tasks.ts';
+import { TasksReducer } from '../../../src/protocols/coordination/tasks/reducer.ts';
+import { KeptMessages } from '../../../src/protocols/outbox/kept-messages.ts';
 import { MeshOutbox } from '../../../src/protocols/outbox/mesh-outbox.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
 import { SharedOrder, settle } from '../coordination/local-tools.ts';
@@ -75,4 +78,22 @@ it.each([[[]], [['backup']]])('waits for an open breaker, and sends nothing to i
   await expect(mesh.call('office', true)).rejects.toThrow('database');
   await (await mesh.outbox.cast('office', false)).applied();
   expect(received).toEqual(['office']);
+});
+
+it('has stored none of the messages that it refuses when it is full', async () => {
+  const tools = new SharedOrder([new TasksReducer()]).node();
+  const tasks = new OrderedTasks(tools).tasks<string>('outbox');
+  const kept = new KeptMessages<string>({
+    ...{ tools, tasks, owner: tools.self },
+    ...{ isItem: () => true, onKept: () => undefined, settled: async () => undefined },
+  });
+  const repeat = tools.client.repeat.bind(tools.client);
+  vi.spyOn(tools.client, 'repeat')
+    .mockImplementationOnce(repeat)
+    .mockResolvedValue({ ok: false, code: 'LIMIT_EXCEEDED', data: {} });
+  const added = Array.from({ length: 64 }, () => kept.add('x'.repeat(500)).catch(() => []));
+  await added[0];
+  await kept.stop(0);
+  const stored = (await Array.fromAsync(tasks.list())).map(({ key }) => key);
+  expect((await Promise.all(added)).flat()).toEqual(stored);
 });
