@@ -214,13 +214,18 @@ export class Execution {
     // Waiting for a child takes no slot, because the child run may need that slot.
     const slots = isChild ? undefined : this.#parts.slots;
     const terms = { ...options, key: options.key ?? this.#keyOf(number), name };
-    const performing = this.#try(run, terms, this.#ending.signal, slots)
-      .then((tried) => void this.#writeOutcome({ ...tried, call: number, name }))
-      // The step was abandoned. It failed or never started, so there is nothing to undo.
-      .catch(() => undefined)
-      .finally(() => this.#running.delete(performing));
-    this.#running.add(performing);
-    if (isChild) this.#children.add(performing);
+    const performing = this.#try(run, terms, this.#ending.signal, slots).then(
+      (tried) => void this.#writeOutcome({ ...tried, call: number, name }),
+    );
+    // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
+    this.#track(performing, isChild);
+  }
+
+  /** Keeps a step or an undo in `#running` until it has settled. */
+  #track(work: Promise<void>, isChild = false): void {
+    const running = work.catch(() => undefined).finally(() => this.#running.delete(running));
+    this.#running.add(running);
+    if (isChild) this.#children.add(running);
   }
 
   /** Calls `act` at the given agreed time, unless the run is ending by then. */
@@ -386,19 +391,24 @@ export class Execution {
       }
       if (undo === undefined) continue;
       const takeBack = async (context: StepContext): Promise<void> => void (await undo(decoded(result), context));
+      const undoing = this.#undoStep(number, name, takeBack, options);
+      this.#track(undoing);
       try {
-        const key = `${options.key ?? this.#keyOf(number)}/undo`;
-        const tried =
-          this.#losses >= maxLosses
-            ? ({ kind: 'failed', value: encodeFailure(lostTooMany(this.#losses)) } as const)
-            : await this.#try(takeBack, { ...options, key, name }, this.#over.signal, this.#parts.slots);
-        const isUndone = tried.kind === 'done';
-        await this.#writeOutcome({ kind: isUndone ? 'undone' : 'notUndone', call: number, name, value: tried.value });
+        await undoing;
       } catch {
         return; // Another node continues the undo.
       }
     }
     await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
+  }
+
+  async #undoStep(call: number, name: string, undo: (context: StepContext) => unknown, options: Tries): Promise<void> {
+    const key = `${options.key ?? this.#keyOf(call)}/undo`;
+    const { kind, value } =
+      this.#losses >= maxLosses
+        ? { kind: 'failed', value: encodeFailure(lostTooMany(this.#losses)) }
+        : await this.#try(undo, { ...options, key, name }, this.#over.signal, this.#parts.slots);
+    await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value });
   }
 
   #refuseNext(): void {

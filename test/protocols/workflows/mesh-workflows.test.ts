@@ -519,3 +519,24 @@ it('a step whose key is given as undefined gets the default key', async () => {
   mesh.workflows.define('pay', (flow) => flow.step('pay', ({ key }) => key, options));
   expect(await (await mesh.workflows.start('pay', null, { id: 'order' })).result()).toBe('order/0');
 });
+
+it('a node that stops lets an undo end, so that the next node does not repeat it', async () => {
+  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const refunded = Promise.withResolvers<void>();
+  const undo = vi.fn(() => refunded.promise);
+  const code = async (flow: Flow): Promise<void> => {
+    await flow.step('pay', () => 1, { undo });
+    throw new Error('Out of stock.');
+  };
+  const [first, next] = [new MeshWorkflows(shared.node()), new MeshWorkflows(shared.node())];
+  const { id } = await first.define('order', code).start();
+  await until(shared, () => undo.mock.calls.length === 1);
+  const stopped = first.stop();
+  await settle();
+  refunded.resolve();
+  await stopped;
+  next.define('order', code);
+  expect(await outcomeOf(shared, next.get(id).result())).toMatchObject({ code: 'WORKFLOW_FAILED' });
+  expect(undo).toHaveBeenCalledTimes(1);
+  await next.stop();
+});
