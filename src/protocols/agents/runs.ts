@@ -1,8 +1,8 @@
 /** Starts and ends the agents that run in this process, and writes their specs. */
 
-import { AsyncResource } from 'node:async_hooks';
 import { isQuorateError, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
+import { OwnContext } from '../../own-context.ts';
 import { copyPayload } from '../../payload-copy.ts';
 import type { AgentId, Value } from '../../value.ts';
 import { within } from '../../waiting.ts';
@@ -63,7 +63,7 @@ export class Runs {
   readonly #specs: WrittenSpecs;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
   /** Agents start in this asynchronous context, and not in that of whichever call made the supervisor look. */
-  readonly #context = new AsyncResource('quorate.agent');
+  readonly #context = new OwnContext();
   readonly #runs = new Map<AgentId, Run>();
   /** Runs that have ended but are still registered, so that messages wait until the agent runs elsewhere. */
   readonly #leaving = new Map<AgentId, Run>();
@@ -164,7 +164,7 @@ export class Runs {
       startChild: this.#parts.startChild(id),
     });
     this.#runs.set(id, run);
-    this.#parts.go(id, this.#context.runInAsyncScope(this.#start, this, run));
+    this.#parts.go(id, this.#context.run(this.#start, this, run));
   }
 
   async #start(run: Run): Promise<void> {

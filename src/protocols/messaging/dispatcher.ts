@@ -2,13 +2,13 @@
  * Delivers messages to the handlers of this process. Each agent has one mailbox and a limit on concurrent invocations.
  * Every message is answered exactly once. Local and remote callers are treated alike.
  */
-import { AsyncResource } from 'node:async_hooks';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Clock } from '../../clock.ts';
 import { ignorePromise, isThenable } from '../../emitter.ts';
 import { QuorateError } from '../../errors.ts';
 import { type OptionNames, refuseUnknown } from '../../known-names.ts';
 import type { NodeId } from '../../node-id.ts';
+import { OwnContext } from '../../own-context.ts';
 import type { Activity } from '../../telemetry.ts';
 import type { AgentId } from '../../value.ts';
 import { senderOf } from './caller.ts';
@@ -73,7 +73,7 @@ export class Dispatcher implements RunHost {
    * The asynchronous context of all handlers. Otherwise a handler would inherit the `AsyncLocalStorage` of whichever
    * call happened to schedule it, or to open its connection.
    */
-  readonly context = new AsyncResource('quorate.handler');
+  readonly context = new OwnContext();
   #ready: Invocation[] = [];
   #scheduled = false;
   #draining = false;
@@ -178,7 +178,7 @@ export class Dispatcher implements RunHost {
         return;
       case 'run':
         this.#active += 1;
-        if (direct) this.context.runInAsyncScope(this.#run, this, box, invocation);
+        if (direct) this.context.run(this.#run, this, box, invocation);
         else this.#schedule(invocation);
     }
   }
@@ -345,7 +345,7 @@ export class Dispatcher implements RunHost {
       else if (this.#handlers.get(invocation.agent) !== invocation.handler) {
         this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
         this.#free(box, invocation);
-      } else this.context.runInAsyncScope(this.#run, this, box, invocation);
+      } else this.context.run(this.#run, this, box, invocation);
     }
   };
 

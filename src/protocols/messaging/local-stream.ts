@@ -120,7 +120,7 @@ export class LocalStream<Item> implements AsyncIterator<Item> {
       const { clock } = this.#dispatcher;
       const ms = Math.min(this.#timeoutMs, this.#outgoing.deadlineAt - clock.now());
       this.#timer = clock.after(ms, () => this.#fail(noAnswer(this.#outgoing.agent, true, this.#timeoutMs)));
-      this.#dispatcher.context.runInAsyncScope(this.#pull, this).then(
+      this.#dispatcher.context.run(this.#pull, this).then(
         (result) => this.#took(result),
         (thrown: unknown) => this.#fail(handlerFailed(this.#outgoing.agent, this.#outgoing.method, thrown)),
       );

@@ -1,0 +1,18 @@
+/** Keeps the `AsyncLocalStorage` of one call from reaching the code that runs for another. */
+import { AsyncResource } from 'node:async_hooks';
+
+/** Runs functions in the asynchronous context in which it was created. */
+export class OwnContext {
+  readonly #origin = new AsyncResource('quorate');
+
+  run<This, Given extends unknown[], Result>(
+    work: (this: This, ...given: Given) => Result,
+    self: This,
+    ...given: Given
+  ): Result {
+    // Each call needs its own resource: before Node.js 24, `enterWith` changes the current one for good.
+    return this.#origin.runInAsyncScope(newResource, undefined).runInAsyncScope(work, self, ...given);
+  }
+}
+
+const newResource = (): AsyncResource => new AsyncResource('quorate');
