@@ -47,3 +47,12 @@ it('does the same for the factories of agents', async () => {
   const ask = (name: string) => mesh.agents.get<{ who(): string }>('account', name).who();
   expect(await Promise.all(['ada', 'bob'].map((name) => user.run(name, ask, name)))).toEqual(['nobody', 'nobody']);
 });
+
+it('does the same for the steps of workflows', async () => {
+  const user = new AsyncLocalStorage<string>();
+  await using mesh = await user.run('nobody', () => createMesh());
+  const who = user.run('admin', () => mesh.workflows.define('who', (flow) => flow.step('who', () => user.getStore())));
+  const ask = async () => (await who.start()).result();
+  await ask(); // The node has its lease now.
+  expect(await Promise.all(['ada', 'bob'].map((name) => user.run(name, ask)))).toEqual(['nobody', 'nobody']);
+});

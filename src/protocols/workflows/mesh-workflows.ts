@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../arguments.ts';
 import { pause } from '../../clock.ts';
 import { QuorateError, stopped } from '../../errors.ts';
+import { OwnContext } from '../../own-context.ts';
 import { during, type Work } from '../../telemetry.ts';
 import type { Value } from '../../value.ts';
 import { within } from '../../waiting.ts';
@@ -75,6 +76,8 @@ export class MeshWorkflows implements Workflows {
   readonly #definitions: Definition[] = [];
   readonly #executions = new Map<string, Execution>();
   readonly #outcomes = new UnwrittenOutcomes();
+  /** Runs execute in this asynchronous context, and not in that of whichever call made this node look for them. */
+  readonly #context = new OwnContext();
   readonly #stopping = new AbortController();
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
@@ -208,7 +211,7 @@ export class MeshWorkflows implements Workflows {
       });
       this.#following = client.follow({
         topics: [nodeTopic(this.#tools.self)],
-        read: (within) => this.#syncRuns(within),
+        read: (within) => this.#context.run(this.#syncRuns, this, within),
         onError: (error) => this.#tools.onError(error, 'reading the runs of this node'),
       });
     } catch (error) {
