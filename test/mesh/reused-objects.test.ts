@@ -89,3 +89,48 @@ it('inputs of child runs', async () => {
   const parent = a.workflows.define('parent', (flow) => thrice((value) => flow.child('child', value)));
   expect(await (await parent.start()).result()).toEqual([1, 2, 3]);
 });
+
+it('ids of child runs, and items of flow.map', async () => {
+  a.workflows.define('child', (flow) => flow.id);
+  const parent = a.workflows.define('parent', async (flow) => {
+    const options = { id: '' };
+    const ids = await thrice(({ n }) => flow.child('child', null, Object.assign(options, { id: `c${n}` })));
+    const mapped = flow.map(ids, (id) => flow.step('s', () => id), { concurrency: 1 });
+    ids.length = 0;
+    return mapped;
+  });
+  expect(await (await parent.start()).result()).toEqual(['c1', 'c2', 'c3']);
+});
+
+it('metadata of agents', async () => {
+  const { registry } = a;
+  const numbers = () => [1, 2, 3].map((n) => registry.lookup(`a${n}`)?.custom['n']);
+  const registered = await thrice((value) => registry.register(`a${value.n}`, echo, { custom: value as never }));
+  expect(numbers()).toEqual([1, 2, 3]);
+  await thrice((value) => registered[3 - value.n]?.update({ custom: value as never }));
+  expect(numbers()).toEqual([3, 2, 1]);
+  await thrice((value) => {
+    const update = { op: 'update', id: `a${value.n}`, changes: { custom: value as never } } as const;
+    return registry.batch([update, update]);
+  });
+  expect(numbers()).toEqual([1, 2, 3]);
+});
+
+it('idempotency keys of calls that are retried', async () => {
+  const options = { method: 'ask', idempotencyKey: '', retries: 5 };
+  const answers = thrice((value) => a.call('late', value, Object.assign(options, { idempotencyKey: `k${value.n}` })));
+  await a.registry.register('late', echo);
+  expect(await answers).toEqual([1, 2, 3]);
+});
+
+it('options and criteria of streams', async () => {
+  for (const n of [1, 2, 3]) await a.registry.register(`a${n}`, { [`m${n}`]: echo.items }, { capabilities: [`c${n}`] });
+  const [criteria, options] = [{ capabilities: '' }, { method: '' }];
+  const streams = await thrice((value) => {
+    [criteria.capabilities, options.method] = [`c${value.n}`, `m${value.n}`];
+    return a.stream(criteria, value, options);
+  });
+  const items = [];
+  for (const stream of streams) for await (const item of stream) items.push(item);
+  expect(items).toEqual([1, 2, 3]);
+});

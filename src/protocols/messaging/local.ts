@@ -3,7 +3,7 @@
  * delivery to agents on other nodes.
  *
  * A message is copied before the method that takes it returns. It may be sent much later, or more than once, and the
- * caller is free to change its object meanwhile.
+ * caller is free to change its object meanwhile. The same holds for options and criteria.
  */
 
 import type { Clock, Rng } from '../../clock.ts';
@@ -14,6 +14,7 @@ import { neverUnhandled } from '../../emitter.ts';
 import { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import { copyPayload } from '../../payload-copy.ts';
+import { snapshot } from '../../snapshot.ts';
 import { during, type Telemetry } from '../../telemetry.ts';
 import type { AgentId, Value } from '../../value.ts';
 import { untilAborted, within } from '../../waiting.ts';
@@ -288,18 +289,24 @@ export class LocalMessaging implements Messaging {
 
   #callNow<Reply>(
     scope: Invocation | undefined,
-    target: AgentId | Criteria,
+    givenTarget: AgentId | Criteria,
     given: unknown,
-    options: CallOptions | undefined,
+    givenOptions: CallOptions | undefined,
     soughtAt?: number,
   ): Promise<Reply> {
-    const isDirect = this.#attempts.policy === undefined && typeof target === 'string' && isPlain(options);
+    const isDirect = this.#attempts.policy === undefined && typeof givenTarget === 'string' && isPlain(givenOptions);
     let message = given;
+    let target = givenTarget;
+    let options = givenOptions;
     try {
       if (options !== undefined) checkMessageOptions('call', options);
       // A direct call to a local agent is copied at once by `LocalCall`, and one copy is enough.
-      const isCopiedAtOnce = isDirect && this.seek === undefined && this.dispatcher.has(target);
-      if (soughtAt === undefined && !isCopiedAtOnce) message = copyPayload(given);
+      const isCopiedAtOnce = isDirect && this.seek === undefined && this.dispatcher.has(givenTarget);
+      if (soughtAt === undefined && !isCopiedAtOnce) {
+        message = copyPayload(given);
+        target = snapshot(target);
+        options &&= { ...options };
+      }
     } catch (error) {
       return Promise.reject(error);
     }
@@ -310,8 +317,8 @@ export class LocalMessaging implements Messaging {
     const beganAt = soughtAt ?? this.clock.now();
     const latest = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (isDirect) {
-      const deadlineAt = Math.min(latest, beganAt + this.timeoutFor(target, options));
-      return this.#attempt<Reply>(new Outgoing(this.self, target, message, beganAt, deadlineAt, options, scope));
+      const deadlineAt = Math.min(latest, beganAt + this.timeoutFor(givenTarget, options));
+      return this.#attempt<Reply>(new Outgoing(this.self, givenTarget, message, beganAt, deadlineAt, options, scope));
     }
     const deadlineFor = (agent: AgentId): number => Math.min(latest, beganAt + this.timeoutFor(agent, options));
     return this.#attempts.call<Reply>({ scope, target, message, options, beganAt, deadlineFor });
@@ -332,12 +339,14 @@ export class LocalMessaging implements Messaging {
 
   async #castNow(
     scope: Invocation | undefined,
-    target: AgentId | Criteria,
+    givenTarget: AgentId | Criteria,
     given: unknown,
-    options: CastOptions | undefined,
+    givenOptions: CastOptions | undefined,
     soughtAt?: number,
   ): Promise<void> {
-    if (options !== undefined) checkMessageOptions('cast', options);
+    if (givenOptions !== undefined) checkMessageOptions('cast', givenOptions);
+    const target = snapshot(givenTarget);
+    const options = givenOptions && { ...givenOptions };
     const message = soughtAt === undefined ? copyPayload(given) : given;
     if (this.seek !== undefined && soughtAt === undefined) {
       return this.#sought(target, options, (at) => this.#castNow(scope, target, message, options, at));
@@ -359,11 +368,13 @@ export class LocalMessaging implements Messaging {
 
   #streamFrom<Item>(
     scope: Invocation | undefined,
-    target: AgentId | Criteria,
+    givenTarget: AgentId | Criteria,
     given: unknown,
-    options: StreamOptions | undefined,
+    givenOptions: StreamOptions | undefined,
   ): AsyncIterable<Item> {
-    if (options !== undefined) checkMessageOptions('stream', options);
+    if (givenOptions !== undefined) checkMessageOptions('stream', givenOptions);
+    const target = snapshot(givenTarget);
+    const options = givenOptions && { ...givenOptions };
     const message = copyPayload(given);
     const telemetry = this.#telemetry;
     const open = () => {

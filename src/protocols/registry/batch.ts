@@ -1,5 +1,6 @@
 /** Applies several registry operations in order, with one of three ways to handle a failure. */
 import { asError, QuorateError } from '../../errors.ts';
+import { snapshot } from '../../snapshot.ts';
 import type { BatchOperation, BatchResult } from './registry.ts';
 import type { Applied, Step, Writes } from './writes.ts';
 
@@ -21,9 +22,15 @@ export async function runBatch<Custom>(
   if (onError !== 'continue' && onError !== 'stop' && onError !== 'rollback') {
     throw new QuorateError('INVALID_ARGUMENT', "A batch's `onError` must be 'continue', 'stop' or 'rollback'.");
   }
-  return onError === 'rollback'
-    ? allOrNothing(writes, [...operations])
-    : oneByOne(writes, [...operations], onError === 'stop');
+  const copies = Array.from(operations, copyOf<Custom>);
+  return onError === 'rollback' ? allOrNothing(writes, copies) : oneByOne(writes, copies, onError === 'stop');
+}
+
+/** Copies an operation, because the caller may change it before its turn. A handler keeps its identity. */
+function copyOf<Custom>(operation: BatchOperation<Custom>): BatchOperation<Custom> {
+  if (operation?.op === 'update') return { ...operation, changes: snapshot(operation.changes) };
+  if (operation?.op !== 'register' || operation.metadata === undefined) return { ...operation };
+  return { ...operation, metadata: snapshot(operation.metadata) };
 }
 
 async function oneByOne<Custom>(

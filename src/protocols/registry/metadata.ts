@@ -14,6 +14,7 @@ import {
 import { messageOf, type QuorateError } from '../../errors.ts';
 import { didYouMean } from '../../known-names.ts';
 import { pathOf } from '../../schema-issues.ts';
+import { snapshot } from '../../snapshot.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { methodNames } from '../messaging/methods.ts';
 import { splitMetadata } from './method-metadata.ts';
@@ -45,7 +46,8 @@ export async function acceptRegistration(
     problems.set('handler', 'must be a function, an object of functions or an instance of a class that has methods');
   let accepted: Accepted<Partial<RecordFields>> = nothing;
   if (isPlainObject(metadata)) {
-    const given = await withCheckedCustom(metadata, schema, metadata['custom'] ?? {}, problems);
+    const copy = snapshot(metadata); // The caller may change it meanwhile.
+    const given = await withCheckedCustom(copy, schema, copy['custom'] ?? {}, problems);
     accepted = readAll(given, problems.has('handler') ? undefined : (handler as AgentHandler), problems);
   } else problems.set('metadata', 'must be an object');
   if (problems.size > 0) throw refusal(`Agent ${name(id)} cannot be registered`, problems);
@@ -65,8 +67,9 @@ export async function acceptChanges(
   const problems: Problems = new Map();
   let accepted: Accepted<Partial<RecordFields>> = nothing;
   if (isPlainObject(changes)) {
-    const hasCustom = changes['custom'] !== undefined;
-    const given = await withCheckedCustom(changes, hasCustom ? schema : undefined, changes['custom'], problems);
+    const copy = snapshot(changes); // The caller may change them meanwhile.
+    const hasCustom = copy['custom'] !== undefined;
+    const given = await withCheckedCustom(copy, hasCustom ? schema : undefined, copy['custom'], problems);
     accepted = readAll(given, handler, problems);
   } else problems.set('metadata', 'must be an object of the fields to replace');
   if (problems.size > 0) throw refusal(`Agent ${name(id)} cannot be updated`, problems);

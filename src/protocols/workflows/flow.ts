@@ -85,7 +85,7 @@ export function flowOver(execution: Execution, { version, startChild, executionO
   const map: Flow['map'] = neverUnhandled(async (items, each, options = {}) => {
     const { concurrency } = checkCall('flow.map', mapArguments, options, { items, each });
     const results: Awaited<ReturnType<typeof each>>[] = [];
-    const left = items.entries();
+    const left = [...items].entries(); // The code may change its list meanwhile.
     let hasFailed = false;
     const work = async (): Promise<void> => {
       try {
@@ -141,8 +141,9 @@ export function flowOver(execution: Execution, { version, startChild, executionO
     child: neverUnhandled(async (workflow, input, options = {}) => {
       checkCall('flow.child', childArguments, options, { workflow });
       const copy = copyPayload(input); // The code may change it before the child starts.
+      const { id: givenId } = options;
       const run: Parameters<Flow['step']>[1] = async ({ key, signal }) => {
-        const childId = options.id ?? key;
+        const childId = givenId ?? key;
         if (childId.length > maxNameLength) throw childIdTooLong();
         execution.awaited.add(childId);
         try {
