@@ -113,6 +113,15 @@ export function messageOf(thrown: unknown): string {
   }
 }
 
+/** Returns the stack of any thrown value, if it has one that can be read. */
+export function stackOf(thrown: unknown): string | undefined {
+  try {
+    return thrown instanceof Error ? thrown.stack : undefined;
+  } catch {
+    return undefined; // The stack is made on first use, which fails if the message cannot be converted to text.
+  }
+}
+
 /** The fields of a thrown object that are shown. Others may hold secrets, and messages reach logs and other nodes. */
 const reasonFields = ['name', 'type', 'code', 'status', 'statusCode', 'statusText', 'message', 'reason', 'error'];
 

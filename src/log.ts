@@ -3,7 +3,7 @@
  * readable names. A repeated message is logged only once a minute, with a count.
  */
 import type { Clock, Timer } from './clock.ts';
-import { messageOf } from './errors.ts';
+import { messageOf, stackOf } from './errors.ts';
 import { endOfId, isNodeId } from './node-id.ts';
 
 /** Anything with these four methods, e.g. `console` or a pino logger. */
@@ -76,8 +76,7 @@ export class Log {
   /** Returns a function that logs errors of background work, which has no caller to receive them. */
   errorsOf(part: string): (error: unknown, where: string) => void {
     const logger = this.of(part);
-    return (error, where) =>
-      logger.error(`${where}: ${messageOf(error)}`, { stack: error instanceof Error ? error.stack : undefined });
+    return (error, where) => logger.error(`${where}: ${messageOf(error)}`, { stack: stackOf(error) });
   }
 
   /** Logs the pending repeat counts and cancels their timers. */

@@ -123,3 +123,17 @@ it('a task and a step that throw something that cannot be looked at', async () =
   const run = await mesh.workflows.define('w', (flow) => flow.step('s', throws)).start();
   await expect(run.result({ timeoutMs: 4_000 })).rejects.toMatchObject({ code: 'WORKFLOW_FAILED' });
 });
+
+it('a listener, a voter and the end of an agent that throw an error whose stack cannot be read', async () => {
+  const throws = (): never => {
+    throw Object.defineProperty(new Error('it failed later'), 'stack', { get: () => JSON.parse('') });
+  };
+  mesh.infrastructure.onCall(throws);
+  expect(await mesh.call('a', null, { method: 'ok' })).toBe(1);
+  mesh.coordination.voter('a', throws);
+  mesh.coordination.propose({ participants: ['a'], proposal: 1 }).catch(silent);
+  await isLogged('voter');
+  mesh.agents.define('kept', () => ({ ok: () => 1, [Symbol.asyncDispose]: throws }));
+  await mesh.agents.start('kept', { id: 'kept' });
+  expect(await mesh.agents.stop('kept')).toBe(true);
+});

@@ -188,7 +188,11 @@ class TracedActivity implements Activity {
 /** Returns a low-cardinality value for `error.type`. */
 const typeOf = (error: unknown): string => {
   if (isQuorateError(error)) return error.code;
-  return error instanceof Error ? error.name : '_OTHER';
+  try {
+    return error instanceof Error ? error.name : '_OTHER';
+  } catch {
+    return '_OTHER'; // Applications can throw anything, even a revoked proxy.
+  }
 };
 
 function written(span: Span, { isSpanContextValid }: Api): TraceContext | undefined {
