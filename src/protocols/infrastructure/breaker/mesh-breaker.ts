@@ -41,12 +41,21 @@ export class MeshBreaker implements CircuitBreaker {
     this.agents = protectedAgents(terms.agent);
     this.#onDispose = onDispose;
     this.#emitter = new Emitter((error) => tools.onError(error, `listener of breaker '${terms.id}'`));
+    const untold: BreakerChange[] = [];
     this.#host = {
       tools,
       options: terms,
       onChange: (change) => {
-        onChange(change);
-        this.#emitter.emit('change', change);
+        // A listener may cause the next change, which must wait until all listeners have heard of this one.
+        if (untold.push(change) > 1) return;
+        try {
+          for (const next of untold) {
+            onChange(next);
+            this.#emitter.emit('change', next);
+          }
+        } finally {
+          untold.length = 0;
+        }
       },
     };
     if (this.agents.id !== undefined) this.#agentBreaker(this.agents.id);
