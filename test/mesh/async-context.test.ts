@@ -56,3 +56,38 @@ it('does the same for the steps of workflows', async () => {
   await ask(); // The node has its lease now.
   expect(await Promise.all(['ada', 'bob'].map((name) => user.run(name, ask)))).toEqual(['nobody', 'nobody']);
 });
+
+it('does the same for workflows, their steps and their undos', async () => {
+  const user = new AsyncLocalStorage<string>();
+  await using mesh = await user.run('nobody', () => createMesh());
+  const seen: unknown[] = [];
+  const look = (): void => void seen.push(user.getStore());
+  const order = mesh.workflows.define('order', async (flow) => {
+    look();
+    await flow.step('pay', look, { undo: look });
+    throw new Error('sold out');
+  });
+  await Promise.allSettled(['ada', 'bob'].map((name) => user.run(name, async () => (await order.start()).result())));
+  expect(seen).toEqual(Array(6).fill('nobody'));
+});
+
+it('does the same for voters, bidders and the end of an agent', async () => {
+  const user = new AsyncLocalStorage<string>();
+  await using mesh = await user.run('nobody', () => createMesh());
+  const seen: Record<string, unknown> = {};
+  const look = (who: string) => () => {
+    seen[who] = user.getStore();
+  };
+  mesh.agents.define('buyer', () => ({ ask: () => 1, [Symbol.asyncDispose]: async () => look('end')() }));
+  const { coordination } = mesh;
+  await user.run('ada', async () => {
+    await mesh.agents.start('buyer', { id: 'a' });
+    coordination.voter('a', () => look('voter')() ?? true);
+    coordination.bidder('a', () => look('bidder')() ?? 10);
+    await coordination.propose({ participants: ['a'], proposal: 1 });
+    const terms = { mechanism: 'dutch', startPrice: 10, stepBy: 1, stepMs: 10_000 } as const;
+    await (await coordination.auction({ ...terms, resource: 1, bidders: ['a'] })).result();
+    await mesh.agents.stop('a');
+  });
+  expect(seen).toEqual({ voter: 'nobody', bidder: 'nobody', end: 'nobody' });
+});

@@ -62,7 +62,7 @@ export class Runs {
   readonly #self: NodeId;
   readonly #specs: WrittenSpecs;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
-  /** Agents start in this asynchronous context, and not in that of whichever call made the supervisor look. */
+  /** Agents start and end in this asynchronous context, and not in that of whichever call made the supervisor look. */
   readonly #context = new OwnContext();
   readonly #runs = new Map<AgentId, Run>();
   /** Runs that have ended but are still registered, so that messages wait until the agent runs elsewhere. */
@@ -224,11 +224,15 @@ export class Runs {
     await this.#parts.settled({ gathers: true });
   }
 
+  #end(run: Run, reason: Error): Promise<void> {
+    return this.#context.run(run.end, run, reason);
+  }
+
   /** Handles a run that finished or failed; `error` is undefined if it finished. */
   async #ended(run: Run, error: unknown): Promise<void> {
     const { id } = run;
     if (this.#runs.get(id) !== run) return;
-    await run.end(new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }));
+    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }));
     await run.leave();
     if (this.#runs.get(id) === run) this.#runs.delete(id);
     const spec = this.#specs.newest(id)?.spec;
@@ -281,7 +285,7 @@ export class Runs {
     this.#leaving.set(id, run);
     // The node that stopped the agent may have missed its last save.
     if (spec.ending !== undefined && !includes(spec, run.saved ?? spec)) this.#specs.write(id, spec);
-    await run.end(reason);
+    await this.#end(run, reason);
     await this.#noteEnd(id);
     // Normally the run stays registered, so that messages wait for the new run to take the id.
     // A stand-in or a run that waits for a grant cannot take it.
@@ -333,7 +337,7 @@ export class Runs {
 
   async #handOver(run: Run, host: NodeId | undefined): Promise<void> {
     const { id } = run;
-    await run.end(new QuorateError('STOPPED', `Agent '${id}' moves to another node.`, { agent: id }));
+    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' moves to another node.`, { agent: id }));
     const spec = this.#specs.newest(id)?.spec;
     if (spec?.term !== run.term) return;
     this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host, next: undefined });

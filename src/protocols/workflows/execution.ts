@@ -15,6 +15,7 @@ import { pause } from '../../clock.ts';
 import { encodeValue } from '../../codec.ts';
 import { ignorePromise } from '../../emitter.ts';
 import { isQuorateError, limitedForMs, QuorateError, stopped } from '../../errors.ts';
+import type { OwnContext } from '../../own-context.ts';
 import { during, type Work } from '../../telemetry.ts';
 import type { Value } from '../../value.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../waiting.ts';
@@ -47,6 +48,8 @@ export interface ExecutionParts {
   readonly workflow: string;
   readonly token: number;
   readonly code: (execution: Execution, input: Value) => unknown;
+  /** The asynchronous context in which the code and the undos start. */
+  readonly context: OwnContext;
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Slots;
   /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
@@ -158,7 +161,7 @@ export class Execution {
     const [first] = this.#journal.entries;
     if (first === undefined || this.#over.signal.aborted) return;
     this.now = first.at;
-    void this.#run(outcomeOf(first));
+    void this.#parts.context.run(this.#run, this, outcomeOf(first));
     void this.#deliver();
   }
 
@@ -369,7 +372,7 @@ export class Execution {
     const { kind, call: number = -1, at } = entry;
     if (kind === 'cancel' || kind === 'failing') {
       this.#isFrozen = true;
-      void this.#undo(entry);
+      void this.#parts.context.run(this.#undo, this, entry);
     }
     const call = this.#calls[number];
     if (this.#isFrozen || call === undefined) return;

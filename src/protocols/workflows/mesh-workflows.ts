@@ -211,7 +211,7 @@ export class MeshWorkflows implements Workflows {
       });
       this.#following = client.follow({
         topics: [nodeTopic(this.#tools.self)],
-        read: (within) => this.#context.run(this.#syncRuns, this, within),
+        read: (within) => this.#syncRuns(within),
         onError: (error) => this.#tools.onError(error, 'reading the runs of this node'),
       });
     } catch (error) {
@@ -288,6 +288,7 @@ export class MeshWorkflows implements Workflows {
     };
     const execution = new Execution({
       ...{ tools: this.#tools, id, workflow, token, slots: definition.slots, leaseMs },
+      context: this.#context,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${id}`),
       code: (self, input) => definition.code(flowOver(self, parts), input as never),
       agreedNow: () => this.#agreed.time + clock.now() - this.#agreed.heardAt,

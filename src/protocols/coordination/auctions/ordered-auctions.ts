@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { checkCall, checked } from '../../../arguments.ts';
 import { QuorateError } from '../../../errors.ts';
 import { refuseUnknown } from '../../../known-names.ts';
+import { OwnContext } from '../../../own-context.ts';
 import type { AgentId } from '../../../value.ts';
 import { namesIn, orderingArguments } from '../arguments.ts';
 import type { OrderingOptions } from '../ordering.ts';
@@ -40,6 +41,8 @@ const pageSchema = v.array(
 export class OrderedAuctions implements Auctions {
   readonly #tools: CoordinationTools;
   readonly #revealer: Revealer;
+  /** Bidders run in this asynchronous context, and not in that of whichever call brought the news. */
+  readonly #context = new OwnContext();
   readonly #bidders = new Set<AutomaticBidder>();
 
   constructor(tools: CoordinationTools) {
@@ -82,7 +85,7 @@ export class OrderedAuctions implements Auctions {
       revealer: this.#revealer,
       list: (signal) => this.#list({ node: this.#tools.self }, { signal }),
       agent,
-      answer,
+      answer: (auction, question) => this.#context.run(answer, undefined, auction, question),
       open,
     });
     this.#bidders.add(bidder);

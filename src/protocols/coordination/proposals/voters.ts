@@ -7,6 +7,7 @@ import * as v from 'valibot';
 import { checked } from '../../../arguments.ts';
 import { encodeValue } from '../../../codec.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
+import { OwnContext } from '../../../own-context.ts';
 import { during, type Work } from '../../../telemetry.ts';
 import type { AgentId, Value } from '../../../value.ts';
 import { untilAborted } from '../../../waiting.ts';
@@ -27,6 +28,8 @@ const eventSchema = v.object({ kind: v.string(), id: v.string() });
 
 export class Voters {
   readonly #tools: CoordinationTools;
+  /** Voters run in this asynchronous context, and not in that of whichever call brought the proposal. */
+  readonly #context = new OwnContext();
   readonly #voters = new Map<AgentId, Voter>();
   /** For each proposal, the agents that were asked, and the controller that aborts each call. */
   readonly #asked = new Map<string, Map<AgentId, AbortController>>();
@@ -119,7 +122,7 @@ export class Voters {
       if (mine && this.#asking >= maxAsking) continue; // `#ask` reads again when it ends.
       const question = new AbortController();
       asked.set(agent, question);
-      if (mine) void this.#ask(record, agent, voter, question.signal);
+      if (mine) void this.#context.run(this.#ask, this, record, agent, voter, question.signal);
     }
   }
 
