@@ -17,11 +17,16 @@ export interface Pace {
   /** The highest median of `rounds`. It decays with a half-life of one minute. */
   roundMs: number;
   learntAt: number;
+  /**
+   * Rounds that began before this time are not measured: they overlap the last measured round, or an outage. Otherwise
+   * one outage with many batches in flight would pass for a slow network, and delay the recovery by a minute.
+   */
+  measureFrom: number;
   /** The batches of this view that came late or without the primary's vote, minus those that came in time. */
   late: number;
 }
 
-export const createPace = (): Pace => ({ rounds: [], roundMs: 0, learntAt: 0, late: 0 });
+export const createPace = (): Pace => ({ rounds: [], roundMs: 0, learntAt: 0, measureFrom: 0, late: 0 });
 
 const maxRounds = 9;
 /** With fewer samples, the pace counts as unknown. */
@@ -41,6 +46,7 @@ const tooManyLate = 8;
 /** Records how long a voting round took, per network hop. */
 export function noteRound(pace: Pace, tookMs: number, now: number): void {
   const { rounds } = pace;
+  pace.measureFrom = now;
   rounds.push(tookMs);
   if (rounds.length > maxRounds) rounds.shift();
   if (rounds.length < enoughRounds) return;

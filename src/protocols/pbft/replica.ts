@@ -18,7 +18,7 @@ import type { NodeId } from '../../node-id.ts';
 import { onCheckpoint, resumeCheckpoints } from './checkpoints.ts';
 import type { Effect, Input, Now } from './effects.ts';
 import { executeReady, onFetchBatch, onRead, onRequest } from './execution.ts';
-import { primaryOf } from './group.ts';
+import { isValidator, primaryOf } from './group.ts';
 import {
   adoptReProposals,
   onBatch,
@@ -29,7 +29,7 @@ import {
   propose,
   resumeCommits,
 } from './normal-case.ts';
-import { armSuspicion, epochEnd, executedBy, type ReplicaState, type Turn } from './state.ts';
+import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
 import { onCatchUp, onFetchState, onStatePart } from './transfer.ts';
 import type { Accepted } from './validate.ts';
@@ -126,9 +126,15 @@ function onMessage(turn: Turn, { from, message }: Accepted): void {
   }
 }
 
-function noteHeard({ state, now }: Turn, from: NodeId): void {
+function noteHeard(turn: Turn, from: NodeId): void {
+  const { state, now } = turn;
   const peer = state.peers.get(from);
   if (peer === undefined) return;
+  if (isSilent(turn, from) && isValidator(state.group, from)) {
+    // An outage has ended. Answers to the peer were probably lost, so the next one need not wait.
+    peer.answered = '';
+    state.pace.measureFrom = now.monotonicMs;
+  }
   peer.heardAt = now.monotonicMs;
   if (state.lostSince !== undefined && from === primaryOf(state.group, state.view)) state.lostSince = undefined;
 }

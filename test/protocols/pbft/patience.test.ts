@@ -102,3 +102,30 @@ describe('a primary that starves a backup and withholds its votes, so that each 
     expect(table.states[1]?.view).toBe(1);
   });
 });
+
+describe('rounds that an outage held up', () => {
+  const split = ({ from, to }: { from: number; to: number }): boolean => from < 2 !== to < 2;
+  const paces = (table: Table): number => Math.max(...table.states.map(({ pace }) => pace.roundMs));
+  const opened = (): Table =>
+    new Table({ n: 4, f: 1, parameters: { window: 16 }, options: { requestTimeoutMs: 60_000 } }).open();
+
+  it('count once, however many batches were in flight', () => {
+    const table = opened();
+    for (let number = 2; number <= 7; number++) table.order(number, `x${number}`, split);
+    table.pause(2_000, split);
+    table.pause(2_000);
+    expect(table.lengths()).toEqual([6, 6, 6, 6]);
+    expect(paces(table)).toBeLessThan(100);
+  });
+
+  it('do not stretch the timeouts and the retransmissions of a group whose links flap', () => {
+    const table = opened();
+    for (let number = 2; number <= 9; number++) {
+      table.order(number, `x${number}`, split);
+      table.pause(3_500, split);
+      table.pause(1_500);
+      expect(new Set(table.lengths())).toEqual(new Set([number - 1]));
+    }
+    expect(paces(table)).toBeLessThan(100);
+  });
+});
