@@ -45,6 +45,10 @@ describe('docs/errors.md', () => {
     expect(out).not.toContain('#');
   });
 
+  test.each(['no_quorum', 'no-quorum'])("'quorate help %s' prints the same as for NO_QUORUM", async (word) => {
+    expect(await run('help', word)).toEqual(await run('help', 'NO_QUORUM'));
+  });
+
   test('a code that does not exist has no help', async () => {
     expect((await run('help', 'NO_SUCH_CODE')).out).not.toContain('data: ');
   });
