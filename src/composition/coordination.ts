@@ -22,7 +22,7 @@ import type { PlatformCoordination } from './assemble.ts';
 import { declare, type Locate, stateMachines, toolsFor, verifyWith } from './coordination-tools.ts';
 import { tellOfGroup } from './group-news.ts';
 import type { Host } from './host.ts';
-import { tellOfLostNodes } from './lost-nodes.ts';
+import { tellOfLostNodes, tellOfLostProcess } from './lost-nodes.ts';
 import type { Assembly } from './parts.ts';
 import { giveUpSeat, promote, validatorRole } from './seats.ts';
 import { noDirectory, type ValidatorFiles } from './validator-files.ts';
@@ -150,6 +150,7 @@ export function followGroup<Custom>(
         stopWitnessing?.();
         stopWitnessing = undefined;
       }
+      if (event.kind === 'validating') void tellOfFormerProcess();
       tellOfGroup(assembly, event, nameOf, name);
     },
   });
@@ -179,6 +180,12 @@ export function followGroup<Custom>(
   const isValidator = (): boolean => ordering.group?.validators.includes(identity.id) === true;
   tellOfLostNodes({ membership, tools, isValidator, epochOf });
   const stopping = new AbortController();
+  // A restarted validator reports its own former process, because there may be no other validator to notice the exit.
+  const tellOfFormerProcess = async (): Promise<void> => {
+    const beganAt = ordering.definition && (await files.beganAt(ordering.definition).catch(() => undefined));
+    if (beganAt !== undefined && beganAt < startedAt && isValidator())
+      tellOfLostProcess(tools, identity.id, epoch - 1, stopping.signal);
+  };
   const isCandidate = options.roles.includes(validatorRole);
   const offers = new Offers(entries, identity.id);
   const promotion = promote(assembly, ordering, membership, offers);

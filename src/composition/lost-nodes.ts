@@ -16,14 +16,22 @@ export interface LostNodesParts {
 }
 
 export function tellOfLostNodes({ membership, tools, isValidator, epochOf }: LostNodesParts): void {
-  const { client, onError } = tools;
   membership.on('change', ({ member: { id: node, state } }) => {
     // A node removed without evidence of its exit may be only partitioned, so it keeps its leases.
     if (state === 'removed' || !isGone(membership, node) || !isValidator()) return;
     const epoch = epochOf(node);
-    if (epoch === undefined) return;
-    client.repeat({ kind: 'lost', node, epoch }, { withinMs, isPatient: true }).catch((error: unknown) => {
-      if (!isExpected(error)) onError(error, 'reporting a process that has ended');
-    });
+    if (epoch !== undefined) tellOfLostProcess(tools, node, epoch);
+  });
+}
+
+/** Reports that the processes of `node` up to `epoch` have exited. */
+export function tellOfLostProcess(
+  { client, onError }: CoordinationTools,
+  node: NodeId,
+  epoch: number,
+  signal?: AbortSignal,
+): void {
+  client.repeat({ kind: 'lost', node, epoch }, { withinMs, isPatient: true, signal }).catch((error: unknown) => {
+    if (!isExpected(error)) onError(error, 'reporting a process that has ended');
   });
 }

@@ -95,3 +95,33 @@ test.each(seeds(3))('seed %i: a newcomer lists no agents of a node that others h
   mesh.resume(silent);
   await passed(mesh, async () => newcomer.registry.lookup('gone') !== undefined);
 });
+
+// On one machine, another process restarts the validator at once. No other validator is there to notice the exit.
+test.each(seeds(3))('seed %i: a worker that was the only validator', async (seed) => {
+  await using mesh = await simulateMesh({ nodes: 2, seed, validators: 1 });
+  const [dies, heir] = mesh.nodes;
+  const tasks = heir.coordination.tasks('work');
+  await tasks.add([
+    { key: 'a', input: 1 },
+    { key: 'b', input: 2 },
+  ]);
+  await dies.coordination.tasks('work').take({ leaseMs });
+  await dies.coordination.claim(['src/**'], { leaseMs, purpose: 'dies' });
+  const lock = await dies.coordination.lock('door', { leaseMs });
+  await tasks.take({ leaseMs });
+  await mesh.advance(3_000);
+
+  mesh.crash(dies);
+  const again = await mesh.restart(dies);
+  expect(await passed(mesh, async () => (await tasks.get('a'))?.state === 'ready')).toBeLessThan(3_000);
+  expect((await tasks.get('b'))?.holder?.node).toBe(heir.id);
+  expect(await heir.coordination.claims()).toEqual([]);
+  expect((await heir.coordination.inspect('door'))?.holders).toMatchObject([{ token: lock.token }]);
+
+  // The report does not affect what the new process takes, however early it does so.
+  mesh.crash(again);
+  const third = await mesh.restart(again);
+  await third.coordination.tasks('work').take({ leaseMs });
+  await mesh.advance(3_000);
+  expect((await tasks.get('a'))?.holder?.node).toBe(third.id);
+});
