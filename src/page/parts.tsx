@@ -232,7 +232,7 @@ export function Agreement() {
       : crashes > 0 && `tolerates ${crashes === 1 ? 'a crash' : `${crashes} crashes`}`;
   const verdict =
     spare < 0
-      ? `${answering} of ${validators.length} validators answer, ${quorum} needed. Nothing can be decided until ${-spare} more do.`
+      ? `${answering} of ${validators.length} validators answer, ${quorum} needed. Nothing can be decided until ${-spare} more ${spare === -1 ? 'answers' : 'answer'}.`
       : `${answering} of ${validators.length} validators answer, ${quorum} needed. ${spare === 0 ? 'One more failure stops decisions.' : `${spare} more may fail.`}`;
   return (
     <Section title="Agreement" note={survives || undefined}>

@@ -173,7 +173,7 @@ describe('when a validator is killed', () => {
     const refused = await ask(0, 'lock', 'four', '--timeout', '2000', '--', 'true');
     expect(refused.code).not.toBe(exitCodes.ok);
     expect(refused.err).toMatch(/NO_QUORUM|TIMED_OUT|UNKNOWN_OUTCOME/);
-    expect((await ask(0, 'validators')).out).toContain('nothing can be decided');
+    expect((await ask(0, 'validators')).out).toContain('Until 1 more answers, nothing can be decided.');
     const examined = await ask(0, 'doctor');
     expect(examined).toMatchObject({
       code: exitCodes.failure,

@@ -140,12 +140,10 @@ function describeSet(
   const tolerates =
     f === 0 ? 'tolerates crashes, but no malicious validator (f = 0)' : `tolerates ${f} malicious (f = ${f})`;
   const missing = quorum - answering;
-  const verdict =
-    missing > 0
-      ? bad(
-          `${answering} of ${quorum} needed answer: ${zone ? 'this waits' : 'nothing can be decided'} until ${missing} more do.`,
-        )
-      : paint.dim(`${answering} of ${all.length} validators answer; the quorum is ${quorum}.`);
+  const found = `${answering} of ${all.length} validators answer; the quorum is ${quorum}.`;
+  const until = `Until ${missing} more ${missing === 1 ? 'answers' : 'answer'}`;
+  const effect = zone ? 'commands for the whole mesh wait' : 'nothing can be decided';
+  const verdict = missing > 0 ? `${bad(found)}\n${bad(`${until}, ${effect}.`)}` : paint.dim(found);
   const about = `group ${group}, epoch ${epoch}: ${plural(all.length, 'validator')}, ${tolerates}`;
   return `${drawn}${verdict}\n${paint.dim(about)}\n`;
 }
