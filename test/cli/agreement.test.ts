@@ -50,6 +50,7 @@ describe('quorate status and validators', () => {
 
   it('list by default, and refuse what cannot be changed', async () => {
     expect((await run('validators')).out).toContain('1 of 1 validators answer; the quorum is 1.');
+    expect((await run('validators')).out).toContain('1 validator, tolerates no failure (f = 0)');
     expect(JSON.parse((await run('validators', '--json')).out)).toMatchObject({ self: mesh.id });
     expect(await run('validators', 'list', '--timeout', 'soon')).toMatchObject({ code: exitCodes.usage });
     expect(await run('validators', 'remove', `…${mesh.id.slice(-8)}`)).toMatchObject({

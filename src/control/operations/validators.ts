@@ -137,8 +137,8 @@ function describeSet(
   const answering = health.filter(({ health: found }) => found !== undefined).length;
   const drawn = table(['VALIDATOR', '', 'VIEW', 'SEQUENCE', 'LAG', 'LOG', 'STATE'], rows);
   const { group, epoch, f, quorum, validators: all } = set;
-  const tolerates =
-    f === 0 ? 'tolerates crashes, but no malicious validator (f = 0)' : `tolerates ${f} malicious (f = ${f})`;
+  const crashes = all.length > quorum ? 'crashes, but no malicious validator' : 'no failure';
+  const tolerates = `tolerates ${f === 0 ? crashes : `${f} malicious`} (f = ${f})`;
   const missing = quorum - answering;
   const found = `${answering} of ${all.length} validators answer; the quorum is ${quorum}.`;
   const until = `Until ${missing} more ${missing === 1 ? 'answers' : 'answer'}`;
