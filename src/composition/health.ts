@@ -125,7 +125,7 @@ function ofAgreement(
       .filter((id) => !present.includes(id))
       .map(nameOf)
       .sort();
-    const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${quorum} are needed`;
+    const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
     const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}.`;
     return unready('agreement', found, advice);
   }

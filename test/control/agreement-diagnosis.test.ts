@@ -35,6 +35,7 @@ describe('those who decide', () => {
 
   it.each<[string, Mesh, string, string]>([
     ['all answer', decidedBy(well, well, well), 'ok', '3 of 3 validators answer, 2 are needed'],
+    ['one decides alone', decidedBy(well), 'ok', '1 is needed'],
     ['one is silent', decidedBy(well, undefined, well), 'warn', '2 of 3 validators answer, 2 are needed'],
     ['most are silent', decidedBy(well, undefined, undefined), 'fail', 'nothing can be decided: 1 of 3'],
     ['one is far behind', decidedBy(well, { ...well, lag: 900 }), 'warn', 'b: behind'],

@@ -43,7 +43,7 @@ function checkZone(
   nameOf: (id: string) => string,
 ): Finding {
   if (group !== undefined) {
-    const found = `${present.length} of ${validators.length} validators of the zone are reachable, ${quorum} are needed`;
+    const found = `${present.length} of ${validators.length} validators of the zone are reachable, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
     const missing = validators.filter((id) => !present.includes(id)).map(nameOf);
     return missing.length === 0 ? ok(check, found) : warn(check, found, adviceOnSilent(missing));
   }
@@ -79,7 +79,7 @@ function withoutValidators(pending: number): Finding {
 function checkHealth({ validators, quorum }: ValidatorSet, all: Health, nameOf: (id: string) => string): Finding {
   const silent = all.filter(({ health }) => health === undefined).map(({ id }) => nameOf(id));
   const answering = validators.length - silent.length;
-  const found = `${answering} of ${validators.length} validators answer, ${quorum} are needed`;
+  const found = `${answering} of ${validators.length} validators answer, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
   if (answering < quorum) {
     const advice = `Restart at least ${quorum - answering} of these, or repair the network to them: ${silent.join(', ')}.`;
     // This node has only the id of a validator that it has never connected to.
