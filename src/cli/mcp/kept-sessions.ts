@@ -1,5 +1,5 @@
 /** Persists the claims of all sessions in a file, so that they survive a restart of the server. */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 import * as v from 'valibot';
 
@@ -48,8 +48,11 @@ export class KeptSessions {
     if (text === this.#last) return;
     this.#last = text;
     try {
-      writeFileSync(`${this.#file}.new`, JSON.stringify({ bootedAt: bootedAt(), sessions }), { mode: 0o600 });
-      renameSync(`${this.#file}.new`, this.#file);
+      const next = `${this.#file}.new`;
+      // Create the file anew, because a write would follow a link.
+      rmSync(next, { force: true });
+      writeFileSync(next, JSON.stringify({ bootedAt: bootedAt(), sessions }), { mode: 0o600, flag: 'wx' });
+      renameSync(next, this.#file);
     } catch {
       // Agents can keep working when the disk is full. They only lose their claims if the server restarts.
     }
