@@ -267,8 +267,8 @@ function checkCommitted(turn: Turn, slot: Slot, view: number, digest: Digest): v
 /** Records the time per network hop from proposal to commit. The primary also counts the hop of its pre-prepare. */
 function learnPace({ state, now }: Turn, { acceptedAt }: Slot): void {
   const links = (preparesNeededBy(state.group) > 0 ? 2 : 1) + (isPrimary(state) ? 1 : 0);
-  const isMeasured = state.group.validators.length > 1 && acceptedAt >= state.pace.measureFrom;
-  if (isMeasured) noteRound(state.pace, (now.monotonicMs - acceptedAt) / links, now.monotonicMs);
+  const isMeasured = state.group.validators.length > 1 && Number.isFinite(acceptedAt);
+  if (isMeasured) noteRound(state.pace, (now.monotonicMs - acceptedAt) / links, now.monotonicMs, acceptedAt);
 }
 
 /** Rechecks commits after a restart. If one vote is a quorum, no further message would trigger the decision. */

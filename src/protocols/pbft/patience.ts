@@ -10,23 +10,33 @@
  * bounds it by the throughput of earlier leaders.
  */
 
-/** A replica's measurements of the speed of its group. */
-export interface Pace {
+/** An estimate of how long a voting round takes. */
+interface Estimate {
   /** The durations of recent voting rounds in milliseconds, newest last. */
   readonly rounds: number[];
   /** The highest median of `rounds`. It decays with a half-life of one minute. */
   roundMs: number;
   learntAt: number;
+}
+
+/** A replica's measurements of the speed of its group. */
+export interface Pace extends Estimate {
   /**
-   * Rounds that began before this time are not measured: they overlap the last measured round, or an outage. Otherwise
-   * one outage with many batches in flight would pass for a slow network, and delay the recovery by a minute.
+   * Rounds that began before this time do not count for timeouts: they overlap the last counted round, or an outage.
+   * Otherwise one outage with many batches in flight would pass for a slow network, and delay the recovery by a minute.
    */
   measureFrom: number;
+  /**
+   * The estimate from all rounds. The primary's service is judged by it, because it follows a network that has become
+   * slow before too many batches are late.
+   */
+  readonly ofAll: Estimate;
   /** The batches of this view that came late or without the primary's vote, minus those that came in time. */
   late: number;
 }
 
-export const createPace = (): Pace => ({ rounds: [], roundMs: 0, learntAt: 0, measureFrom: 0, late: 0 });
+const createEstimate = (): Estimate => ({ rounds: [], roundMs: 0, learntAt: 0 });
+export const createPace = (): Pace => ({ ...createEstimate(), measureFrom: 0, ofAll: createEstimate(), late: 0 });
 
 const maxRounds = 9;
 /** With fewer samples, the pace counts as unknown. */
@@ -44,16 +54,22 @@ const bytesPerMs = 1_024;
 const tooManyLate = 8;
 
 /** Records how long a voting round took, per network hop. */
-export function noteRound(pace: Pace, tookMs: number, now: number): void {
-  const { rounds } = pace;
+export function noteRound(pace: Pace, tookMs: number, now: number, beganAt = now): void {
+  learn(pace.ofAll, tookMs, now);
+  if (beganAt < pace.measureFrom) return;
   pace.measureFrom = now;
+  learn(pace, tookMs, now);
+}
+
+function learn(estimate: Estimate, tookMs: number, now: number): void {
+  const { rounds } = estimate;
   rounds.push(tookMs);
   if (rounds.length > maxRounds) rounds.shift();
   if (rounds.length < enoughRounds) return;
   // Use the median: a primary can make some commits look slow to some replicas by delaying its messages to others.
   const median = rounds.toSorted((a, b) => a - b)[rounds.length >> 1] as number;
-  pace.roundMs = Math.max(median, pace.roundMs * 0.5 ** ((now - pace.learntAt) / halfLifeMs));
-  pace.learntAt = now;
+  estimate.roundMs = Math.max(median, estimate.roundMs * 0.5 ** ((now - estimate.learntAt) / halfLifeMs));
+  estimate.learntAt = now;
 }
 
 /** Returns how long a request may wait while `bytes` bytes are pending. */
@@ -72,8 +88,8 @@ export function noteService(
   { waitedMs, bytes, tolerance }: { readonly waitedMs: number; readonly bytes: number; readonly tolerance: number },
 ): void {
   // The verdict is final for this view: a suspected primary could speed up for a moment.
-  if (pace.rounds.length < enoughRounds || isTooSlow(pace)) return;
-  const allowedMs = (shortestMs / 10 + roundsOfService * pace.roundMs) * tolerance + bytes / bytesPerMs;
+  if (pace.ofAll.rounds.length < enoughRounds || isTooSlow(pace)) return;
+  const allowedMs = (shortestMs / 10 + roundsOfService * pace.ofAll.roundMs) * tolerance + bytes / bytesPerMs;
   pace.late = Math.max(0, pace.late + (waitedMs > allowedMs ? 1 : -1));
 }
 

@@ -118,6 +118,19 @@ describe('rounds that an outage held up', () => {
     expect(paces(table)).toBeLessThan(100);
   });
 
+  // Rounds also overlap when the network has become slow, and the group would then change its view again and again.
+  it('all excuse a primary whose proposals are as late', () => {
+    const table = opened();
+    for (let number = 2; number <= 7; number++) table.order(number, `x${number}`, split);
+    table.pause(2_000, split);
+    table.pause(2_000);
+    for (let number = 8; number <= 11; number++) table.order(number, `x${number}`);
+    // Only the primary's side of the split had the proposals during the outage.
+    const pace = table.states[1]?.pace ?? learnt(2, 2, 2, 2, 2);
+    for (let batch = 0; batch < 8; batch++) noteService(pace, shortest, { waitedMs: 1_000, bytes: 0, tolerance: 1 });
+    expect(isTooSlow(pace)).toBe(false);
+  });
+
   it('do not stretch the timeouts and the retransmissions of a group whose links flap', () => {
     const table = opened();
     for (let number = 2; number <= 9; number++) {
