@@ -17,6 +17,8 @@ export interface Slot {
   awaiting: Proposal | undefined;
   /** A proposal rejected for its timestamp. It is reconsidered if enough other replicas accept it. */
   doubted: PrePrepare | undefined;
+  /** When the wait for others to accept `doubted` ends. */
+  doubtEnds: number;
   readonly batches: Map<Digest, Batch>;
   readonly prepares: Map<NodeId, Prepare>;
   readonly commits: Map<NodeId, { readonly view: number; readonly digest: Digest }>;
@@ -55,6 +57,7 @@ export function slotAt(log: Log, seq: number): Slot {
     acceptedAt: Number.NEGATIVE_INFINITY,
     awaiting: undefined,
     doubted: undefined,
+    doubtEnds: 0,
     batches: new Map(),
     prepares: new Map(),
     commits: new Map(),

@@ -134,6 +134,12 @@ function withholdsVotes({ log, view, group }: ReplicaState, seq: number): boolea
   return isJudged && earlier.commits.get(primaryOf(group, view))?.view !== view;
 }
 
+/**
+ * How long a backup waits for others to accept a proposal whose time it doubts, in minimum timeouts. This does not grow
+ * with the other timeouts: a proposal that an outage made too old for all backups blocks its view for good.
+ */
+const patienceWithDoubt = 4;
+
 /** Returns true if the current view allows this proposal in this slot. */
 function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boolean {
   const { state, now } = turn;
@@ -142,6 +148,10 @@ function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boo
   if (Math.abs(batch.time - proposedTime(state, now)) <= state.options.maxClockSkewMs) return true;
   // The local clock may be wrong. If f + 1 replicas accept this time, counting the primary, one of them is honest.
   if (matchingPrepares(slot, message).length + 1 >= weakQuorumOf(state.group)) return true;
+  if (slot.doubted?.view !== message.view) {
+    slot.doubtEnds = now.monotonicMs + patienceWithDoubt * state.options.requestTimeoutMs;
+    state.suspectAt = Math.min(state.suspectAt ?? now.monotonicMs, slot.doubtEnds);
+  }
   slot.doubted = message;
   return false;
 }

@@ -95,7 +95,17 @@ function patienceEnds(state: ReplicaState): number {
   const voters = Math.min(requests, votingSince(state));
   const patienceMs = timeoutOf(state);
   const votesMs = Math.min(patienceWithVotes * patienceMs, state.options.maxTimeoutMs);
-  return Math.min(Math.max(primary, state.viewSince) + patienceMs, Math.max(voters, state.viewSince) + votesMs);
+  const primaryEnds = Math.max(primary, state.viewSince) + patienceMs;
+  return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, doubtEnds(state));
+}
+
+/** Returns when the wait ends for the first undecided proposal whose time this replica doubts. */
+function doubtEnds(state: ReplicaState): number {
+  for (let seq = executedBy(state) + 1; seq <= state.log.highest; seq++) {
+    const slot = state.log.slots.get(seq);
+    if (slot?.doubted?.view === state.view && slot.committed === undefined) return slot.doubtEnds;
+  }
+  return Number.POSITIVE_INFINITY;
 }
 
 /** Returns since when the next proposal of this view has been waiting for votes. */

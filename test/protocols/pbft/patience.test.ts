@@ -142,3 +142,17 @@ describe('rounds that an outage held up', () => {
     expect(paces(table)).toBeLessThan(100);
   });
 });
+
+describe('a proposal that an outage made too old to accept', () => {
+  it('ends its view soon, however long the timeouts have become', () => {
+    const table = new Table({ n: 4, f: 1, options: { requestTimeoutMs: 500 } }).open();
+    // As after several view changes in quick succession.
+    for (const state of table.states) state.attempt = 7;
+    const cutOff = ({ from, to }: { from: number; to: number }): boolean => from === 0 || to === 0;
+    table.order(2, 'x', cutOff);
+    table.pause(6_000, cutOff);
+    table.pause(4_000);
+    expect(table.states.map(({ view }) => view)).toEqual([1, 1, 1, 1]);
+    expect(table.lengths()).toEqual([1, 1, 1, 1]);
+  });
+});
