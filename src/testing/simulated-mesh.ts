@@ -81,14 +81,19 @@ export interface SimulatedMesh<Meshes extends readonly Mesh[] = readonly Mesh[]>
 export async function simulateMesh<const Nodes extends SimulationOptions['nodes']>(
   options: SimulationOptions<Nodes>,
 ): Promise<SimulatedMesh<MeshesOf<Nodes>>> {
-  const simulation = new Simulation(resolveSimulation(options));
+  return (await startSimulation(resolveSimulation(options))) as SimulatedMesh<MeshesOf<Nodes>>;
+}
+
+/** Starts a simulation whose options are already checked. */
+export async function startSimulation(options: ResolvedSimulation): Promise<SimulatedMesh> {
+  const simulation = new Simulation(options);
   try {
     await simulation.start();
   } catch (error) {
     await simulation[Symbol.asyncDispose]();
     throw error;
   }
-  return simulation as SimulatedMesh as SimulatedMesh<MeshesOf<Nodes>>;
+  return simulation;
 }
 
 /** The state of one node across restarts. */
