@@ -150,7 +150,9 @@ export function followGroup<Custom>(
         stopWitnessing?.();
         stopWitnessing = undefined;
       }
-      if (event.kind === 'validating') void tellOfFormerProcess();
+      if (event.kind === 'validating') {
+        tellOfFormerProcess().catch((error: unknown) => onError(error, 'reporting the former process of this node'));
+      }
       tellOfGroup(assembly, event, nameOf, name);
     },
   });
@@ -182,7 +184,7 @@ export function followGroup<Custom>(
   const stopping = new AbortController();
   // A restarted validator reports its own former process, because there may be no other validator to notice the exit.
   const tellOfFormerProcess = async (): Promise<void> => {
-    const beganAt = ordering.definition && (await files.beganAt(ordering.definition).catch(() => undefined));
+    const beganAt = ordering.definition && (await files.beganAt(ordering.definition));
     if (beganAt !== undefined && beganAt < startedAt && isValidator())
       tellOfLostProcess(tools, identity.id, epoch - 1, stopping.signal);
   };
