@@ -19,7 +19,7 @@ import { orderingOptions, signalArguments } from '../coordination/arguments.ts';
 import type { Infrastructure } from '../infrastructure/infrastructure.ts';
 import type { Membership } from '../membership/membership.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../messaging/call-options.ts';
-import type { AgentKeeper } from '../messaging/kept-agents.ts';
+import { type AgentKeeper, againMs } from '../messaging/kept-agents.ts';
 import type { AgentHandler, Messaging } from '../messaging/messaging.ts';
 import { isUndelivered, notBack, notDelivered } from '../messaging/outcome.ts';
 import { type AgentRef, createRef, type RefTarget } from '../messaging/ref.ts';
@@ -81,8 +81,6 @@ const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...
 /** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
 const usualPatienceMs = 60_000;
-/** The pause before a message that has missed its agent twice is sent again. Milliseconds. */
-const againMs = 50;
 /** Encoded bytes. Input and state together fit into one entry. */
 const maxInputBytes = 8_192;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';

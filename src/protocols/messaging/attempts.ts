@@ -103,9 +103,7 @@ export class Attempts {
       });
     // The common case saves a promise, which is a large part of what a closed breaker costs.
     if (retries === 0 && typeof target === 'string') {
-      // The receipt for a message of an outbox names its agent, so another agent could run it a second time.
-      const withFallbacks = readTicket(options?.idempotencyKey) === undefined;
-      return this.#once(request, target, withFallbacks, send, new Answerer(request, this.#host));
+      return this.#once(request, target, true, send, new Answerer(request, this.#host));
     }
     return this.#repeat(request, retries, send);
   }
@@ -148,7 +146,9 @@ export class Attempts {
       } else end = admitted;
     } catch (error) {
       end?.(error);
-      const fallbacks = withFallbacks ? fallbacksOf(error) : undefined;
+      // The receipt for a message of an outbox names its agent, so another agent could run it a second time.
+      const mayFallBack = withFallbacks && readTicket(options?.idempotencyKey) === undefined;
+      const fallbacks = mayFallBack ? fallbacksOf(error) : undefined;
       if (fallbacks === undefined || fallbacks.length === 0) throw error;
       by.insteadOf = error;
       return tryFallbacks(error, fallbacks, (fallback) => this.#once(request, fallback, false, send, by));

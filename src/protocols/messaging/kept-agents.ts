@@ -35,7 +35,7 @@ export interface KeptAgentsHost {
 }
 
 /** Delay before a message is resent, in milliseconds. */
-const againMs = 50;
+export const againMs = 50;
 
 export class KeptAgents {
   /** Undefined while there are no managed agents. */
