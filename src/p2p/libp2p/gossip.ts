@@ -140,7 +140,7 @@ export class Gossip {
   /** Broadcasts are lost until the new streams are open, as after any broken stream. */
   async #replace(service: GossipSub): Promise<void> {
     const { sessions } = this.#port;
-    // Reset the streams of both directions: a peer tells its topics only on a new stream.
+    // Reset the streams of both directions: a peer announces its topics only on a new stream.
     for (const stream of sessions.all.flatMap(({ connection }) => connection.streams)) {
       if (service.protocols.includes(stream.protocol)) stream.abort(new Error('Gossip starts again.'));
     }

@@ -62,7 +62,7 @@ export class Runs {
   readonly #self: NodeId;
   readonly #specs: WrittenSpecs;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
-  /** Agents start and end in this asynchronous context, and not in that of whichever call made the supervisor look. */
+  /** Agents start and end in this asynchronous context, and not in that of the call that triggered the supervisor. */
   readonly #context = new OwnContext();
   readonly #runs = new Map<AgentId, Run>();
   /** Runs that have ended but are still registered, so that messages wait until the agent runs elsewhere. */

@@ -76,7 +76,7 @@ export class MeshWorkflows implements Workflows {
   readonly #definitions: Definition[] = [];
   readonly #executions = new Map<string, Execution>();
   readonly #outcomes = new UnwrittenOutcomes();
-  /** Runs execute in this asynchronous context, and not in that of whichever call made this node look for them. */
+  /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
   readonly #context = new OwnContext();
   readonly #stopping = new AbortController();
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */

@@ -11,7 +11,7 @@ export interface Outcomes {
   delete(place: string): void;
 }
 
-/** All journals together hold no more. The outcomes of runs that never come back stay until they are in the way. */
+/** The size limit of all journals together. Above it, the oldest outcomes are dropped. */
 const maxBytes = 16 << 20;
 const bytesOf = ({ value }: Written): number => 1_024 + (value?.length ?? 0);
 

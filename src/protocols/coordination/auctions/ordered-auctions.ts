@@ -41,7 +41,7 @@ const pageSchema = v.array(
 export class OrderedAuctions implements Auctions {
   readonly #tools: CoordinationTools;
   readonly #revealer: Revealer;
-  /** Bidders run in this asynchronous context, and not in that of whichever call brought the news. */
+  /** Bidders run in this asynchronous context, and not in that of the call that changed the auction. */
   readonly #context = new OwnContext();
   readonly #bidders = new Set<AutomaticBidder>();
 

@@ -21,7 +21,7 @@ import { tagOf } from './commands.ts';
 /** How long a report counts, in milliseconds. Nodes repeat a dispute every second, and so the validators report anew. */
 const reportMs = 10_000;
 
-/** The home that a validator has seen, and the agreed time of the dispute that made it look. */
+/** The home that a validator has seen, and the agreed time of the dispute that it answers. */
 type Report = readonly [home: string, time: number];
 
 export class Homes {

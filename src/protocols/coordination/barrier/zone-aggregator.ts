@@ -26,8 +26,8 @@ const maxGatherings = 1_000;
 /** Maximum number of participants per node in one generation. */
 const maxPerNode = 256;
 /**
- * Rate limit per node for arrivals that were repeated, or relayed in vain. Honest nodes cause some too, so a node that exceeds it is
- * not banned. Its participants contact the validators directly, at their own cost.
+ * Rate limit per node for arrivals that were repeated, or relayed in vain. Honest nodes cause some too, so a node that
+ * exceeds it is not banned. Its participants contact the validators directly, at their own cost.
  */
 const refusalsPerSecond = 5;
 /** Rate limit per node for the commands that it causes. They count against this node's share at the validators. */

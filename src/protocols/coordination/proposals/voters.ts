@@ -28,7 +28,7 @@ const eventSchema = v.object({ kind: v.string(), id: v.string() });
 
 export class Voters {
   readonly #tools: CoordinationTools;
-  /** Voters run in this asynchronous context, and not in that of whichever call brought the proposal. */
+  /** Voters run in this asynchronous context, and not in that of the call that made the proposal. */
   readonly #context = new OwnContext();
   readonly #voters = new Map<AgentId, Voter>();
   /** For each proposal, the agents that were asked, and the controller that aborts each call. */
