@@ -6,9 +6,10 @@
  * `npm run test:fast -- test/cli` also runs the tests in that folder.
  */
 import { spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { delimiter, join, relative } from 'node:path';
 import { performance } from 'node:perf_hooks';
+import type { JsonTestResults } from 'vitest/node';
 import { changedFiles, testsOf } from './touched.ts';
 
 interface Check {
@@ -102,10 +103,26 @@ interface Outcome {
   readonly check: Check;
   readonly passed: boolean;
   readonly seconds: number;
+  readonly failedTests: readonly string[];
+}
+
+/** Returns a line for each failed test in a report of vitest. There is no report if vitest crashed. */
+function failedTestsIn(report: string): string[] {
+  if (!existsSync(report)) return [];
+  const { testResults } = JSON.parse(readFileSync(report, 'utf8')) as JsonTestResults;
+  return testResults.flatMap(({ name, status, message, assertionResults }) => {
+    const failures = assertionResults
+      .filter((test) => test.status === 'failed')
+      .map(({ fullName, failureMessages }) => `${fullName}: ${failureMessages?.[0]}`);
+    if (status === 'failed' && failures.length === 0) failures.push(message);
+    return failures.map((failure) => `${relative(root, name)} > ${failure.split('\n', 1)[0]}`);
+  });
 }
 
 async function run(check: Check): Promise<Outcome> {
   const [program, ...args] = check.command;
+  const report = join(root, `node_modules/.cache/vitest-${process.pid}-${check.name}.json`);
+  if (program === 'vitest') args.push('--reporter=default', '--reporter=json', `--outputFile.json=${report}`);
   const started = performance.now();
   const child = spawn(program, args, {
     cwd: root,
@@ -138,7 +155,9 @@ async function run(check: Check): Promise<Outcome> {
   console.log(
     `${passed ? 'ok  ' : 'FAIL'}  ${check.name.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s  ${check.what}`,
   );
-  return { check, passed, seconds };
+  const failedTests = failedTestsIn(report);
+  rmSync(report, { force: true });
+  return { check, passed, seconds, failedTests };
 }
 
 const isFast = process.argv[2] === '--fast';
@@ -167,8 +186,9 @@ for (const row of rows) {
 
 const failed = outcomes.filter((outcome) => !outcome.passed);
 console.log(`\nIn ${((performance.now() - started) / 1000).toFixed(0)} s:`);
-for (const { check, passed, seconds } of outcomes) {
+for (const { check, passed, seconds, failedTests } of outcomes) {
   console.log(`  ${passed ? '✓' : '✗'} ${check.name.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s`);
+  for (const test of failedTests) console.log(`      ${test}`);
 }
 console.log(`\nchecks: ${outcomes.length - failed.length} passed, ${failed.length} failed`);
 process.exit(failed.length === 0 ? 0 : 1);
