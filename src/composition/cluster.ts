@@ -109,6 +109,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       network,
       former: this.former,
       replication: this.#replication,
+      busyPeers: () => this.#messaging.busyPeers(),
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
     });
     this.membership = membership;
@@ -366,10 +367,11 @@ function makeMembership<Custom>(
     readonly network: Network;
     readonly former: readonly FormerFeed[];
     readonly replication: Replication;
+    readonly busyPeers: () => Iterable<NodeId>;
     readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   },
 ): MeshMembership {
-  const { store, network, former, replication, onMisbehaviour } = parts;
+  const { store, network, former, replication, busyPeers, onMisbehaviour } = parts;
   const membership = new MeshMembership(
     { feeds: store, network, clock, rng },
     {
@@ -389,6 +391,7 @@ function makeMembership<Custom>(
       onPeerDigest: (peer, digest) => replication.onPeerDigest(peer, digest),
       synced: (peer) => replication.exchanged(peer),
       neededPeers: () => replication.neededPeers(),
+      busyPeers,
       flush: () => replication.flush(),
       onMisbehaviour: (peer, reason) => onMisbehaviour(peer, `membership: ${reason}`),
     },

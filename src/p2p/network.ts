@@ -124,6 +124,8 @@ export interface Network {
   ban(peer: NodeId, forMs: number, reason: string): void;
   isConnected(peer: NodeId): boolean;
   peers(): readonly NodeId[];
+  /** Returns the peers whose connections carry relayed connections. Disconnecting such a peer ends those too. */
+  carriers(): readonly NodeId[];
   /**
    * Returns a number that changes whenever bytes arrive from the peer or the peer accepts bytes buffered here.
    * Returns undefined if the peer is not connected. A large message on a slow link delays the replies behind it,

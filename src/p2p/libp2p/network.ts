@@ -28,7 +28,7 @@ import { Door } from './door.ts';
 import { Gossip } from './gossip.ts';
 import { checkNetworkKey, keyProof, protectorOf } from './network-key.ts';
 import { createNode, type Node } from './node.ts';
-import { Relays, reachOfAddress } from './relays.ts';
+import { isCarrier, Relays, reachOfAddress } from './relays.ts';
 import type { Session } from './session.ts';
 import { Sessions } from './sessions.ts';
 import { isUnsupported, Streams } from './streams.ts';
@@ -131,7 +131,7 @@ export class Libp2pNetwork implements Network {
       ban: (peer, forMs, reason) => this.ban(peer, forMs, reason),
       disconnect: (peer, reason) => {
         this.#events.emit('refused', { peer, reason: `disconnected: ${reason}` });
-        void this.#close(peer);
+        void this.disconnect(peer);
       },
     });
   }
@@ -246,10 +246,6 @@ export class Libp2pNetwork implements Network {
   }
 
   async disconnect(peer: NodeId): Promise<void> {
-    if (!this.#relays.isPassing(peer)) await this.#close(peer);
-  }
-
-  async #close(peer: NodeId): Promise<void> {
     await Promise.all(this.#sessions.ofPeer(peer).map((session) => session.close()));
   }
 
@@ -270,6 +266,10 @@ export class Libp2pNetwork implements Network {
 
   peers(): readonly NodeId[] {
     return this.#sessions.connected;
+  }
+
+  carriers(): readonly NodeId[] {
+    return this.#sessions.all.filter(isCarrier).map(({ peer }) => peer);
   }
 
   progress(peer: NodeId): number | undefined {
@@ -391,6 +391,7 @@ export class Libp2pNetwork implements Network {
       mine: this.#hello(),
       proof: (from, to) => (networkKey === undefined ? undefined : keyProof(networkKey, from, to)),
       maxPeers: maxConnections,
+      isUsed: (session) => this.#streams.isUsed(session),
       denial: (peer) => this.#denial(peer),
       reportError: (error, where) => this.#reportError(error, where),
       onAdmitted: (session, first) => {

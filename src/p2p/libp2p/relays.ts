@@ -157,11 +157,6 @@ export class Relays {
     return own.filter((address) => reachOfAddress(address) === farthest).slice(0, maxAddresses);
   }
 
-  /** Returns whether this node is currently relaying a connection to `node`. */
-  isPassing(node: NodeId): boolean {
-    return this.#passed.keys().some((pair) => pair.endsWith(` ${node}`));
-  }
-
   /** Handles a request as the relay. */
   async #pass(channel: Channel, [node, addresses, places]: Head): Promise<ChannelReceiver> {
     const { sessions, clock, open } = this.#port;
@@ -215,6 +210,11 @@ export class Relays {
       () => false,
     );
   }
+}
+
+/** Returns whether a connection carries a relayed connection, on either side of the relay. */
+export function isCarrier({ channels }: Session): boolean {
+  return [...channels].some(({ protocol }) => protocol === relayProtocol || protocol === visitProtocol);
 }
 
 export function reachOfAddress(address: string): Reach {

@@ -24,6 +24,8 @@ const silentMs = 30_000;
 export interface SessionsPort extends Omit<SessionPort, 'rival' | 'openings' | 'onAdmitted'> {
   /** The most peers connected at a time. */
   readonly maxPeers: number;
+  /** Reports whether a connection has channels. */
+  isUsed(session: Session): boolean;
   /** `first` when the peer was not connected before. */
   onAdmitted(session: Session, first: boolean): void;
   /** An admitted connection is gone; `last` when no other with the peer is left. */
@@ -137,7 +139,7 @@ export class Sessions {
     const best = this.live(peer);
     if (best === undefined || this.#port.self > peer) return;
     for (const other of this.ofPeer(peer)) {
-      if (other.admitted && other.channels.size === 0 && this.#rank(other) < this.#rank(best)) void other.close();
+      if (other.admitted && this.#rank(other) < this.#rank(best) && !this.#port.isUsed(other)) void other.close();
     }
   }
 

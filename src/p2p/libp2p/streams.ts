@@ -27,9 +27,13 @@ interface Handler {
 /** The frame limit for a channel whose protocol has no local handler. */
 const defaultMaxFrameBytes = 4_194_304;
 
+const ending = (): Error => new Error('The connection is ending.');
+
 export class Streams {
   readonly #port: StreamsPort;
   readonly #handlers = new Map<string, Handler>();
+  /** The streams that have become channels. */
+  readonly #taken = new WeakSet<Stream>();
 
   constructor(port: StreamsPort) {
     this.#port = port;
@@ -54,7 +58,10 @@ export class Streams {
     const maxFrameBytes = this.#handlers.get(protocol)?.limits.maxFrameBytes ?? defaultMaxFrameBytes;
     try {
       const stream = await session.connection.newStream(protocol, signal === undefined ? {} : { signal });
-      return this.#newChannel(stream, session, maxFrameBytes, () => undefined);
+      if (session.isUsable) return this.#newChannel(stream, session, maxFrameBytes, () => undefined);
+      // The connection began to close meanwhile. A frame sent now would be lost, with an unknown outcome.
+      stream.abort(ending());
+      throw ending();
     } catch (cause) {
       if (signal?.aborted === true) throw signal.reason;
       const why = isUnsupported(cause) ? `it does not speak ${protocol}` : `no stream for ${protocol} could be opened`;
@@ -62,11 +69,20 @@ export class Streams {
     }
   }
 
+  /**
+   * Reports whether a connection has channels. This includes streams that libp2p has accepted but not yet passed on,
+   * because the peer may already be sending on them.
+   */
+  isUsed({ channels, connection }: Session): boolean {
+    const isComing = (stream: Stream): boolean => this.#handlers.has(stream.protocol) && !this.#taken.has(stream);
+    return channels.size > 0 || connection.streams.some(isComing);
+  }
+
   #onStream(protocol: string, handler: Handler, stream: Stream, connection: Connection): void {
     const session = this.#port.sessions.of(connection);
     // Only an admitted peer can open a stream, but its connection may have started closing since.
     if (session?.admitted === true) this.#accept(protocol, handler, stream, session);
-    else stream.abort(new Error('The connection is ending.'));
+    else stream.abort(ending());
   }
 
   #accept(protocol: string, handler: Handler, stream: Stream, session: Session): void {
@@ -104,6 +120,7 @@ export class Streams {
       onViolation: (reason) => this.#port.refused(session.peer, reason),
     };
     const channel = new Libp2pChannel(asMuxed(stream), session.peer, maxFrameBytes, hooks);
+    this.#taken.add(stream);
     if (!channel.closed) session.channels.add(channel);
     return channel;
   }

@@ -296,6 +296,11 @@ export class SimulatedNetwork implements Network {
     return this.#liveEndpoint(peer) !== undefined;
   }
 
+  /** Returns no peers, because the simulated network has no relays. */
+  carriers(): readonly NodeId[] {
+    return [];
+  }
+
   peers(): readonly NodeId[] {
     return [...new Set([...this.#endpoints].filter((each) => each.admission.admitted).map((each) => each.peer))];
   }

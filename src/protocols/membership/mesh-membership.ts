@@ -53,6 +53,8 @@ export interface MeshMembershipOptions
   readonly removeAfterMs?: number;
   /** Returns peers whose connections other parts need, so that they are kept open. */
   readonly neededPeers?: () => Iterable<NodeId>;
+  /** Returns peers with calls or streams in flight. Their connections count as used, even if they are silent. */
+  readonly busyPeers?: () => Iterable<NodeId>;
   /** Resolves when all writes to the feeds have been sent. */
   readonly flush?: () => Promise<void>;
 }
@@ -414,7 +416,10 @@ export class MeshMembership implements Membership {
       ...gossiping,
       ...(this.#options.neededPeers?.() ?? []),
     ]);
-    for (const peer of this.#links.takeSurplus(needed, this.#clock.now())) this.#disconnect(peer);
+    const now = this.#clock.now();
+    const busy = [...this.#network.carriers(), ...(this.#options.busyPeers?.() ?? [])];
+    for (const peer of busy) this.#links.used(peer, now);
+    for (const peer of this.#links.takeSurplus(needed, now)) this.#disconnect(peer);
   }
 
   #disconnect(peer: NodeId): void {

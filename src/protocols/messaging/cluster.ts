@@ -121,6 +121,14 @@ export class ClusterMessaging extends LocalMessaging {
     };
   }
 
+  /** Yields the peers with calls or streams in flight, in either direction. A peer may appear several times. */
+  *busyPeers(): Iterable<NodeId> {
+    for (const { peer, size } of this.#links.values()) if (size > 0) yield peer;
+    for (const { channel, size } of this.#inbound) if (size > 0) yield channel.peer;
+    for (const { peer } of this.#streams) yield peer;
+    for (const { channel } of this.#inboundStreams) yield channel.peer;
+  }
+
   /** Also waits for callers to close their channels, which shows that all their calls in flight have been answered. */
   override async drain(signal?: AbortSignal): Promise<{ readonly unfinished: number }> {
     const drained = super.drain(signal);

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
 import { realClock, realRng } from '../../../src/clock.ts';
 import { encodeValue } from '../../../src/codec.ts';
@@ -68,18 +69,17 @@ it('a node that can be dialled is dialled by the one that it looks for, and need
   expect(await answers(await open.open(behind.self, echo))).toBe(true);
 });
 
-it('a relay dials a node for one who cannot, and keeps that connection while it is used', async () => {
+it('a relay dials a node for one who cannot, and all three know which connections carry the relayed one', async () => {
   const { network: relay } = await start();
   const { network: page } = await hidden(relay);
   const { network: open } = await start();
   const address = throughRelay(relay.self, addressOf(open));
   expect(await page.connect(address, { timeoutMs })).toBe(open.self);
-  await relay.disconnect(open.self);
   expect(await answers(await page.open(open.self, echo))).toBe(true);
+  expect([page.carriers(), open.carriers()]).toEqual([[relay.self], [relay.self]]);
+  expect(relay.carriers()).toEqual([page.self, open.self]);
   await page.disconnect(open.self);
-  await pollUntil(() => !open.isConnected(page.self));
-  await relay.disconnect(open.self);
-  expect(relay.isConnected(open.self)).toBe(false);
+  await pollUntil(() => [page, relay, open].every((network) => network.carriers().length === 0));
 });
 
 it('who is not on the allow-list of a node does not come in by a relay either', async () => {
@@ -123,6 +123,30 @@ it('a node that is gone is gone for those who reached it by a relay, and so is t
   expect(caller.isConnected(other.self)).toBe(true);
   await relay.abort();
   await pollUntil(() => caller.peers().length === 0);
+});
+
+it.each(['opener', 'peer'])('a channel is not opened on a connection that the %s begins to close', async (closer) => {
+  const { network: peer } = await start();
+  const { network: opener } = await hidden(peer);
+  const opened = opener.open(peer.self, echo);
+  const closed = closer === 'opener' ? opener.disconnect(peer.self) : peer.disconnect(opener.self);
+  await expect(opened).rejects.toMatchObject({ code: 'PEER_UNREACHABLE' });
+  await closed;
+});
+
+it('two nodes that dial each other at once lose no channel when one of their two connections is closed', async () => {
+  const { network: relay } = await start();
+  const ask = async (from: Libp2pNetwork, to: Libp2pNetwork, turnsLater: number): Promise<boolean> => {
+    for (let turn = 0; turn < turnsLater; turn++) await setImmediate();
+    await from.connect(addressOf(to), { timeoutMs });
+    return answers(await from.open(to.self, echo));
+  };
+  // Both connections are admitted if the preferred one, which the lower id dials, comes a little later.
+  for (let turnsLater = 0; turnsLater < 8; turnsLater++) {
+    const [{ network: one }, { network: other }] = [await hidden(relay), await hidden(relay)];
+    const [lower, higher] = one.self < other.self ? [one, other] : [other, one];
+    expect(await Promise.all([ask(higher, lower, 0), ask(lower, higher, turnsLater)])).toEqual([true, true]);
+  }
 });
 
 /** A node that members send visits to; it notes whom it dials and lets in. */

@@ -36,6 +36,22 @@ test('surplus connections are closed although nodes never stop joining', async (
   expect(mesh.falseVerdicts(mesh.nodes, [])).toEqual([]);
 });
 
+test('connections that carry relayed connections are kept', async () => {
+  mesh = new MembersWorld({ seed: 1 });
+  const first = await mesh.start();
+  let isRelaying = true;
+  vi.spyOn(first.network, 'carriers').mockImplementation(() => (isRelaying ? first.network.peers() : []));
+  for (let i = 0; i < 15; i++) {
+    const { network } = await mesh.start();
+    vi.spyOn(network, 'carriers').mockImplementation(() => (isRelaying ? [first.identity.id] : []));
+  }
+  await mesh.world.run(70_000);
+  expect(first.network.peers()).toHaveLength(15);
+  isRelaying = false;
+  await mesh.world.run(70_000);
+  expect(first.network.peers().length).toBeLessThan(15);
+});
+
 test('a joining node dials its neighbours only when it has received all members', async () => {
   mesh = new MembersWorld({ seed: 1 });
   const nodes = await mesh.formed(8);
