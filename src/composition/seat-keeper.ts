@@ -16,6 +16,8 @@ const failedRestMs = 60_000;
 /** The interval between checks after a member has left. It announces leaving before it releases the lock. */
 const eagerMs = 50;
 const eagerTurns = 100;
+/** How many checks in a row must find the seat locked before a failure counts as over. */
+const sureTurns = 10;
 
 /** A second node that runs in this process. */
 export interface KeptNode {
@@ -70,12 +72,12 @@ export class SeatKeeper {
   }
 
   async #run(): Promise<void> {
-    const { seat, check, start, site } = this.#parts;
+    const { check, start, site } = this.#parts;
     const { signal } = this.#stop;
     while (!signal.aborted) {
       let hasStarted = false;
       try {
-        if ((await site.isWanted()) || !(await isFree(seat))) this.#note(undefined);
+        if (await this.#isTaken()) this.#note(undefined);
         else {
           await check();
           const kept = await site.keep();
@@ -94,6 +96,17 @@ export class SeatKeeper {
       }
       await this.#rest(hasStarted && this.#failure !== undefined);
     }
+  }
+
+  /** Reports whether another process has the seat, or wants it. Others also lock it briefly, to test if it is free. */
+  async #isTaken(): Promise<boolean> {
+    const { seat, site, clock } = this.#parts;
+    for (let turn = 1; !(await site.isWanted()); turn++) {
+      if (await isFree(seat)) return false;
+      if (this.#failure === undefined || turn === sureTurns) break;
+      await pause(clock, eagerMs, this.#stop.signal);
+    }
+    return true;
   }
 
   /** Reports each distinct failure once. A failed validator has already reported its own error. */

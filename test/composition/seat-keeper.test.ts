@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type KeptNode, SeatKeeper, type SeatKeeperParts } from '../../src/composition/seat-keeper.ts';
 import { QuorateError } from '../../src/errors.ts';
+import { lockDataDir } from '../../src/p2p/data-dir.ts';
 import { HandClock } from './hand-clock.ts';
 
 let seat: string;
@@ -72,6 +73,28 @@ it('starts nothing while this process cannot run the validator, and reports it o
   clock.turn(5_000);
   await until(() => made.failure === undefined);
   await made.stop();
+});
+
+it('keeps its failure while another process only tests the seat, and drops it when the seat stays taken', async () => {
+  const check = async (): Promise<void> => {
+    throw new QuorateError('STATE_MACHINE_MISSING', "it needs 'sum'");
+  };
+  const { clock, errors, made } = keeper({ start: async () => expect.unreachable(), check });
+  const look = async (): Promise<void> => {
+    clock.turn(5_000);
+    await until(() => clock.pending > 0);
+  };
+  await until(() => clock.pending > 0);
+  const brief = await lockDataDir(seat);
+  await look();
+  expect(made.failure).toBe("it needs 'sum'");
+  await brief.release();
+  await look();
+  expect(errors).toHaveLength(1);
+  const lasting = await lockDataDir(seat);
+  while (made.failure !== undefined) await look();
+  await made.stop();
+  await lasting.release();
 });
 
 it('stops its node also when it cannot find out whether others are there', async () => {

@@ -177,7 +177,8 @@ describe('a program with a state machine of its own, beside quorate up', () => {
     const [node] = (await up(1)) as [QuorateProcess];
     first.kill('SIGTERM');
     await first.ended;
-    await node.line((line) => (line.includes("state machine 'sum'") ? line : undefined));
+    // The log says it at once. It becomes a finding, which `doctor` shows, only when it has lasted.
+    await node.line((line) => (/"event":"health".*state machine 'sum'/.test(line) ? line : undefined));
     const { out: found } = await start('doctor', '--node', String(node.pid)).ended;
     expect(found).toContain("needs the state machine 'sum'");
     // Another that starts now joins as well, without the seat.
@@ -187,7 +188,6 @@ describe('a program with a state machine of its own, beside quorate up', () => {
     await lock(node);
     node.kill('SIGINT');
     const { out } = await node.ended;
-    // Where that lasts, it is a finding of its health as well.
     const told = out.split('\n').filter((line) => line.includes("state machine 'sum'"));
     expect(told.filter((line) => JSON.parse(line).event === 'log')).toHaveLength(1);
   });
