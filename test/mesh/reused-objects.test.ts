@@ -1,6 +1,6 @@
 /** A program may change an object as soon as it has handed it over, however long the mesh takes to send it. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type Mesh, majority } from '../../src/index.ts';
+import { type CallContext, type Mesh, majority } from '../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 
 interface Numbered {
@@ -133,4 +133,72 @@ it('options and criteria of streams', async () => {
   const items = [];
   for (const stream of streams) for await (const item of stream) items.push(item);
   expect(items).toEqual([1, 2, 3]);
+});
+
+it('the choice of an agent, and the criteria of a ref', async () => {
+  for (const n of [1, 2, 3]) await a.registry.register(`a${n}`, { ask: () => n }, { capabilities: ['all', `c${n}`] });
+  for (const n of [1, 2, 3]) {
+    await a.registry.register(`s${n}`, { items: () => echo.items({ n }) }, { capabilities: ['streams'] });
+  }
+  const resolve = { exclude: [''] };
+  const streams = await thrice(({ n }) => {
+    resolve.exclude.splice(0, 2, ...['s1', 's2', 's3'].toSpliced(n - 1, 1));
+    return a.stream({ capabilities: 'streams' }, null, { method: 'items', resolve });
+  });
+  const items = [];
+  for (const stream of streams) for await (const item of stream) items.push(item);
+  expect(items).toEqual([1, 2, 3]);
+  const criteria = { capabilities: '' };
+  const refs = await thrice(({ n }) => a.ref<typeof echo>(Object.assign(criteria, { capabilities: `c${n}` })));
+  expect(await Promise.all(refs.map((ref) => ref.ask({ n: 0 })))).toEqual([1, 2, 3]);
+});
+
+it('keeps the signal of an AbortController that is given as the options', async () => {
+  await a.registry.register('echo', () => 1);
+  const controller = new AbortController();
+  controller.abort();
+  await expect(a.cast('echo', null, controller)).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
+  expect(await a.castAll(['echo'], null, controller)).toMatchObject({ sent: [] });
+});
+
+it('trace contexts', async () => {
+  const traced = {
+    async ask(_: unknown, context: CallContext) {
+      await Promise.resolve();
+      return context.trace?.traceparent;
+    },
+    async *items(_: unknown, context: CallContext) {
+      yield context.trace?.traceparent;
+    },
+  };
+  a.agents.define('traced', () => traced);
+  await a.registry.register('near', traced);
+  await b.registry.register('far', traced);
+  await sim.advance(1_000);
+  const team = await a.agents.team('team', { roles: { all: { kind: 'traced', count: 1 } } });
+  const keyed = a.agents.get<typeof traced>('traced', 'x');
+  const trace = { traceparent: '' };
+  const ways = {
+    near: () => a.call('near', null, { method: 'ask', trace }),
+    far: () => a.call('far', null, { method: 'ask', trace, retries: 1 }),
+    keyed: () => keyed.ask(null, { trace }),
+    async stream() {
+      const items = keyed.items.stream(null, { trace });
+      await Promise.resolve();
+      return (await Array.fromAsync(items))[0];
+    },
+    team: async () => (await team.ask(null, { trace })).value,
+    async all() {
+      const answers = a.callAll(['near'], null, { method: 'ask', trace });
+      await Promise.resolve();
+      return (await majority(answers)).value;
+    },
+  };
+  for (const [way, send] of Object.entries<() => Promise<unknown>>(ways)) {
+    const seen = await thrice(({ n }) => {
+      trace.traceparent = `t${n}`;
+      return send();
+    });
+    expect.soft(seen, way).toEqual(['t1', 't2', 't3']);
+  }
 });

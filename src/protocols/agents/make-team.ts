@@ -15,6 +15,7 @@ import type { Infrastructure } from '../infrastructure/infrastructure.ts';
 import type { RateLimiter } from '../infrastructure/limiter/limiter.ts';
 import { firstGood, type JointAnswer } from '../messaging/answers.ts';
 import type { Answers, Messaging } from '../messaging/messaging.ts';
+import { copyOptions } from '../messaging/outgoing.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { AgentContext, Agents } from './agents.ts';
 import type { AskAllOptions, Team, TeamOptions, TeamRole } from './team.ts';
@@ -62,7 +63,8 @@ export async function makeTeam<Reply>(
   const { answer } = terms as unknown as Required<TeamOptions<Reply>>;
   const askArguments = v.object({ role: v.optional(oneOf(...Object.keys(terms.roles))) });
   let limiter: RateLimiter | undefined;
-  const askAll = async (message: unknown, { role, ...asked }: AskAllOptions = {}): Promise<Answers<Reply>> => {
+  const askAll = async (message: unknown, given: AskAllOptions = {}): Promise<Answers<Reply>> => {
+    const { role, ...asked } = copyOptions(given);
     checked(askArguments, { role });
     const copy = copyPayload(message); // The caller may change it meanwhile.
     const agents = Object.entries(await members.all()).flatMap(([each, ids]) => ((role ?? each) === each ? ids : []));

@@ -22,6 +22,7 @@ import type { CallOptions, CastOptions, StreamOptions } from '../messaging/call-
 import { type AgentKeeper, againMs } from '../messaging/kept-agents.ts';
 import type { AgentHandler, Messaging } from '../messaging/messaging.ts';
 import { isUndelivered, notBack, notDelivered } from '../messaging/outcome.ts';
+import { copyOptions } from '../messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget } from '../messaging/ref.ts';
 import type { Registry } from '../registry/registry.ts';
 import type {
@@ -195,8 +196,8 @@ export class MeshAgents implements Agents, AgentKeeper {
         this.#startAndSend(kind, id, message, options, (...sent) => messaging.cast(id, ...sent)),
       ),
       stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
-        const copy = copyPayload(message); // The stream opens when it is read.
-        return openedLater(async () => (await open<Item>(copy, options))[Symbol.asyncIterator]());
+        const copies = [copyPayload(message), copyOptions(options)] as const; // The stream opens when it is read.
+        return openedLater(async () => (await open<Item>(...copies))[Symbol.asyncIterator]());
       },
     };
     const open = <Item>(message: unknown, options?: StreamOptions) =>
@@ -209,12 +210,13 @@ export class MeshAgents implements Agents, AgentKeeper {
     kind: string,
     id: AgentId,
     message: unknown,
-    options: Options | undefined,
+    given: Options | undefined,
     send: (message: unknown, options: Options | undefined) => Promise<Result>,
   ): Promise<Result> {
     const { clock } = this.#parts;
     const beganAt = clock.now();
-    const copy = copyPayload(message); // The caller may change it meanwhile.
+    const copy = copyPayload(message); // The caller may change both meanwhile.
+    const options = copyOptions(given);
     const rest = (): Options | undefined =>
       options?.timeoutMs === undefined
         ? options

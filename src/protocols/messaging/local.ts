@@ -31,7 +31,7 @@ import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
 import { isUndelivered, notDelivered, rejected } from './outcome.ts';
-import { checkAgentId, checkMessageOptions, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
+import { checkAgentId, checkMessageOptions, copyOptions, isCancelled, Outgoing, type SendOn } from './outgoing.ts';
 import type { Receipts } from './receipts.ts';
 import { type AgentRef, createRef } from './ref.ts';
 import { type AgentFinder, callAll, castAll, ofZoneOnly } from './to-all.ts';
@@ -305,7 +305,7 @@ export class LocalMessaging implements Messaging {
       if (soughtAt === undefined && !isCopiedAtOnce) {
         message = copyPayload(given);
         target = snapshot(target);
-        options &&= { ...options };
+        options = copyOptions(options);
       }
     } catch (error) {
       return Promise.reject(error);
@@ -346,7 +346,7 @@ export class LocalMessaging implements Messaging {
   ): Promise<void> {
     if (givenOptions !== undefined) checkMessageOptions('cast', givenOptions);
     const target = snapshot(givenTarget);
-    const options = givenOptions && { ...givenOptions };
+    const options = copyOptions(givenOptions);
     const message = soughtAt === undefined ? copyPayload(given) : given;
     if (this.seek !== undefined && soughtAt === undefined) {
       return this.#sought(target, options, (at) => this.#castNow(scope, target, message, options, at));
@@ -374,7 +374,7 @@ export class LocalMessaging implements Messaging {
   ): AsyncIterable<Item> {
     if (givenOptions !== undefined) checkMessageOptions('stream', givenOptions);
     const target = snapshot(givenTarget);
-    const options = givenOptions && { ...givenOptions };
+    const options = copyOptions(givenOptions);
     const message = copyPayload(given);
     const telemetry = this.#telemetry;
     const open = () => {

@@ -2,6 +2,7 @@
 import { invalid, type Problems } from '../../arguments.ts';
 import { QuorateError } from '../../errors.ts';
 import { type OptionNames, refuseUnknown } from '../../known-names.ts';
+import { snapshot } from '../../snapshot.ts';
 import type { TraceContext } from '../../telemetry.ts';
 import type { AgentId } from '../../value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
@@ -51,7 +52,8 @@ export class Outgoing implements TimedHeader {
       this.method = options.method ?? '';
       this.callerAgent = options.from ?? scope?.agent;
       this.idempotencyKey = options.idempotencyKey;
-      this.trace = options.trace ?? scope?.trace;
+      // A plain local call does not copy its options, and its handler may read the trace later.
+      this.trace = snapshot(options.trace) ?? scope?.trace;
       this.signal = options.signal;
     }
   }
@@ -88,6 +90,14 @@ export function linkCancellation(
 
 export function isCancelled(outgoing: Outgoing): boolean {
   return outgoing.signal?.aborted === true || outgoing.scope?.abortedWith !== undefined;
+}
+
+/** Copies options that are read after the method that takes them has returned. Signals and `input` are shared. */
+export function copyOptions<Options extends CastOptions | undefined>(options: Options): Options {
+  if (options === undefined) return options;
+  // `signal` is named because it is inherited if an AbortController is passed as the options.
+  const { resolve, trace, signal } = options;
+  return { ...options, resolve: snapshot(resolve), trace: snapshot(trace), signal };
 }
 
 const common = { method: true, resolve: true, trace: true, from: true, signal: true, timeoutMs: true } as const;

@@ -1,5 +1,6 @@
 /** The types of `ref`, and the small proxy behind it. */
 import type { Criteria } from '../../crdt/registry-criteria.ts';
+import { snapshot } from '../../snapshot.ts';
 import type { AgentId } from '../../value.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
 
@@ -62,7 +63,8 @@ export interface RefTarget {
   stream<Item>(target: AgentId | Criteria, message: unknown, options?: StreamOptions): AsyncIterable<Item>;
 }
 
-export function createRef<Api>(messaging: RefTarget, target: AgentId | Criteria): AgentRef<Api> {
+export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria): AgentRef<Api> {
+  const target = snapshot(given);
   const methods = new Map<string, unknown>();
   return new Proxy(Object.freeze({}), {
     get(_target, name) {

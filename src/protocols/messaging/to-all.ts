@@ -7,7 +7,7 @@ import type { AgentId } from '../../value.ts';
 import { firstOf } from '../../waiting.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions } from './call-options.ts';
 import type { Answer, Answers, CastResult, Messaging, Unanswered } from './messaging.ts';
-import { checkMessageOptions } from './outgoing.ts';
+import { checkMessageOptions, copyOptions } from './outgoing.ts';
 
 const defaultConcurrency = 100;
 
@@ -76,8 +76,9 @@ function toAll<Reply>(
   registry: AgentFinder,
   target: Target,
   message: unknown,
-  { limit, concurrency = defaultConcurrency, resolve, signal, ...options }: CallAllOptions,
+  given: CallAllOptions,
 ): Answers<Reply> {
+  const { limit, concurrency = defaultConcurrency, resolve, signal, ...options } = copyOptions(given);
   const agents = isList(target) ? [...new Set(target)].slice(0, limit) : matching(registry, target, limit, resolve);
   // Copy the message, so that agents that are called later receive the same value.
   const copy = copyPayload(message);
