@@ -43,3 +43,6 @@ export const unready = (check: string, found: string, advice: string): Finding =
   ...fail(check, found, advice),
   unready: true,
 });
+
+/** Formats a quorum for a finding: "1 is needed", "3 are needed". */
+export const needed = (quorum: number): string => `${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;

@@ -7,7 +7,7 @@
 import { type Clock, every } from '../clock.ts';
 import { duration } from '../duration.ts';
 import type { Emitter } from '../emitter.ts';
-import { type Finding, fail, type NodeHealth, unready, warn } from '../finding.ts';
+import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../finding.ts';
 import type { DiskRoom } from '../p2p/disk-room.ts';
 import type { CoordinationStatus, OrderingStatus } from '../protocols/coordination/coordination.ts';
 import type { FailingPart } from '../supervisor.ts';
@@ -125,7 +125,7 @@ function ofAgreement(
       .filter((id) => !present.includes(id))
       .map(nameOf)
       .sort();
-    const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
+    const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${needed(quorum)}`;
     const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}.`;
     return unready('agreement', found, advice);
   }

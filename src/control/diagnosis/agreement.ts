@@ -1,6 +1,6 @@
 /** The validator checks of `quorate doctor`: whether a quorum answers, and whether any validator lags. */
 import { isQuorateError } from '../../errors.ts';
-import { type Finding, fail, ok, warn } from '../../finding.ts';
+import { type Finding, fail, needed, ok, warn } from '../../finding.ts';
 import type { Mesh } from '../../mesh.ts';
 
 type Validators = Mesh['coordination']['validators'];
@@ -43,7 +43,7 @@ function checkZone(
   nameOf: (id: string) => string,
 ): Finding {
   if (group !== undefined) {
-    const found = `${present.length} of ${validators.length} validators of the zone are reachable, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
+    const found = `${present.length} of ${validators.length} validators of the zone are reachable, ${needed(quorum)}`;
     const missing = validators.filter((id) => !present.includes(id)).map(nameOf);
     return missing.length === 0 ? ok(check, found) : warn(check, found, adviceOnSilent(missing));
   }
@@ -79,7 +79,7 @@ function withoutValidators(pending: number): Finding {
 function checkHealth({ validators, quorum }: ValidatorSet, all: Health, nameOf: (id: string) => string): Finding {
   const silent = all.filter(({ health }) => health === undefined).map(({ id }) => nameOf(id));
   const answering = validators.length - silent.length;
-  const found = `${answering} of ${validators.length} validators answer, ${quorum} ${quorum === 1 ? 'is' : 'are'} needed`;
+  const found = `${answering} of ${validators.length} validators answer, ${needed(quorum)}`;
   if (answering < quorum) {
     const advice = `Restart at least ${quorum - answering} of these, or repair the network to them: ${silent.join(', ')}.`;
     // This node has only the id of a validator that it has never connected to.
