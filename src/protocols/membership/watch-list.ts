@@ -30,9 +30,7 @@ export class WatchList {
   readonly #onSubjects: (subjects: readonly Subject[]) => void;
   /** The ring subjects that are currently watched. */
   #watched = new Set<NodeId>();
-  /** The last reported subjects as text, so that only changes are reported. */
-  #told = '';
-  /** What `#told` was computed from. Most changes of the view leave it the same. */
+  /** What the last reported subjects were computed from. Most changes of the view leave it the same. */
   #basis = '';
   #unrestSince: number | undefined;
   /** The nodes that this node observes according to the rings. */
@@ -112,11 +110,7 @@ export class WatchList {
     const basis = `${this.#view.rings.version} ${sorted.join()}`;
     if (basis === this.#basis) return;
     this.#basis = basis;
-    const subjects = sorted.map((id) => this.#subject(id));
-    const told = subjects.map(({ id, periodMs, helpers }) => `${id} ${periodMs} ${helpers.join()}`).join(';');
-    if (told === this.#told) return;
-    this.#told = told;
-    this.#onSubjects(subjects);
+    this.#onSubjects(sorted.map((id) => this.#subject(id)));
   }
 
   /**
