@@ -101,7 +101,9 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
   const exit = (value: number): void => {
     code = value;
   };
-  const meant = otherWords[args[0] ?? ''];
+  const [first, second = ''] = args;
+  const topic = first === 'help' && /^\w/.test(second) ? second : undefined;
+  const meant = otherWords[topic ?? first ?? ''];
   const program = new Command('quorate')
     .description('Agents that find each other, share state and agree, with no server.')
     .version(version)
@@ -126,11 +128,12 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
   finish(program.commands);
   explainMistakes(program, args);
   try {
-    const [first, second = ''] = args;
-    const told = first === 'help' ? errorHelp(second) : undefined;
+    const told = topic === undefined ? undefined : errorHelp(topic);
+    // Commander suggests a similar command only if the unknown word comes first.
+    const isUnknown = topic !== undefined && !program.commands.some((command) => command.name() === topic);
     if (told !== undefined) terminal.out(told);
     else if (args.length === 0) program.outputHelp();
-    else await program.parseAsync(args, { from: 'user' });
+    else await program.parseAsync(isUnknown ? [topic] : args, { from: 'user' });
   } catch (error) {
     // Commander throws with code 0 after help or version. Any other code is a usage error that it has printed.
     if (!(error instanceof CommanderError)) throw error;

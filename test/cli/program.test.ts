@@ -363,6 +363,11 @@ describe('quorate', () => {
     }
   });
 
+  it('suggests the same for a mistyped command after help as without it', async () => {
+    expect((await run('help', 'stauts')).err).toContain('Did you mean status?');
+    for (const typed of ['stauts', 'runs']) expect(await run('help', typed)).toEqual(await run(typed));
+  });
+
   it('says what has another name here', async () => {
     for (const [typed, meant] of Object.entries({ runs: 'workflows', budget: 'limits', queues: 'tasks' })) {
       expect(await run(typed)).toMatchObject({
