@@ -43,6 +43,7 @@ import {
   familyOf,
   headOf,
   isBegun,
+  isRunningSince,
   isStale,
   lastWriteAt,
   newRun,
@@ -51,6 +52,8 @@ import {
 
 /** Retention of an ended run, in milliseconds of agreed time. It is evicted earlier if space runs out. */
 const keptMs = 24 * 3_600_000;
+/** An ended child is kept until its parent has been running for this long, so that the parent can store its result. */
+const collectMs = 3_600_000;
 const maxRuns = Math.min(maxThings, 20_000);
 /**
  * Maximum number of buffered signals per node and run. There is no limit across nodes, because a few nodes could then
@@ -138,7 +141,11 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     const [what, of = ''] = [key.slice(0, 2), key.slice(2)];
     if (what === 'n/') this.#dismiss(of as NodeId, context);
     const run = this.#runs.get(of);
-    if (what === 'r/' && run !== undefined) this.#forget(run, context);
+    if (what !== 'r/' || run === undefined) return;
+    // A parent that finds its child gone would start it again.
+    const isAwaited = run.parent !== undefined && !isRunningSince(run.parent, context.time - collectMs);
+    if (isAwaited) context.schedule(key, context.time + collectMs);
+    else this.#forget(run, context);
   }
 
   #start(command: JournalCommand & { kind: 'journal.start' }, context: CommandContext): Answer {

@@ -86,6 +86,11 @@ export function familyOf(run: Run): ReadonlySet<Run> {
   }
   return family;
 }
+/** Returns whether one owner has been free to execute the run ever since `time`. */
+export const isRunningSince = ({ owner, isPaused, entries }: Run, time: number): boolean =>
+  owner !== undefined &&
+  !isPaused &&
+  (entries.findLast(({ kind }) => kind === 'taken' || kind === 'resume')?.at ?? 0) <= time;
 /** Returns the agreed time of the last entry. */
 export const lastWriteAt = ({ entries }: Run): number => entries.at(-1)?.at ?? 0;
 

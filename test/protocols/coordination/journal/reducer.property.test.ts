@@ -288,3 +288,43 @@ it('a run whose node does nothing goes to another one when a person cancels or r
   }
   expect(journals.say(0, { kind: 'journal.append', id: 'a', token, entries: [done] })[0]).toBe('STALE_TOKEN');
 });
+
+describe('a child that has ended', () => {
+  const hour = 3_600_000;
+  const tokenOf = (journals: Journals, client: number): number => journals.owned(client)[0]?.[3] ?? 0;
+  const serve = (workflow: string) => ({ ...(attend(0, 1) as object), serves: [[workflow, 1, 1]] });
+  /** Lets time pass, while nodes renew their leases. */
+  function pass(journals: Journals, ms: number, parentIsServed: boolean): void {
+    const command = { ...serve('release'), leaseMs: 60_000, ...(!parentIsServed && { serves: [] }) };
+    for (let left = ms; left > 0; left -= 50_000) journals.say(0, command, 50_000);
+  }
+  function withEndedChild(): Journals {
+    const journals = new Journals();
+    journals.say(0, { ...serve('release'), leaseMs: 60_000 });
+    journals.say(0, { ...(start('a') as object), workflow: 'release' });
+    journals.say(1, serve('build'));
+    journals.say(0, { ...(start('child') as object), workflow: 'build', parent: ['a', tokenOf(journals, 0)] });
+    const entries = [{ kind: 'ended', name: 'done', value: encodeValue(1) }];
+    journals.say(1, { kind: 'journal.append', id: 'child', token: tokenOf(journals, 1), entries });
+    expect(journals.kindsIn('child').at(-1)).toBe('ended');
+    return journals;
+  }
+
+  it.each(['without a node', 'paused'])('is kept while its parent is %s, which would start it again', (how) => {
+    const journals = withEndedChild();
+    journals.say(0, how === 'paused' ? { kind: 'journal.tell', id: 'a', what: 'pause' } : { kind: 'journal.leave' });
+    pass(journals, 26 * hour, how === 'paused');
+    journals.restart();
+    journals.say(0, { kind: 'journal.tell', id: 'a', what: 'resume' });
+    pass(journals, hour / 2, true);
+    expect(journals.ids()).toContain('child');
+    pass(journals, 2 * hour, true);
+    expect([...journals.ids()]).toEqual(['a']);
+  });
+
+  it('is forgotten after a day if its parent was running', () => {
+    const journals = withEndedChild();
+    pass(journals, 24.1 * hour, true);
+    expect([...journals.ids()]).toEqual(['a']);
+  });
+});
