@@ -136,7 +136,10 @@ export class OutboundChannel {
 
   /** Closes the channel once it has sent its buffered frames. The next frame opens a new channel. */
   async close(): Promise<void> {
-    await this.#channel?.close();
+    const channel = this.#channel;
+    // Closing takes a moment. A frame that is sent meanwhile must not wait for this channel, or it would be dropped.
+    if (this.#queue.size === 0) this.#channel = undefined;
+    await channel?.close();
   }
 
   /** Aborts the channel or the attempt to open it, and drops the queued frames. The next frame opens a new channel. */

@@ -53,7 +53,7 @@ export interface MeshMembershipOptions
   readonly removeAfterMs?: number;
   /** Returns peers whose connections other parts need, so that they are kept open. */
   readonly neededPeers?: () => Iterable<NodeId>;
-  /** Returns peers with calls or streams in flight. Their connections count as used, even if they are silent. */
+  /** Returns peers with open messaging channels. Their connections count as used, even if they are silent. */
   readonly busyPeers?: () => Iterable<NodeId>;
   /** Resolves when all writes to the feeds have been sent. */
   readonly flush?: () => Promise<void>;

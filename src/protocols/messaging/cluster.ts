@@ -121,10 +121,10 @@ export class ClusterMessaging extends LocalMessaging {
     };
   }
 
-  /** Yields the peers with calls or streams in flight, in either direction. A peer may appear several times. */
+  /** Yields the peers with open channels, on which a request may be on its way. A peer may appear several times. */
   *busyPeers(): Iterable<NodeId> {
-    for (const { peer, size } of this.#links.values()) if (size > 0) yield peer;
-    for (const { channel, size } of this.#inbound) if (size > 0) yield channel.peer;
+    for (const { peer, isOpen } of this.#links.values()) if (isOpen) yield peer;
+    for (const { channel } of this.#inbound) yield channel.peer;
     for (const { peer } of this.#streams) yield peer;
     for (const { channel } of this.#inboundStreams) yield channel.peer;
   }
@@ -254,7 +254,7 @@ export class ClusterMessaging extends LocalMessaging {
         if (link === undefined) this.#onStray(channel.peer);
         else link.onAnswer(frame, channel);
       },
-      sendBulk: (peer, frame: Uint8Array, owner: FrameOwner) => this.#link(peer).bulk.send(frame, owner),
+      sendBulk: (peer, frame: Uint8Array, owner: FrameOwner) => this.#link(peer).send(frame, owner),
     };
   }
 

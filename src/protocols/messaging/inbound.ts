@@ -61,11 +61,6 @@ export class InboundChannel {
     if (host.dispatcher.draining) this.tellDraining();
   }
 
-  /** The number of calls that await a reply. */
-  get size(): number {
-    return this.#calls.size;
-  }
-
   tellDraining(): void {
     if (!this.channel.closed) this.channel.send(drainingFrame);
   }

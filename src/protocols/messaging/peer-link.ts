@@ -1,8 +1,11 @@
 /**
  * The caller's side of the link to one peer: the calls in flight, by id, and the two channels that carry them. Replies
  * from the peer are accepted only for calls that were sent to it.
+ *
+ * Neither side closes a connection as surplus while it has an open channel, because a request may be on its way. Only
+ * the sender knows that none is, so it closes its channels when they are idle.
  */
-import type { Clock } from '../../clock.ts';
+import type { Clock, Timer } from '../../clock.ts';
 import type { QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../node-id.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
@@ -36,6 +39,8 @@ export interface PeerLinkOptions {
   readonly onStray: (peer: NodeId) => void;
 }
 
+/** The channels are closed after a whole period of this length without use, in milliseconds. */
+const idleMs = 60_000;
 const slotBits = 16;
 const slotMask = (1 << slotBits) - 1;
 
@@ -54,6 +59,9 @@ export class PeerLink {
   readonly #casts = new Set<number>();
   #generation = 0;
   #size = 0;
+  #idleCheck: Timer | undefined;
+  /** True if a frame was sent since the last check. */
+  #wasUsed = false;
 
   constructor(options: PeerLinkOptions) {
     this.peer = options.peer;
@@ -65,6 +73,11 @@ export class PeerLink {
   /** The number of calls in flight. */
   get size(): number {
     return this.#size;
+  }
+
+  /** True if a channel is open or opening. */
+  get isOpen(): boolean {
+    return this.call.state !== 'closed' || this.bulk.state !== 'closed';
   }
 
   get full(): boolean {
@@ -99,6 +112,8 @@ export class PeerLink {
   /** Sends a frame on the channel for its size. Returns false if that channel's queue is full. */
   send(frame: Uint8Array, owner: FrameOwner): boolean {
     const channel = frame.length > this.#options.limits.bulkThresholdBytes ? this.bulk : this.call;
+    if (this.#idleCheck === undefined) this.#checkIdleLater();
+    else this.#wasUsed = true;
     return channel.send(frame, owner);
   }
 
@@ -125,6 +140,8 @@ export class PeerLink {
     }
     this.call.abort(reason);
     this.bulk.abort(reason);
+    this.#idleCheck?.cancel();
+    this.#idleCheck = undefined;
     this.draining = false;
   }
 
@@ -147,6 +164,16 @@ export class PeerLink {
       default:
         this.#options.onMalformed(this.peer, channel, `frame ${frame.type} is not an answer`);
     }
+  }
+
+  #checkIdleLater(): void {
+    this.#wasUsed = false;
+    this.#idleCheck = this.#options.clock.after(idleMs, () => {
+      this.#idleCheck = undefined;
+      const waiting = this.#size + this.#casts.size + this.call.queuedBytes + this.bulk.queuedBytes;
+      if (this.#wasUsed || waiting > 0) this.#checkIdleLater();
+      else this.#closeIfIdle();
+    });
   }
 
   /** Closes the channels if no call is in flight. This signals to a draining peer that it has answered everything. */

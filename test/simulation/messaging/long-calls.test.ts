@@ -24,6 +24,6 @@ test('a call and a stream that are silent for over a minute keep their connectio
   const results = [caller.call('thinker', {}, options), Array.fromAsync(reader.stream('writer', {}, options))];
   expect(await Promise.all(results)).toEqual(['answer', ['item']]);
 
-  await mesh.advance(80_000);
+  await mesh.advance(110_000);
   expect([areConnected(caller, callee), areConnected(reader, writer)]).toEqual([false, false]);
 });
