@@ -3,6 +3,10 @@
  *
  * A quota's lifetime counts from before it was requested, so it never outlasts the same time counted from the grant.
  * Unused tokens expire with the quota.
+ *
+ * So a large request cannot be pieced together from several quotas: they would expire first. Once the validators'
+ * bucket is empty, the lane asks for nothing until the bucket can hold the whole request. If other nodes take the
+ * tokens meanwhile, it waits longer each time, by a random factor.
  */
 import { Alarm } from '../../../alarm.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
@@ -27,6 +31,10 @@ const shortestAnswerMs = 10;
 const answerWithinMs = 2_000;
 /** Healthy validators respond within this time. */
 const patienceMs = 250;
+/** A large request that competes with other nodes waits up to this many times as long as it would alone. */
+const maxStretch = 8;
+/** The wait shrinks slowly. Otherwise the node that has just passed would always come first. */
+const stretchDecay = 0.8;
 
 export class QuotaLane extends Lane {
   readonly #quota = quotaTerms(this.parts.terms);
@@ -46,6 +54,16 @@ export class QuotaLane extends Lane {
   #missed = 0;
   /** Tokens used beyond their reservation. They are deducted from the next quotas. */
   #owed = 0;
+  /** The size of the first waiting request, or else of the latest one. */
+  #nextTokens = 0;
+  /** When a quota last emptied the validators' bucket. */
+  #emptiedAt = Number.NEGATIVE_INFINITY;
+  /** Whether a quota was too small for a large request, and no request has passed since. */
+  #wasShort = false;
+  /** The upper limit of `#stretch`. It doubles when a wait was in vain, and shrinks when a request passes. */
+  #widestStretch = 1;
+  /** The factor by which a large request waits longer than it would alone. */
+  #stretch = 1;
 
   override wait(options: WaitOptions): Promise<void> {
     return this.parts.tools.quotas === undefined ? Promise.reject(noValidators()) : super.wait(options);
@@ -64,7 +82,10 @@ export class QuotaLane extends Lane {
   }
 
   protected take(tokens: number, now: number): boolean {
+    this.#nextTokens = tokens;
     if (this.atHand(now) < tokens) return false;
+    this.#wasShort = false;
+    this.#widestStretch = Math.max(1, this.#widestStretch * stretchDecay);
     this.#use(tokens);
     return true;
   }
@@ -78,17 +99,29 @@ export class QuotaLane extends Lane {
     }
   }
 
-  /** Returns an optimistic estimate: it assumes a full bucket on the validators and no demand from other nodes. */
-  protected waitMs(tokens: number, ahead: number, now: number): number {
+  /** Returns an optimistic estimate: it assumes no demand from other nodes. */
+  protected soonestMs(tokens: number, ahead: number, now: number): number {
     const { rate } = this.parts.terms;
     const missing = tokens + ahead - this.atHand(now) + this.#owed;
     if (missing <= 0) return 0;
-    return Math.max(shortestAnswerMs, this.#notBefore - now, ((missing - this.#quota.capacity) * 1_000) / rate);
+    const askAt = Math.max(this.#notBefore, this.#refilledAt(tokens, 1));
+    return Math.max(shortestAnswerMs, askAt - now, ((missing - this.#quota.capacity) * 1_000) / rate);
   }
 
-  /** Returns `waitMs`, which already assumes the whole limit. */
-  protected soonestMs(tokens: number, ahead: number, now: number): number {
-    return this.waitMs(tokens, ahead, now);
+  protected waitMs(tokens: number, ahead: number, now: number): number {
+    const soonestMs = this.soonestMs(tokens, ahead, now);
+    return soonestMs === 0 ? 0 : Math.max(soonestMs, this.#refilledAt(tokens, this.#stretch) - now);
+  }
+
+  /** Returns whether a request needs more tokens than are added in half the lifetime of a quota. */
+  #isLarge(tokens: number): boolean {
+    return tokens > Math.max(1, (this.parts.terms.rate * this.#quota.lifetimeMs) / 2_000);
+  }
+
+  /** Returns when it is worth asking for a large request. A small one need not wait, and neither does a debt. */
+  #refilledAt(tokens: number, stretch: number): number {
+    if (!this.#isLarge(tokens) || this.#owed > 0) return Number.NEGATIVE_INFINITY;
+    return this.#emptiedAt + shortestAnswerMs + (stretch * Math.ceil(tokens) * 1_000) / this.parts.terms.rate;
   }
 
   atHand(now: number): number {
@@ -124,13 +157,17 @@ export class QuotaLane extends Lane {
   #askAhead(now: number): void {
     const { quotas } = this.parts.tools;
     if (this.#asking || quotas === undefined || this.#ended.signal.aborted) return;
-    const soon = Math.ceil((this.meter.demand * this.#quota.lifetimeMs) / 1_000);
+    // Tokens fetched ahead for a large request would expire unused.
+    const demand = this.#isLarge(this.#nextTokens) ? 0 : this.meter.demand;
+    const soon = Math.ceil((demand * this.#quota.lifetimeMs) / 1_000);
     const atHand = this.atHand(now);
     const wanted = Math.max(this.awaited + soon, this.#missed);
     const need = wanted + this.#owed;
     if (need === 0 || (this.waiting === 0 && this.#missed === 0 && this.#owed === 0 && atHand * 2 > soon)) return;
-    if (now < this.#notBefore) {
-      this.#alarm.set(this.#notBefore);
+    const refilledAt = this.#refilledAt(this.#nextTokens - atHand, this.#stretch);
+    if (now < Math.max(this.#notBefore, refilledAt)) {
+      // Look again soon, because the large request may give up, and leave the first place to a small one.
+      this.#alarm.set(Math.max(this.#notBefore, Math.min(refilledAt, now + patienceMs)));
       return;
     }
     void this.#ask(quotas, Math.min(this.#quota.capacity, Math.max(1, Math.ceil(need - atHand))));
@@ -148,6 +185,7 @@ export class QuotaLane extends Lane {
       const options = { signal: this.#ended.signal, timeoutMs: answerWithinMs };
       const { granted, retryAfterMs } = await quotas.take(request, options);
       if (granted > 0) this.#batches.push({ tokens: granted, until: askedAt + this.#quota.lifetimeMs });
+      if (granted < want) this.#onEmptied(clock.now());
       this.#notBefore = clock.now() + retryAfterMs;
       this.#failing = false;
     } catch (error) {
@@ -163,6 +201,16 @@ export class QuotaLane extends Lane {
     this.#asking = false;
     this.wake();
     this.#askAhead(clock.now());
+  }
+
+  #onEmptied(now: number): void {
+    const tokens = this.#nextTokens;
+    this.#emptiedAt = now;
+    if (!this.#isLarge(tokens) || this.#owed > 0) return;
+    const hasWaited = this.#wasShort;
+    this.#wasShort = this.atHand(now) < tokens;
+    if (hasWaited && this.#wasShort) this.#widestStretch = Math.min(maxStretch, 2 * this.#widestStretch);
+    this.#stretch = 1 + this.parts.tools.rng.float() * (this.#widestStretch - 1);
   }
 
   /** Converts an unknown outcome to `NO_QUORUM`. A lost quota is harmless, and the waiting callers got no tokens. */
