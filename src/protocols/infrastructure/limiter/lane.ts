@@ -49,8 +49,8 @@ export abstract class Lane {
   /** Fires when tokens may be available for the first waiter. */
   readonly #alarm: Alarm;
   /**
-   * The request that last ran out of time in the queue. It counts as demand until its retry is due. Otherwise the node's share would
-   * shrink meanwhile, and the tokens saved for a large request would be lost each time.
+   * The request that last ran out of time in the queue. It counts as demand until its retry is due. Otherwise the node's
+   * share would shrink meanwhile, and the tokens saved for a large request would be lost each time.
    */
   #expected = { tokens: 0, until: 0 };
   #isAwake = false;
