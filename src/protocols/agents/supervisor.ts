@@ -313,9 +313,7 @@ export class Supervisor {
         this.specs.end(id, 'unwanted');
         break;
       case 'keep':
-        // The other nodes have forgotten the ending, and a node that was away never received it.
-        if (this.#isOld(spec)) this.specs.write(id, spec);
-        else this.specs.adopt(id, spec);
+        this.#keepEnded(id, spec);
         break;
       case 'forget':
         this.specs.delete(id);
@@ -382,17 +380,23 @@ export class Supervisor {
     return keeperOf(id, { hosts, live: entries.nodes(), lost: host, turn }) === this.#self;
   }
 
+  /** Republishes an ending that its author no longer publishes, unless the author has rightly forgotten it. */
+  #keepEnded(id: AgentId, spec: Spec): void {
+    if (!this.#isOld(spec)) this.specs.adopt(id, spec);
+    // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.
+    else if (isAskedFor(spec) || this.specs.isPublishedWithoutEnding(id)) this.specs.write(id, spec);
+    else this.#forgetEnded(id, spec);
+  }
+
   #forgetEnded(id: AgentId, spec: Spec): void {
     if (spec.ending === undefined) return;
     this.#runs.forget(id);
-    // A declared agent would start again if it were forgotten.
-    const isAskedFor = spec.isDeclared && spec.ending !== 'unwanted';
     const { clock } = this.#parts;
     const known = this.#endedSince.get(id);
     const seenAt = known?.at === spec.at ? known.seenAt : clock.now();
     this.#endedSince.set(id, { at: spec.at, seenAt });
     // The timestamp may come from a clock that is ahead.
-    if (isAskedFor || (!this.#isOld(spec) && clock.now() - seenAt <= keepEndedMs)) return;
+    if (isAskedFor(spec) || (!this.#isOld(spec) && clock.now() - seenAt <= keepEndedMs)) return;
     this.#endedSince.delete(id);
     if (this.specs.own(id) !== undefined) this.specs.delete(id);
     this.specs.forget(id);
@@ -443,3 +447,6 @@ export class Supervisor {
     }
   }
 }
+
+/** Returns whether an ended agent is still declared, and so would start again if it were forgotten. */
+const isAskedFor = ({ isDeclared, ending }: Spec): boolean => isDeclared && ending !== 'unwanted';

@@ -258,6 +258,11 @@ export class WrittenSpecs {
     return this.#entries.of(agentPrefix + id).has(author);
   }
 
+  /** Returns whether a live or lost node has a spec without an ending, as one does that was away when the agent ended. */
+  isPublishedWithoutEnding(id: AgentId): boolean {
+    return this.#published(id).some(({ spec }) => spec.ending === undefined);
+  }
+
   /** Returns whether the host is unreachable but not yet forgotten. It may be cut off and still run the agent. */
   isAway({ host }: Spec): boolean {
     const standing = host === undefined ? 'unknown' : this.#entries.standing(host);

@@ -136,6 +136,20 @@ it('keeps the state of an agent for an hour after its last end, not its first', 
   expect(counts).toEqual([1, 2, 3, 1]);
 });
 
+it('all nodes forget an ended agent after an hour, whichever of them does so first', async () => {
+  await using mesh = await simulateMesh({ nodes: 2, validators: 1 });
+  for (const node of mesh.nodes) node.agents.define('idle', () => () => null);
+  await mesh.advance(2_000);
+  for (let round = 0; round < 8; round++) {
+    for (const { agents } of mesh.nodes) await agents.stop((await agents.start('idle')).id);
+  }
+  const counts = () => mesh.nodes.map(({ agents }) => agents.list().length);
+  await mesh.advance(59 * 60_000);
+  expect(counts()).toEqual([16, 16]);
+  await mesh.advance(2 * 60_000);
+  expect(counts()).toEqual([0, 0]);
+});
+
 it.each([
   ['transient', 'its factory called done()'],
   ['permanent', "done() starts it again; use 'transient'"],
