@@ -47,8 +47,8 @@ interface Dial {
 interface Attempt {
   readonly peer: NodeId;
   readonly address: string;
-  /** Aborted when the peer no longer has this address. */
-  readonly moved: AbortController;
+  /** Aborted when the peer no longer has this address, or the dialer stops. */
+  readonly over: AbortController;
 }
 
 export class Dialer {
@@ -97,7 +97,7 @@ export class Dialer {
     if (this.#attempts.size === 0) return;
     const addresses = this.#addressesOf(peer);
     for (const attempt of this.#attempts) {
-      if (attempt.peer === peer && !addresses.includes(attempt.address)) attempt.moved.abort();
+      if (attempt.peer === peer && !addresses.includes(attempt.address)) attempt.over.abort();
     }
   }
 
@@ -113,6 +113,7 @@ export class Dialer {
 
   stop(): void {
     this.#stop.abort(stopped());
+    for (const { over } of this.#attempts) over.abort(this.#stop.signal.reason);
   }
 
   #dial(peer: NodeId): Dial {
@@ -150,7 +151,7 @@ export class Dialer {
     for (let address = next(); address !== undefined && left > 0 && tried.size < maxAttempts; address = next()) {
       tried.add(address);
       left -= 1;
-      const attempt = { peer, address, moved: new AbortController() };
+      const attempt = { peer, address, over: new AbortController() };
       try {
         const found = await this.#connect(attempt);
         if (found === peer || this.#network.isConnected(peer)) return { ok: true };
@@ -161,9 +162,10 @@ export class Dialer {
         );
       } catch (thrown) {
         const failure = asQuorateError(thrown, address);
+        const hasMoved = attempt.over.signal.aborted && !this.#stop.signal.aborted;
         // These failures reveal nothing about the peer. Its loopback address may be this node's own, if both listen on
         // all interfaces. The address may also be outdated, or use an unsupported transport.
-        if (failure.data['self'] === true || isUndialable(failure) || attempt.moved.signal.aborted) {
+        if (failure.data['self'] === true || isUndialable(failure) || hasMoved) {
           left += 1;
           continue;
         }
@@ -185,7 +187,8 @@ export class Dialer {
     try {
       const relay = relayOf(attempt.address);
       if (relay !== undefined && !this.#network.isConnected(relay)) await this.#tryAddresses(relay, isDirect);
-      const signal = AbortSignal.any([this.#stop.signal, attempt.moved.signal]);
+      // Not `firstOf`, which would use memory for each dial until the node stops.
+      const { signal } = this.#stop.signal.aborted ? this.#stop : attempt.over;
       const options = { signal, timeoutMs: dialTimeoutMs };
       return await this.#network.connect(attempt.address, options).catch((error) => {
         // A page in a browser cannot dial by TCP, but its relays can.

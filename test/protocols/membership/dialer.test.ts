@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { realClock } from '../../../src/clock.ts';
 import { QuorateError } from '../../../src/errors.ts';
 import { createIdentity } from '../../../src/identity.ts';
@@ -21,6 +21,7 @@ function dialerOf(
     if (address.startsWith('foreign')) return Promise.reject(undialable(address));
     return new Promise((_, reject) => {
       if (address.startsWith('closed')) reject(new QuorateError('PEER_UNREACHABLE', 'Nobody listens there.', {}));
+      signal?.throwIfAborted();
       signal?.addEventListener('abort', () => reject(signal.reason), { once: true });
     });
   };
@@ -78,4 +79,19 @@ test('a peer with relays is asked for by them while its own addresses are silent
   await expect.poll(() => dialled).toEqual(['closed', 'silent', relayed]);
   dialer.stop();
   expect(await outcome).toMatchObject({ ok: false, refused: false });
+});
+
+test('stopping ends a dial, and later ones', async () => {
+  const { dialer, dialled } = dialerOf(() => ['silent', 'there']);
+  const outcome = dialer.dial(peer);
+  dialer.stop();
+  expect(await outcome).toMatchObject({ ok: false, refused: false, error: { code: 'STOPPED' } });
+  expect(await dialer.dial(peer)).toMatchObject({ ok: false, refused: false, error: { code: 'STOPPED' } });
+  expect(dialled).not.toContain('there');
+});
+
+test('a dial combines no signals, because Node.js 22 would keep a record of each', async () => {
+  using any = vi.spyOn(AbortSignal, 'any');
+  expect(await dialerOf(() => ['closed', 'there']).dialer.dial(peer)).toEqual({ ok: true });
+  expect(any).not.toHaveBeenCalled();
 });

@@ -182,8 +182,10 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     this.#draining.throwIfAborted();
     const { concurrency = 1, signal, ...rest } = options;
     const { leaseMs = defaultLeaseMs } = rest;
+    let either: AbortSignal | undefined;
     const take: TakeWork = async (waits, over) => {
-      const task = await this.#take({ ...rest, signal: over }, undefined, waits);
+      either ??= firstOf(this.#draining, over);
+      const task = await this.#take(rest, either, undefined, waits);
       if (task === undefined) return undefined;
       const work = async (): Promise<Result> => task.within(() => handler(task));
       const what = `The work on task '${task.key}'`;
@@ -208,8 +210,8 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async take(options: Parameters<Tasks['take']>[0] = {}): Promise<Task<Input, Result> | undefined> {
     checkCall('tasks.take', takeArguments, options);
-    const { wait = true, timeoutMs, ...rest } = options;
-    return this.#take(rest, this.#tools.client.patience(timeoutMs), wait);
+    const { wait = true, timeoutMs, signal, ...rest } = options;
+    return this.#take(rest, firstOf(this.#draining, signal), this.#tools.client.patience(timeoutMs), wait);
   }
 
   async get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined> {
@@ -290,11 +292,12 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async *#work(options: WorkerOptions): AsyncGenerator<Task<Input, Result>, void> {
     const { concurrency = 1, signal, ...terms } = options;
+    const either = firstOf(this.#draining, signal);
     const open = new Set<Promise<void>>();
     const rest = rests(this.#tools.clock);
     try {
       for (;;) {
-        const task = (await this.#take({ ...terms, signal }, undefined, true)) as Task<Input, Result>;
+        const task = (await this.#take(terms, either, undefined, true)) as Task<Input, Result>;
         let isLeft = true;
         try {
           yield task;
@@ -322,10 +325,11 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   /**
    * Takes a task, or returns undefined if none became available in time. Workers pass no `timeoutMs`, and wait
-   * indefinitely.
+   * indefinitely. `either` aborts when the caller gives up or the node drains.
    */
   async #take(
-    { as: agent, leaseMs = defaultLeaseMs, signal }: TakeOptions,
+    { as: agent, leaseMs = defaultLeaseMs }: TakeOptions,
+    either: AbortSignal,
     timeoutMs: number | undefined,
     wait: boolean,
   ): Promise<HeldTask<Input, Result> | undefined> {
@@ -333,7 +337,6 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const withinMs = timeoutMs ?? Number.POSITIVE_INFINITY;
     const queue = this.name;
     const id = newId(this.#tools);
-    const either = firstOf(this.#draining, signal);
     const late = new Error('There was no task in time.');
     const until = clock.now() + withinMs;
     const ask = async (
