@@ -1,6 +1,7 @@
 /** Requests that need the tokens of several seconds, such as calls of a model, after the burst is used up. */
 import { expect, test } from 'vitest';
 import { isQuorateError } from '../../../src/errors.ts';
+import type { Mesh } from '../../../src/mesh.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const terms = { id: 'model', requestsPerSecond: 1_500, burst: 20_000 };
@@ -38,4 +39,18 @@ test.each([
   const used = await usedBy(nodes, strict);
   expect(used).toBeGreaterThan(least);
   expect(used).toBeLessThan(1.05);
+});
+
+test('a large request with a key passes a strict limit although its retries ignore retryAfterMs', async () => {
+  await using sim = await simulateMesh({ nodes: 1, validators: 1 });
+  const limiter = (sim.nodes[0] as Mesh).infrastructure.rateLimiter({ ...terms, strict: true });
+  await sim.advance(2_000);
+  await limiter.acquire({ tokens: 19_000, key: 'a' });
+  const passes = (): boolean => limiter.tryAcquire({ tokens: 15_000, key: 'a' }).allowed;
+  let hasPassed = false;
+  for (let tries = 0; tries < 6 && !hasPassed; tries++) {
+    await sim.advance(3_000);
+    hasPassed = passes() || (await sim.advance(50).then(passes));
+  }
+  expect(hasPassed).toBe(true);
 });

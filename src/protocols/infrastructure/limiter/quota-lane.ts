@@ -150,7 +150,9 @@ export class QuotaLane extends Lane {
   }
 
   protected isUnused(now: number): boolean {
-    return !this.#asking && this.atHand(now) === 0 && this.#owed === 0;
+    // A new lane would ask for a large request too early, and empty the validators' bucket again.
+    const isRefilled = now >= this.#refilledAt(this.#nextTokens, maxStretch);
+    return isRefilled && !this.#asking && this.atHand(now) === 0 && this.#owed === 0;
   }
 
   /** Requests a quota if the available tokens would not last half a lifetime. Only one request is in flight. */
@@ -165,6 +167,8 @@ export class QuotaLane extends Lane {
     const need = wanted + this.#owed;
     if (need === 0 || (this.waiting === 0 && this.#missed === 0 && this.#owed === 0 && atHand * 2 > soon)) return;
     const refilledAt = this.#refilledAt(this.#nextTokens - atHand, this.#stretch);
+    // A caller that does not wait may not be back in time to use the quota, so its next try asks for it.
+    if (now < refilledAt) this.#missed = 0;
     if (now < Math.max(this.#notBefore, refilledAt)) {
       // Look again soon, because the large request may give up, and leave the first place to a small one.
       this.#alarm.set(Math.max(this.#notBefore, Math.min(refilledAt, now + patienceMs)));
