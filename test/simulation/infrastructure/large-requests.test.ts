@@ -54,3 +54,15 @@ test('a large request with a key passes a strict limit although its retries igno
   }
   expect(hasPassed).toBe(true);
 });
+
+test('a small request does not use up the tokens of a strict limit that a large one will retry for', async () => {
+  await using sim = await simulateMesh({ nodes: 1, validators: 1 });
+  const limiter = (sim.nodes[0] as Mesh).infrastructure.rateLimiter({ ...terms, strict: true });
+  await sim.advance(2_000);
+  await limiter.acquire({ tokens: 19_000 });
+  await expect(limiter.acquire({ tokens: 15_000 })).rejects.toMatchObject({ code: 'RATE_LIMITED' });
+  await sim.advance(6_000);
+  await limiter.acquire();
+  await sim.advance(4_500);
+  await expect(limiter.acquire({ tokens: 15_000 })).resolves.toBeUndefined();
+});

@@ -48,11 +48,6 @@ export abstract class Lane {
   protected awaited = 0;
   /** Fires when tokens may be available for the first waiter. */
   readonly #alarm: Alarm;
-  /**
-   * The request that last ran out of time in the queue. It counts as demand until its retry is due. Otherwise the node's
-   * share would shrink meanwhile, and the tokens saved for a large request would be lost each time.
-   */
-  #expected = { tokens: 0, until: 0 };
   #isAwake = false;
 
   constructor(parts: LaneParts) {
@@ -86,6 +81,12 @@ export abstract class Lane {
   }
   /** Called after each request. `missed` is the number of tokens that a rejected non-waiting request wanted. */
   protected onAsked(_missed: number, _now: number): void {}
+  /** Called when a request runs out of time in the queue. */
+  protected onLate(_tokens: number): void {}
+  /** Returns the tokens that count as demand in addition to new requests. */
+  protected backlog(_now: number): number {
+    return this.awaited;
+  }
   surroundingsChanged(): void {}
 
   get waiting(): number {
@@ -132,7 +133,7 @@ export abstract class Lane {
             ? this.#hopeless(waiter, 0, Math.max(0, waiter.until - now), now)
             : undefined;
         if (hopeless !== undefined) {
-          this.#expect(waiter.tokens);
+          this.onLate(waiter.tokens);
           waiter.fail(hopeless);
           continue;
         }
@@ -164,7 +165,7 @@ export abstract class Lane {
 
   /** Updates the demand; call it every 100 ms. Returns false if the lane needs no ticks until its next use. */
   tick(now: number): boolean {
-    this.meter.look(now, Math.max(this.awaited, now < this.#expected.until ? this.#expected.tokens : 0));
+    this.meter.look(now, this.backlog(now));
     this.#isAwake = !(this.meter.isIdle && this.waiting === 0);
     return this.#isAwake;
   }
@@ -264,7 +265,7 @@ export abstract class Lane {
       // The tokens may become available exactly at the deadline.
       this.wake();
       if (!this.#waiters.has(waiter)) return;
-      this.#expect(tokens);
+      this.onLate(tokens);
       giveUp(this.#tooLate(waiter));
     });
     const onAbort = (): void => giveUp(signal?.reason);
@@ -273,13 +274,6 @@ export abstract class Lane {
     this.awaited += tokens;
     if (this.waiting === 1) this.wake();
     return promise;
-  }
-
-  #expect(tokens: number): void {
-    const { tools, terms } = this.parts;
-    const now = tools.clock.now();
-    const waitMs = Math.min(this.waitMs(tokens, 0, now), (terms.burst * 1_000) / terms.rate);
-    this.#expected = { tokens, until: now + waitMs + unknownRetryMs };
   }
 
   #tooLate({ tokens, maxWaitMs, isBrief }: Waiter): QuorateError {

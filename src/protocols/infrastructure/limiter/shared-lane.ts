@@ -3,9 +3,17 @@ import { TokenBucket } from '../../../token-bucket.ts';
 import { Lane } from './lane.ts';
 import type { SharedShare } from './shared-share.ts';
 
+/** How long after it is due a retry is still expected, in milliseconds. */
+const retryGraceMs = 100;
+
 export class SharedLane extends Lane {
   readonly #bucket = new TokenBucket({ rate: 0, capacity: 0, tokens: 0, now: this.parts.tools.clock.now() });
   #hasShare = false;
+  /**
+   * The request that last ran out of time in the queue. It counts as demand until its retry is due. Otherwise the node's
+   * share would shrink meanwhile, and the tokens saved for a large request would be lost each time.
+   */
+  #expected = { tokens: 0, until: 0 };
   /** Divides the rate with other nodes. Undefined if the share does not depend on their demand. */
   share: SharedShare | undefined;
 
@@ -28,6 +36,17 @@ export class SharedLane extends Lane {
   refund(tokens: number): void {
     this.#bucket.refund(tokens, this.parts.tools.clock.now());
     this.wake();
+  }
+
+  protected override onLate(tokens: number): void {
+    const { tools, terms } = this.parts;
+    const now = tools.clock.now();
+    const waitMs = Math.min(this.waitMs(tokens, 0, now), (terms.burst * 1_000) / terms.rate);
+    this.#expected = { tokens, until: now + waitMs + retryGraceMs };
+  }
+
+  protected override backlog(now: number): number {
+    return Math.max(this.awaited, now < this.#expected.until ? this.#expected.tokens : 0);
   }
 
   override tick(now: number): boolean {
