@@ -1,6 +1,7 @@
 /** A program may change an object as soon as it has handed it over, however long the mesh takes to send it. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type CallContext, type Mesh, majority } from '../../src/index.ts';
+import { withTrace } from '../../src/protocols/messaging/call-spans.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 
 interface Numbered {
@@ -154,11 +155,18 @@ it('the choice of an agent, and the criteria of a ref', async () => {
 });
 
 it('keeps the signal of an AbortController that is given as the options', async () => {
-  await a.registry.register('echo', () => 1);
+  await a.registry.register('echo', echo);
   const controller = new AbortController();
   controller.abort();
   await expect(a.cast('echo', null, controller)).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
   expect(await a.castAll(['echo'], null, controller)).toMatchObject({ sent: [] });
+  const { ask, items } = a.ref<typeof echo>('echo');
+  const message = { n: 1 };
+  await expect(ask(message, controller)).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
+  await expect(ask.cast(message, controller)).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
+  await expect(Array.fromAsync(items.stream(message, controller))).rejects.toMatchObject({ code: 'NOT_DELIVERED' });
+  // With telemetry, the options are copied to add the trace context.
+  expect(withTrace(controller, { traceparent: 't' })?.signal).toBe(controller.signal);
 });
 
 it('trace contexts', async () => {

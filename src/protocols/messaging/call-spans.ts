@@ -54,7 +54,7 @@ export function serverSpan({ agent, method, handler, trace, callerAgent }: Invoc
 export const withTrace = <Options extends CastOptions>(
   options: Options | undefined,
   trace: TraceContext | undefined,
-): Options | undefined => (trace === undefined ? options : ({ ...options, trace } as Options));
+): Options | undefined => (trace === undefined ? options : ({ ...options, trace, signal: options?.signal } as Options));
 
 /** Records a span that lasts from the opening of a stream to its end. */
 export function tracedStream<Item>(

@@ -82,10 +82,13 @@ export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria):
 }
 
 function refMethod(messaging: RefTarget, target: AgentId | Criteria, method: string): unknown {
+  // `signal` is named because it is inherited if an AbortController is passed as the options.
+  const named = <Options extends CastOptions>(options?: Options) =>
+    ({ ...options, method, signal: options?.signal }) as Options;
   const call = (message: unknown, options?: CallOptions): Promise<unknown> =>
-    messaging.call(target, message, { ...options, method });
+    messaging.call(target, message, named(options));
   return Object.assign(call, {
-    cast: (message: unknown, options?: CastOptions) => messaging.cast(target, message, { ...options, method }),
-    stream: (message: unknown, options?: StreamOptions) => messaging.stream(target, message, { ...options, method }),
+    cast: (message: unknown, options?: CastOptions) => messaging.cast(target, message, named(options)),
+    stream: (message: unknown, options?: StreamOptions) => messaging.stream(target, message, named(options)),
   });
 }
