@@ -36,4 +36,4 @@ it('a call that begins while the callee closes the connection as surplus is answ
   expect(await Promise.all(calls)).toEqual(calls.map(() => undefined));
   expect(handler).toHaveBeenCalledTimes(strangers.length + calls.length);
   expect([...waiting].some(({ from, to }) => !isConnected(from, to))).toBe(true);
-}, 60_000);
+});
