@@ -8,7 +8,7 @@ import type { NodeId } from '../../node-id.ts';
 
 /** A connection is closed only if it has been surplus for this long. */
 const surplusMs = 10_000;
-/** A connection that carried calls is kept this long after the last one. */
+/** A connection is kept this long after it last had a messaging channel, or carried a relayed connection. */
 const idleMs = 60_000;
 /** The minimum number of connections to keep. A small mesh therefore stays fully connected. */
 export const minLinks = 8;
@@ -39,7 +39,7 @@ export class Links {
     this.#links.delete(peer);
   }
 
-  /** Records that the connection was used for a call. */
+  /** Records that the connection is in use. */
   used(peer: NodeId, now: number): void {
     const link = this.#links.get(peer);
     if (link !== undefined) link.usedAt = now;
