@@ -55,23 +55,23 @@ function finish(commands: readonly Command[]): void {
 }
 
 /** Maps words that users often try to the command that they probably want. */
-const otherWords: Readonly<Record<string, string>> = {
-  run: 'workflows',
-  runs: 'workflows',
-  budget: 'limits',
-  budgets: 'limits',
-  quota: 'limits',
-  quotas: 'limits',
-  queue: 'tasks',
-  queues: 'tasks',
-  jobs: 'tasks',
-  nodes: 'members',
-  query: 'agents',
-  start: 'up',
-  ps: 'status',
-  dashboard: 'up --dashboard',
-  health: 'doctor',
-};
+const otherWords = new Map<string, string>([
+  ['run', 'workflows'],
+  ['runs', 'workflows'],
+  ['budget', 'limits'],
+  ['budgets', 'limits'],
+  ['quota', 'limits'],
+  ['quotas', 'limits'],
+  ['queue', 'tasks'],
+  ['queues', 'tasks'],
+  ['jobs', 'tasks'],
+  ['nodes', 'members'],
+  ['query', 'agents'],
+  ['start', 'up'],
+  ['ps', 'status'],
+  ['dashboard', 'up --dashboard'],
+  ['health', 'doctor'],
+]);
 
 /** Flags that users often try, with what to type instead. Commander would suggest a flag that is only spelt alike. */
 const otherFlags: Readonly<Record<string, readonly [instead: string, hint: string]>> = {
@@ -103,7 +103,7 @@ export async function runCli(args: readonly string[], terminal: Terminal, interr
   };
   const [first, second = ''] = args;
   const topic = first === 'help' && /^\w/.test(second) ? second : undefined;
-  const meant = otherWords[topic ?? first ?? ''];
+  const meant = otherWords.get(topic ?? first ?? '');
   const program = new Command('quorate')
     .description('Agents that find each other, share state and agree, with no server.')
     .version(version)

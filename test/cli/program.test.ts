@@ -366,6 +366,7 @@ describe('quorate', () => {
   it('suggests the same for a mistyped command after help as without it', async () => {
     expect((await run('help', 'stauts')).err).toContain('Did you mean status?');
     for (const typed of ['stauts', 'runs']) expect(await run('help', typed)).toEqual(await run(typed));
+    expect((await run('constructor')).err).not.toContain('function');
   });
 
   it('says what has another name here', async () => {

@@ -41,23 +41,23 @@ const input = v.pipe(
 type HookInput = v.InferOutput<typeof input>;
 
 /** Maps the event names of the different hosts to their meaning. */
-const events: Readonly<Record<string, 'edit' | 'done' | 'end'>> = {
-  PreToolUse: 'edit',
-  BeforeTool: 'edit',
-  preToolUse: 'edit',
-  Stop: 'done',
+const events = new Map<string, 'edit' | 'done' | 'end'>([
+  ['PreToolUse', 'edit'],
+  ['BeforeTool', 'edit'],
+  ['preToolUse', 'edit'],
+  ['Stop', 'done'],
   /** Claude Code is waiting for its user. After an interrupt, this is the only event that it sends. */
-  Notification: 'done',
+  ['Notification', 'done'],
   /** Codex sends this instead of `Stop` when it is interrupted. */
-  Interrupt: 'done',
-  SubagentStop: 'done',
-  AfterAgent: 'done',
-  stop: 'done',
+  ['Interrupt', 'done'],
+  ['SubagentStop', 'done'],
+  ['AfterAgent', 'done'],
+  ['stop', 'done'],
   /** Cursor's agent hands its files to the subagent, which has its own session, and waits. */
-  subagentStart: 'done',
-  SessionEnd: 'end',
-  sessionEnd: 'end',
-};
+  ['subagentStart', 'done'],
+  ['SessionEnd', 'end'],
+  ['sessionEnd', 'end'],
+]);
 
 export interface HookCall {
   /** The calling program, such as `claude`. */
@@ -75,7 +75,7 @@ export async function answerHook(call: HookCall, body: unknown, sessions: Sessio
   const { tool_name: tool, tool_use_id: use } = parsed.output;
   const cwd = parsed.output.cwd || call.root; // Cursor sends an empty one.
   const session = (parsed.output.session_id ?? parsed.output.conversation_id) as string;
-  const event = events[parsed.output.hook_event_name];
+  const event = events.get(parsed.output.hook_event_name);
   if (event === 'end') {
     sessions.end(session);
     return {};

@@ -130,20 +130,22 @@ function alarms(monitors: Infrastructure['monitors']): Finding[] {
       return (level === 'critical' ? fail : warn)(
         'monitors',
         `monitor '${id}' is ${level}: ${aggregation} of ${metric} is ${found}, measured ${samples}× on ${where}`,
-        adviceOn[metric] ?? 'This metric comes from the application: see its documentation.',
+        adviceOn.get(metric) ?? 'This metric comes from the application: see its documentation.',
       );
     });
   return [...conflicts, ...raised];
 }
 
-const adviceOn: Readonly<Record<string, string>> = {
-  coordinationLatency: "'quorate validators' shows which validator is slow. Check its disk and its network.",
-  callLatency:
+const adviceOn = new Map<string, string>([
+  ['coordinationLatency', "'quorate validators' shows which validator is slow. Check its disk and its network."],
+  [
+    'callLatency',
     "The called agents are slow or overloaded. 'quorate agents' lists them, and 'quorate breakers' shows which fail.",
-  eventLoopLag: 'A long computation is blocking one of those processes. Move it to a worker thread.',
-  cpu: 'Those processes are short of CPU. Start more nodes, or reduce their load.',
-  memory: 'Check those processes for a memory leak. A restart helps temporarily.',
-  mailboxDepth: 'Agents receive more messages than they can handle: start more of them, or limit their callers.',
-  variableSkew: 'A node has not contributed for a long time. Check that its tuner is running.',
-  replicationLag: "Replication is delayed. Check the members ('quorate members') and the network between them.",
-};
+  ],
+  ['eventLoopLag', 'A long computation is blocking one of those processes. Move it to a worker thread.'],
+  ['cpu', 'Those processes are short of CPU. Start more nodes, or reduce their load.'],
+  ['memory', 'Check those processes for a memory leak. A restart helps temporarily.'],
+  ['mailboxDepth', 'Agents receive more messages than they can handle: start more of them, or limit their callers.'],
+  ['variableSkew', 'A node has not contributed for a long time. Check that its tuner is running.'],
+  ['replicationLag', "Replication is delayed. Check the members ('quorate members') and the network between them."],
+]);

@@ -138,17 +138,17 @@ function* ofValidators({ agreement, members }: Parts, findings: readonly Finding
   };
 }
 
-const reasons: Readonly<Record<string, string>> = {
-  disk: 'its disk is full or failing',
-  'event loop': 'its process is too busy',
-  validator: 'its validator is behind the others',
-};
+const reasons = new Map<string, string>([
+  ['disk', 'its disk is full or failing'],
+  ['event loop', 'its process is too busy'],
+  ['validator', 'its validator is behind the others'],
+]);
 
 /** Reports other members that declare themselves not ready. */
 function* ofUnready({ members }: Parts): Generator<Concern> {
   const unready = members.filter((member) => member.unready.length > 0 && !isGone(member) && member.state !== 'left');
   for (const { name, unready: checks } of unready.slice(0, maxEach)) {
-    const why = checks.map((check) => reasons[check] ?? check).join(', and ');
+    const why = checks.map((check) => reasons.get(check) ?? check).join(', and ');
     const advice = `Run 'quorate doctor' on its machine for details and advice.`;
     yield { sort: 'broken', what: `${name} is not ready: ${why}`, advice };
   }
