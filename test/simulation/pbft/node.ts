@@ -120,6 +120,11 @@ export class SimulatedReplica {
     else onVerdict('bad-signature');
   }
 
+  /** The transport reports that it cannot reach a peer. */
+  lose(peer: NodeId): void {
+    this.#feed({ type: 'unreachable', peer });
+  }
+
   #feed(input: Input): void {
     const { world, wallOffset, rate } = this.#options;
     if (this.state === undefined) return;

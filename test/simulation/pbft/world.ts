@@ -4,6 +4,7 @@
  */
 import { type Rng, seededRng } from '../../../src/clock.ts';
 import type { NodeId } from '../../../src/node-id.ts';
+import { Stream } from './stream.ts';
 
 interface Event {
   readonly at: number;
@@ -35,6 +36,8 @@ export class World {
   readonly #receivers = new Map<NodeId, (from: NodeId, bytes: Uint8Array) => void>();
   /** Directed links that deliver nothing. */
   readonly #cut = new Set<string>();
+  /** Directed links that behave as TCP does. */
+  readonly #streams = new Map<string, Stream>();
   /** The last lines of what happened, for a failure's report. */
   readonly trace: string[] = [];
   tracing = false;
@@ -68,12 +71,31 @@ export class World {
     this.#cut.clear();
   }
 
+  /** Makes a directed link a TCP connection. `onReset` is called when it breaks and cannot be opened again. */
+  connect(from: NodeId, to: NodeId, resetMs: number, onReset: () => void): Stream {
+    const stream = new Stream(this, resetMs, (bytes) => this.#receivers.get(to)?.(from, bytes), onReset);
+    this.#streams.set(`${from}>${to}`, stream);
+    return stream;
+  }
+
+  /** Draws the time that a message is on its way. */
+  delay(): number {
+    const { minDelay, maxDelay } = this.conditions;
+    return minDelay + this.rng.float() * (maxDelay - minDelay);
+  }
+
   send(from: NodeId, to: NodeId, bytes: Uint8Array): void {
     const { conditions, rng } = this;
-    if (this.#cut.has(`${from}>${to}`) || (conditions.loss > 0 && rng.float() < conditions.loss)) return;
+    const link = `${from}>${to}`;
+    const stream = this.#streams.get(link);
+    if (stream !== undefined) {
+      stream.send(bytes);
+      return;
+    }
+    if (this.#cut.has(link) || (conditions.loss > 0 && rng.float() < conditions.loss)) return;
     const copies = conditions.duplication > 0 && rng.float() < conditions.duplication ? 2 : 1;
     for (let copy = 0; copy < copies; copy++) {
-      let delay = conditions.minDelay + rng.float() * (conditions.maxDelay - conditions.minDelay);
+      let delay = this.delay();
       if (conditions.straggle > 0 && rng.float() < conditions.straggle) delay += rng.float() * conditions.stragglerMs;
       this.after(delay, () => this.#receivers.get(to)?.(from, bytes));
     }
