@@ -47,7 +47,7 @@ export function proposedTime(known: Timekeeping, now: Now): number {
   return Math.max(known.replicated.time, Math.floor(known.clock?.time ?? now.wallMs));
 }
 
-/** Records the agreed time. Call it for each executed batch that was proposed in this view. */
-export function noteAgreed(known: Timekeeping, { requests }: Batch, { monotonicMs }: Now): void {
-  if (requests.length > 0) known.agreed = { time: known.replicated.time, at: monotonicMs };
+/** Records the agreed time. Call it for each executed batch that was proposed in this view, and seen at `seenAt`. */
+export function noteAgreed(known: Timekeeping, { requests }: Batch, seenAt: number): void {
+  if (requests.length > 0) known.agreed = { time: known.replicated.time, at: seenAt };
 }

@@ -45,7 +45,9 @@ export function executeReady(turn: Turn): boolean {
     run(turn, batch);
     // The timestamp of an old batch does not reflect the current time.
     const isOld = next.seq <= Math.max(state.viewFloor, state.readFromLog);
-    if (!isOld && !next.byClaims) noteAgreed(state, batch, now);
+    // An outage can hold up the votes. Counting from now would set this replica's clock back by that time.
+    const seenAt = next.proposal?.digest === batch.digest ? next.acceptedAt : now.monotonicMs;
+    if (!isOld && !next.byClaims) noteAgreed(state, batch, seenAt);
     last = next;
     next = state.log.slots.get(executedBy(state) + 1);
   }

@@ -280,11 +280,11 @@ export function inWindow(state: ReplicaState, seq: number): boolean {
 }
 
 /** Returns the current timeout, doubled for each view that made no progress (section 4.5.2). */
-export function timeoutOf(state: ReplicaState): number {
+export function timeoutOf(state: ReplicaState, tolerance = toleranceOf(state)): number {
   const { requestTimeoutMs, maxTimeoutMs } = state.options;
   // The oldest request goes into the next batch, so at most that batch and those in flight are ahead of it.
   const bytes = Math.min(state.pending.bytes, 3 * parametersOf(state).maxBatchBytes);
-  return Math.min(patience(state.pace, requestTimeoutMs, bytes) * toleranceOf(state), maxTimeoutMs);
+  return Math.min(patience(state.pace, requestTimeoutMs, bytes) * tolerance, maxTimeoutMs);
 }
 
 export const toleranceOf = ({ attempt }: ReplicaState): number => 2 ** Math.min(attempt, 30);

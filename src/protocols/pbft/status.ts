@@ -126,10 +126,11 @@ interface Lack {
  */
 export function onStatus(turn: Turn, from: NodeId, status: Status): void {
   const { state, now } = turn;
-  noteView(turn, from, status);
+  const isReport = !mayBeQuery(state, status);
+  if (isReport) noteView(turn, from, status);
   if (!isValidator(state.group, from)) greet(turn, from, status.epoch > state.group.epoch);
   const peer = peerOf(turn, from);
-  peer.executed = status.executed;
+  if (isReport) peer.executed = status.executed;
   const about = `${status.epoch}/${status.view}/${status.active}/${status.stable}/${status.executed}`;
   const repeats = about === peer.answered ? peer.repeats + 1 : 0;
   const pauseMs =
@@ -143,6 +144,16 @@ export function onStatus(turn: Turn, from: NodeId, status: Status): void {
   peer.answeredAt = now.monotonicMs;
   peer.answered = lacks.length === 0 ? '' : about;
   peer.repeats = repeats;
+}
+
+/**
+ * Returns true if the status may come from the peer's client, which asks for the validators with an empty status each
+ * time it retries. That must not count as the word of the peer's replica, or it would withdraw its suspicion.
+ * In a group that has done nothing yet, an empty status is what replicas send.
+ */
+function mayBeQuery(state: ReplicaState, { view, suspects, executed, slots }: Status): boolean {
+  const isEmpty = view === 0 && !suspects && executed === 0 && slots.length === 0;
+  return isEmpty && (state.view > 0 || executedBy(state) > 0);
 }
 
 /**
@@ -214,7 +225,10 @@ function* lacksOfSlot(state: ReplicaState, slot: Slot, bits: number): Generator<
   }
   const prepare = slot.prepares.get(state.self);
   if ((bits & slotBits.prepared) === 0 && prepare?.view === view) yield { message: prepare, isLarge: false };
-  if ((bits & slotBits.committed) === 0 && slot.commitView === view) {
+  // A replica that knows the decision asks for no more prepares, so it may never prepare. Its vote may be needed all the
+  // same, and is safe: no other batch can be decided in this slot.
+  const mayVote = slot.commitView === view || slot.committed === digest;
+  if ((bits & slotBits.committed) === 0 && mayVote) {
     yield { message: { type: 'commit', epoch, view, seq, digest, replica: state.self }, isLarge: false };
   }
 }

@@ -12,7 +12,7 @@
  *
  * Liveness: some of the n − f honest replicas may have decided with the help of malicious ones that then fall silent.
  * If f + 1 have decided, the others learn the decision from them. Otherwise more than f are stuck and keep suspecting.
- * A replica joins f + 1 others that have suspected for longer than its own timeout, so eventually all suspect.
+ * A replica joins f + 1 others that have suspected for longer than its first timeout, so eventually all suspect.
  * (With f = 0, one replica that has decided is enough for the others, and a single suspicion is not joined.)
  *
  * Invariants: a view change is on disk before it is sent, and after it nothing is accepted in an earlier view.
@@ -38,7 +38,6 @@ import { isTooSlow } from './patience.ts';
 import { passOn, startOver, waitingSince } from './pending.ts';
 import { planNewView } from './re-proposals.ts';
 import {
-  armSuspicion,
   broadcast,
   epochEnd,
   executedBy,
@@ -89,15 +88,17 @@ export function checkPatience(turn: Turn): void {
  */
 function patienceEnds(state: ReplicaState): number {
   const { proposal, votes: requests } = waitingSince(state.pending);
-  const others = state.othersSince ?? Number.POSITIVE_INFINITY;
   const mustEnd = epochEnd(state) !== Number.POSITIVE_INFINITY && executedBy(state) < epochEnd(state);
-  const primary = Math.min(proposal, others, mustEnd ? state.progressAt : Number.POSITIVE_INFINITY);
+  const primary = Math.min(proposal, mustEnd ? state.progressAt : Number.POSITIVE_INFINITY);
   const voters = Math.min(requests, votingSince(state));
   const patienceMs = timeoutOf(state);
   const votesMs = Math.min(patienceWithVotes * patienceMs, state.options.maxTimeoutMs);
   const primaryEnds = Math.max(primary, state.viewSince) + patienceMs;
-  return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, doubtEnds(state));
+  return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, doubtEnds(state), joinsAt(state));
 }
+
+/** Returns when this replica joins the suspicion of f + 1 others. This wait does not double: theirs has done so. */
+const joinsAt = (state: ReplicaState): number => (state.othersSince ?? Number.POSITIVE_INFINITY) + timeoutOf(state, 1);
 
 /** Returns when the wait ends for the first undecided proposal whose time this replica doubts. */
 function doubtEnds(state: ReplicaState): number {
@@ -177,7 +178,7 @@ function considerLeaving(turn: Turn): void {
   else if (state.active) {
     // They may have been cut off until now, and may withdraw their suspicion once they have caught up.
     state.othersSince ??= now.monotonicMs;
-    armSuspicion(turn);
+    state.suspectAt = Math.min(state.suspectAt ?? Number.POSITIVE_INFINITY, joinsAt(state));
   } else if (!state.suspecting) suspect(turn);
 }
 

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ClockReading, readClock } from '../../../src/protocols/pbft/agreed-time.ts';
+import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { clientNode, rightTime, Table } from './table.ts';
 
 const minute = 60_000;
@@ -104,6 +105,21 @@ describe('agreed time', () => {
     const off = timeOff(table, 4, 1);
     expect(off).toBeLessThan(4_000);
     expect(off).toBeGreaterThanOrEqual(3_700);
+  });
+
+  it('does not fall behind at the next primary when an outage has held up the last votes', () => {
+    const table = new Table({ n: 4, f: 1, options: { requestTimeoutMs: 60_000 } }).open();
+    const isHeld = ({ to, message }: Table['letters'][number]): boolean => to === 1 && message.type === 'commit';
+    table.hand(0, clientNode, table.request(2, 'x'));
+    const held: Table['letters'] = [];
+    table.settle((letter) => isHeld(letter) && held.push(letter) > 0);
+    table.now += 8_000;
+    table.letters.push(...held);
+    table.settle();
+    for (const backup of [1, 2, 3]) table.feed(backup, { type: 'unreachable', peer: nodeNumber(0) });
+    table.settle(({ from }) => from === 0);
+    expect(views(table)).toEqual([1, 1, 1, 1]);
+    expect(timeOff(table, 3, 1)).toBe(0);
   });
 
   it('is off by what backups tolerate at most, however often a primary lies', () => {

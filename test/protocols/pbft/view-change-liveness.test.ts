@@ -1,6 +1,7 @@
 /** Ways into a view that nobody serves, each of which once had no way out. */
 import { describe, expect, it } from 'vitest';
-import type { Status } from '../../../src/protocols/pbft/messages.ts';
+import { emptyStatus, type Status } from '../../../src/protocols/pbft/messages.ts';
+import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { clientNode, Table } from './table.ts';
 
 type Letter = Table['letters'][number];
@@ -18,9 +19,9 @@ const dead =
 describe('a view in which a liar has served one of the others', () => {
   it('is left by that one too, when f + 1 are stuck', () => {
     const table = new Table({ n: 4, f: 1 }).open();
-    // r0 gives its commit to r3 alone, which decides by it without having prepared the batch, and is content.
+    // r0 gives its commit to r3 alone, which decides by it without having had the proposal, and is content.
     table.order(1, 'a', ({ from, to, message }) => {
-      return (message.type === 'prepare' && to === 3) || (message.type === 'commit' && from === 0 && to !== 3);
+      return (message.type === 'prePrepare' && to === 3) || (message.type === 'commit' && from === 0 && to !== 3);
     });
     expect(table.executed()).toEqual([2, 1, 1, 2]);
     expect(table.states[3]?.log.slots.get(2)?.commitView).toBe(-1);
@@ -28,6 +29,18 @@ describe('a view in which a liar has served one of the others', () => {
     table.pause(3_000, dead(0));
     expect(table.executed().slice(1)).toEqual([2, 2, 2]);
     expect(table.lengths()).toEqual([1, 1, 1, 1]);
+    expect(table.states[3]?.view).toBe(1);
+  });
+
+  it('need not be left if that one has the proposal: it votes for what it knows to be decided', () => {
+    const table = new Table({ n: 4, f: 1, options: { requestTimeoutMs: 60_000 } }).open();
+    table.order(1, 'a', ({ from, to, message }) => {
+      return (message.type === 'prepare' && to === 3) || (message.type === 'commit' && from === 0 && to !== 3);
+    });
+    expect(table.executed()).toEqual([2, 1, 1, 2]);
+    expect(table.states[3]?.log.slots.get(2)?.commitView).toBe(-1);
+    table.pause(500, dead(0));
+    expect(table.executed()).toEqual([2, 2, 2, 2]);
   });
 
   /** r2 hears these complaints for so long. */
@@ -44,6 +57,25 @@ describe('a view in which a liar has served one of the others', () => {
     expect(table.states[2]?.suspecting).toBe(false);
     complain(table, [1, 3], 250);
     expect(table.states[2]).toMatchObject({ view: 1, active: false });
+  });
+
+  it('is left as soon after many view changes', () => {
+    const table = new Table({ n: 4, f: 1 }).open();
+    for (const state of table.states) state.attempt = 7;
+    table.pause(500);
+    table.hand(2, clientNode, table.request(1, 'a'));
+    complain(table, [1, 3], 300);
+    expect(table.states[2]).toMatchObject({ view: 1, active: false });
+  });
+
+  it('is left although the clients of those that are stuck keep asking for the validators', () => {
+    const table = new Table({ n: 4, f: 1 }).open();
+    for (let round = 0; round < 3; round++) {
+      complain(table, [1, 3], 100);
+      table.hand(2, 3, emptyStatus(0));
+    }
+    expect(table.states[2]).toMatchObject({ view: 1, active: false });
+    expect(table.states[2]?.peers.get(nodeNumber(3))?.executed).toBe(1);
   });
 
   it('is not left for those who take it back: they had been cut off', () => {
