@@ -102,8 +102,8 @@ function onMessage(turn: Turn, { from, message }: Accepted): void {
       onFetchBatch(turn, from, message);
       break;
     case 'batch':
-      onBatch(turn, message.seq, message.batch);
       onCertifiedBatch(turn, message.seq, message.batch);
+      onBatch(turn, message.seq, message.batch);
       break;
     case 'committed':
       onCommitted(turn, from, message);

@@ -235,7 +235,7 @@ function accuseForeignProposals(turn: Turn, change: ViewChange): void {
   }
 }
 
-function afterViewChange(turn: Turn): void {
+function afterViewChange(turn: Turn, asked = 0): void {
   const { state, now } = turn;
   if (!votes(state)) return;
   joinOthers(turn);
@@ -247,7 +247,7 @@ function afterViewChange(turn: Turn): void {
   if (arrived.length < quorumOf(state.group)) return;
   state.newViewDue ??= now.monotonicMs + timeoutOf(state);
   const forThis = changesFor(state);
-  if (isPrimary(state) && forThis.length >= quorumOf(state.group)) beginWhenAble(turn, forThis);
+  if (isPrimary(state) && forThis.length >= quorumOf(state.group)) beginWhenAble(turn, forThis, asked);
 }
 
 /** Resumes a view change after a restart. If one replica is a quorum, no message would trigger the new view. */
@@ -261,13 +261,13 @@ export function resumeViewChange(turn: Turn): void {
  * that batch would wait for it forever, and so would the next. Honest replicas hold the batches that they certify,
  * so fetching from them yields a quorum.
  */
-function beginWhenAble(turn: Turn, changes: readonly ViewChange[]): void {
+function beginWhenAble(turn: Turn, changes: readonly ViewChange[], asked: number): void {
   const { state } = turn;
   const own = changes.filter(({ replica }) => replica === state.self);
   const others = changes.filter((one) => one.replica !== state.self && missingBatches(state, one).length === 0);
   const usable = [...own, ...others];
   if (own.length > 0 && usable.length >= quorumOf(state.group)) beginView(turn, usable.slice(0, quorumOf(state.group)));
-  else askForCertified(turn);
+  else askForCertified(turn, asked);
 }
 
 function missingBatches(state: ReplicaState, change: ViewChange): PreparedCertificate[] {
@@ -277,12 +277,12 @@ function missingBatches(state: ReplicaState, change: ViewChange): PreparedCertif
   });
 }
 
-/** Requests certified batches from the authors of view changes. Repeated with each status. */
-export function askForCertified(turn: Turn): void {
+/** Requests certified batches from the authors of view changes, except the first `asked`. Repeated with each status. */
+export function askForCertified(turn: Turn, asked = 0): void {
   const { state } = turn;
   if (state.active || !isPrimary(state) || !votes(state)) return;
   for (const change of changesFor(state)) {
-    for (const { seq, digest } of missingBatches(state, change).slice(0, maxAskedBatches)) {
+    for (const { seq, digest } of missingBatches(state, change).slice(asked, maxAskedBatches)) {
       send(turn, change.replica, { type: 'fetchBatch', seq, digest });
     }
   }
@@ -296,8 +296,11 @@ export function onCertifiedBatch(turn: Turn, seq: number, batch: Batch): void {
     return prepared.some((one) => one.seq === seq && one.digest === batch.digest);
   });
   if (!certified) return;
-  slotAt(state.log, seq).batches.set(batch.digest, batch);
-  afterViewChange(turn);
+  const { batches } = slotAt(state.log, seq);
+  // A new batch makes room for one more request. If each answer repeated all requests, they would multiply.
+  const asked = maxAskedBatches - (batches.has(batch.digest) ? 0 : 1);
+  batches.set(batch.digest, batch);
+  afterViewChange(turn, asked);
 }
 
 /** Joins the highest view that f + 1 others have reached. One of them is honest, and had a quorum to leave. */

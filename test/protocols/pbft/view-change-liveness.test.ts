@@ -120,3 +120,18 @@ describe('a view whose new view never comes', () => {
     expect(table.states[1]?.view).toBeGreaterThan(1);
   });
 });
+
+describe('a new primary that has missed many batches', () => {
+  it('asks each author of a view change once for each', () => {
+    const table = new Table({ n: 4, f: 1, parameters: { checkpointInterval: 64, window: 128 } }).open();
+    for (let number = 1; number <= 50; number++) table.order(number, `x${number}`, dead(1));
+    for (const backup of [1, 2, 3]) table.feed(backup, { type: 'unreachable', peer: nodeNumber(0) });
+    let fetches = 0;
+    table.settle((letter) => {
+      if (letter.message.type === 'fetchBatch') fetches++;
+      return dead(0)(letter);
+    });
+    expect(table.states[1]).toMatchObject({ view: 1, active: true });
+    expect(fetches).toBeLessThanOrEqual(2 * 50);
+  });
+});
