@@ -109,6 +109,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       network,
       former: this.former,
       replication: this.#replication,
+      neededPeers: () => [...this.#replication.neededPeers(), ...this.#coordination.neededPeers()],
       busyPeers: () => this.#messaging.busyPeers(),
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
     });
@@ -367,11 +368,12 @@ function makeMembership<Custom>(
     readonly network: Network;
     readonly former: readonly FormerFeed[];
     readonly replication: Replication;
+    readonly neededPeers: () => Iterable<NodeId>;
     readonly busyPeers: () => Iterable<NodeId>;
     readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   },
 ): MeshMembership {
-  const { store, network, former, replication, busyPeers, onMisbehaviour } = parts;
+  const { store, network, former, replication, neededPeers, busyPeers, onMisbehaviour } = parts;
   const membership = new MeshMembership(
     { feeds: store, network, clock, rng },
     {
@@ -390,7 +392,7 @@ function makeMembership<Custom>(
       digest: () => replication.digest(),
       onPeerDigest: (peer, digest) => replication.onPeerDigest(peer, digest),
       synced: (peer) => replication.exchanged(peer),
-      neededPeers: () => replication.neededPeers(),
+      neededPeers,
       busyPeers,
       flush: () => replication.flush(),
       onMisbehaviour: (peer, reason) => onMisbehaviour(peer, `membership: ${reason}`),

@@ -34,6 +34,8 @@ export interface ClusterCoordination extends PlatformCoordination {
   found(): Promise<void>;
   /** Returns the number of rejected remote messages, by reason. */
   refused(): Iterable<readonly [reason: string, times: number]>;
+  /** Returns the peers whose connections must be kept: the validators, and on a validator also its clients. */
+  neededPeers(): NodeId[];
 }
 
 export interface ClusterCoordinationParts {
@@ -201,6 +203,7 @@ export function followGroup<Custom>(
     start: () => ordering.start(),
     found: () => ordering.found(),
     refused: () => ordering.refused,
+    neededPeers: () => ordering.neededPeers(),
     tools,
     registryNames,
     giveUpSeat: () => giveUpSeat(assembly, ordering, membership, offers),

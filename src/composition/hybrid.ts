@@ -100,6 +100,7 @@ export function hybridCoordination<Custom>(
       await ofCluster.start();
     },
     refused: () => [...ofCluster.refused(), ...ofZone.refused()],
+    neededPeers: () => [...ofCluster.neededPeers(), ...ofZone.neededPeers()],
     async drain() {
       await Promise.all([ofZone.drain(), ofCluster.drain()]);
     },

@@ -76,6 +76,12 @@ export class PeerChannels {
     if (!this.#stopped && peer !== this.#options.network.self) this.#to(peer).open();
   }
 
+  /** Yields the peers with which a channel is open or opening. A peer may appear several times. */
+  *peers(): Iterable<NodeId> {
+    for (const [peer, { state }] of this.#outbound) if (state !== 'closed') yield peer;
+    for (const { peer } of this.#inbound) yield peer;
+  }
+
   stop(): void {
     this.#stopped = true;
     for (const channel of [...this.#outbound.values(), ...this.#inbound]) channel.abort(stopping());

@@ -37,3 +37,11 @@ it('a call that begins while the callee closes the connection as surplus is answ
   expect(handler).toHaveBeenCalledTimes(strangers.length + calls.length);
   expect([...waiting].some(({ from, to }) => !isConnected(from, to))).toBe(true);
 });
+
+it('connections with validators are not closed as surplus, since they would be dialled again at once', async () => {
+  await using sim = await simulateMesh({ nodes: 14, validators: 2 });
+  await sim.advance(90_000);
+  const disconnect = vi.spyOn(SimulatedNetwork.prototype, 'disconnect');
+  await sim.advance(70_000);
+  expect(disconnect).not.toHaveBeenCalled();
+});

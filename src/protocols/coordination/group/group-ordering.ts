@@ -192,6 +192,10 @@ export class GroupOrdering implements Ordering {
     return this.#traffic.refused;
   }
 
+  neededPeers(): NodeId[] {
+    return this.#traffic.neededPeers();
+  }
+
   get pending(): number {
     return this.#session?.client.pending ?? 0;
   }

@@ -162,6 +162,13 @@ export class GroupTraffic {
     this.refused.set(reason, (this.refused.get(reason) ?? 0) + 1);
   }
 
+  /** Returns the peers whose connections must be kept. Channels to validators are reopened as soon as they close. */
+  neededPeers(): NodeId[] {
+    const { self, isValidator } = this.#parts;
+    const peers = [...this.#messages.peers(), ...this.#frames.peers()];
+    return isValidator(self) ? peers : peers.filter(isValidator);
+  }
+
   stop(): void {
     this.#messages.stop();
     this.#frames.stop();
