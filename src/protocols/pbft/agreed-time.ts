@@ -48,6 +48,7 @@ export function proposedTime(known: Timekeeping, now: Now): number {
 }
 
 /** Records the agreed time. Call it for each executed batch that was proposed in this view, and seen at `seenAt`. */
-export function noteAgreed(known: Timekeeping, { requests }: Batch, seenAt: number): void {
-  if (requests.length > 0) known.agreed = { time: known.replicated.time, at: seenAt };
+export function noteAgreed(known: Timekeeping, { requests, time }: Batch, seenAt: number): void {
+  // A primary can send a batch long before those that precede it. Their time was not yet valid at `seenAt`.
+  if (requests.length > 0 && time === known.replicated.time) known.agreed = { time, at: seenAt };
 }

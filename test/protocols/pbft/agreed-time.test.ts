@@ -2,6 +2,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ClockReading, readClock } from '../../../src/protocols/pbft/agreed-time.ts';
+import { makeBatch } from '../../../src/protocols/pbft/messages.ts';
+import { signProposal } from '../../../src/protocols/pbft/normal-case.ts';
+import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
 import { clientNode, rightTime, Table } from './table.ts';
 
@@ -120,6 +123,35 @@ describe('agreed time', () => {
     table.settle(({ from }) => from === 0);
     expect(views(table)).toEqual([1, 1, 1, 1]);
     expect(timeOff(table, 3, 1)).toBe(0);
+  });
+
+  it('does not jump at the next primary when a primary has proposed a later sequence first', () => {
+    const table = new Table({ n: 4, f: 1, parameters: { checkpointInterval: 32, window: 64 } }).open();
+    const primary = table.states[0] as ReplicaState;
+    const propose = (seq: number): void => {
+      const turn = { state: primary, now: { monotonicMs: table.now, wallMs: 0 }, effects: [] };
+      const batch = makeBatch(rightTime + table.now, [table.request(1, { kind: 'open' })]);
+      const proposal = signProposal(turn, seq, batch.digest);
+      for (const backup of [1, 2, 3]) {
+        table.hand(backup, 0, { ...proposal, type: 'prePrepare', batch });
+        table.hand(backup, 0, { ...proposal, type: 'commit' });
+      }
+    };
+    const liar = ({ from, to }: Table['letters'][number]): boolean => from === 0 || to === 0;
+    propose(41);
+    for (let seq = 2; seq <= 40; seq++) {
+      table.pause(400, liar);
+      propose(seq);
+      table.settle(liar);
+    }
+    expect(table.executed().slice(1)).toEqual([41, 41, 41]);
+    expect(views(table)).toEqual([0, 0, 0, 0]);
+    for (const backup of [1, 2, 3]) table.feed(backup, { type: 'unreachable', peer: nodeNumber(0) });
+    table.settle(liar);
+    table.hand(1, clientNode, table.request(2, 'x'));
+    table.settle(liar);
+    expect(table.lengths().slice(1)).toEqual([1, 1, 1]);
+    expect(table.states[1]?.replicated.time).toBe(rightTime + table.now);
   });
 
   it('is off by what backups tolerate at most, however often a primary lies', () => {
