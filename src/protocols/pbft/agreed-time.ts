@@ -47,6 +47,14 @@ export function proposedTime(known: Timekeeping, now: Now): number {
   return Math.max(known.replicated.time, Math.floor(known.clock?.time ?? now.wallMs));
 }
 
+/** Returns true if this replica finds a proposed time right, give or take `skewMs`. */
+export function isTimely(known: Timekeeping, time: number, now: Now, skewMs: number): boolean {
+  const own = proposedTime(known, now);
+  // Measure from the clock. The agreed time may be ahead of it already, and each batch would add the skew again.
+  const latest = Math.max(own, (known.clock?.time ?? own) + skewMs);
+  return time >= own - skewMs && time <= latest;
+}
+
 /** Records the agreed time. Call it for each executed batch that was proposed in this view, and seen at `seenAt`. */
 export function noteAgreed(known: Timekeeping, { requests, time }: Batch, seenAt: number): void {
   // A primary can send a batch long before those that precede it. Their time was not yet valid at `seenAt`.

@@ -12,7 +12,7 @@
  * - After a new-view message, the sequences that it covers get exactly its proposals. Fresh proposals go above them.
  */
 import type { NodeId } from '../../node-id.ts';
-import { proposedTime } from './agreed-time.ts';
+import { isTimely, proposedTime } from './agreed-time.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { preparesNeededBy, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
@@ -145,7 +145,7 @@ function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boo
   const { state, now } = turn;
   if (message.seq <= state.viewFloor) return state.reProposed.get(message.seq) === message.digest;
   if (message.digest === nullBatch.digest) return true;
-  if (Math.abs(batch.time - proposedTime(state, now)) <= state.options.maxClockSkewMs) return true;
+  if (isTimely(state, batch.time, now, state.options.maxClockSkewMs)) return true;
   // The local clock may be wrong. If f + 1 replicas accept this time, counting the primary, one of them is honest.
   if (matchingPrepares(slot, message).length + 1 >= weakQuorumOf(state.group)) return true;
   if (slot.doubted?.view !== message.view) {

@@ -154,6 +154,15 @@ describe('agreed time', () => {
     expect(table.states[1]?.replicated.time).toBe(rightTime + table.now);
   });
 
+  it('does not gain what backups tolerate with each of many quick batches', () => {
+    const table = new Table({ n: 4, f: 1 }).open();
+    for (let lies = 1; lies <= 20; lies++) {
+      (table.states[0] as ReplicaState).clock = { time: rightTime + table.now + lies * 4_900, at: table.now };
+      table.order(lies + 1, 'x');
+    }
+    expect(table.states.map(({ replicated }) => replicated.time - rightTime - table.now)).toEqual(Array(4).fill(4_900));
+  });
+
   it('is off by what backups tolerate at most, however often a primary lies', () => {
     for (const lie of [4_900, -4_900]) {
       const table = new Table({ n: 4, f: 1 }).open();
