@@ -56,7 +56,8 @@ export function isTimely(known: Timekeeping, time: number, now: Now, skewMs: num
 }
 
 /** Records the agreed time. Call it for each executed batch that was proposed in this view, and seen at `seenAt`. */
-export function noteAgreed(known: Timekeeping, { requests, time }: Batch, seenAt: number): void {
+export function noteAgreed(known: Timekeeping, { time }: Batch, seenAt: number): void {
+  if (time === 0) return; // A null batch. Other empty batches count: they set the time too.
   // A primary can send a batch long before those that precede it. Their time was not yet valid at `seenAt`.
-  if (requests.length > 0 && time === known.replicated.time) known.agreed = { time, at: seenAt };
+  if (time === known.replicated.time) known.agreed = { time, at: seenAt };
 }

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ClockReading, readClock } from '../../../src/protocols/pbft/agreed-time.ts';
-import { makeBatch } from '../../../src/protocols/pbft/messages.ts';
+import { type Batch, makeBatch } from '../../../src/protocols/pbft/messages.ts';
 import { signProposal } from '../../../src/protocols/pbft/normal-case.ts';
 import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';
@@ -46,6 +46,18 @@ function timeOff(table: Table, number: number, by = 0): number {
 }
 
 const views = (table: Table): number[] => table.states.map(({ view }) => view);
+
+/** r0 proposes a batch of its own making, and votes to commit it. */
+function forge(table: Table, seq: number, batch: Batch): void {
+  const turn = { state: table.states[0] as ReplicaState, now: { monotonicMs: table.now, wallMs: 0 }, effects: [] };
+  const proposal = signProposal(turn, seq, batch.digest);
+  for (const backup of [1, 2, 3]) {
+    table.hand(backup, 0, { ...proposal, type: 'prePrepare', batch });
+    table.hand(backup, 0, { ...proposal, type: 'commit' });
+  }
+}
+
+const liar = ({ from, to }: Table['letters'][number]): boolean => from === 0 || to === 0;
 
 describe('agreed time', () => {
   it('goes on when the clocks that were ahead are set right', () => {
@@ -127,17 +139,8 @@ describe('agreed time', () => {
 
   it('does not jump at the next primary when a primary has proposed a later sequence first', () => {
     const table = new Table({ n: 4, f: 1, parameters: { checkpointInterval: 32, window: 64 } }).open();
-    const primary = table.states[0] as ReplicaState;
-    const propose = (seq: number): void => {
-      const turn = { state: primary, now: { monotonicMs: table.now, wallMs: 0 }, effects: [] };
-      const batch = makeBatch(rightTime + table.now, [table.request(1, { kind: 'open' })]);
-      const proposal = signProposal(turn, seq, batch.digest);
-      for (const backup of [1, 2, 3]) {
-        table.hand(backup, 0, { ...proposal, type: 'prePrepare', batch });
-        table.hand(backup, 0, { ...proposal, type: 'commit' });
-      }
-    };
-    const liar = ({ from, to }: Table['letters'][number]): boolean => from === 0 || to === 0;
+    const propose = (seq: number): void =>
+      forge(table, seq, makeBatch(rightTime + table.now, [table.request(1, { kind: 'open' })]));
     propose(41);
     for (let seq = 2; seq <= 40; seq++) {
       table.pause(400, liar);
@@ -161,6 +164,18 @@ describe('agreed time', () => {
       table.order(lies + 1, 'x');
     }
     expect(table.states.map(({ replicated }) => replicated.time - rightTime - table.now)).toEqual(Array(4).fill(4_900));
+  });
+
+  it('does not gain it with each empty batch either, after a backup has started again', () => {
+    const table = new Table({ n: 4, f: 1 }).open();
+    table.restart(3);
+    table.pause(200);
+    for (let lies = 1; lies <= 20; lies++) {
+      forge(table, lies + 1, makeBatch(rightTime + table.now + lies * 4_900, []));
+      table.settle(liar);
+    }
+    // The clock of that backup begins with the first batch that it executes.
+    expect((table.states[1] as ReplicaState).replicated.time - rightTime - table.now).toBe(2 * 4_900);
   });
 
   it('is off by what backups tolerate at most, however often a primary lies', () => {
