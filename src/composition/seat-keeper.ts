@@ -16,7 +16,7 @@ const failedRestMs = 60_000;
 /** The interval between checks after a member has left. It announces leaving before it releases the lock. */
 const eagerMs = 50;
 const eagerTurns = 100;
-/** How many checks in a row must find the seat locked before a failure counts as over. */
+/** How many checks in a row must find the seat locked before a failure is cleared. */
 const sureTurns = 10;
 
 /** A second node that runs in this process. */

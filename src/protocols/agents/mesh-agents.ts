@@ -215,7 +215,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   ): Promise<Result> {
     const { clock } = this.#parts;
     const beganAt = clock.now();
-    const copy = copyPayload(message); // The caller may change both meanwhile.
+    const copy = copyPayload(message); // The caller may change the message or the options meanwhile.
     const options = copyOptions(given);
     const rest = (): Options | undefined =>
       options?.timeoutMs === undefined

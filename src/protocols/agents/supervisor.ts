@@ -380,7 +380,7 @@ export class Supervisor {
     return keeperOf(id, { hosts, live: entries.nodes(), lost: host, turn }) === this.#self;
   }
 
-  /** Republishes an ending that its author no longer publishes, unless the author has rightly forgotten it. */
+  /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
   #keepEnded(id: AgentId, spec: Spec): void {
     if (!this.#isOld(spec)) this.specs.adopt(id, spec);
     // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.

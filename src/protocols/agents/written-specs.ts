@@ -258,7 +258,7 @@ export class WrittenSpecs {
     return this.#entries.of(agentPrefix + id).has(author);
   }
 
-  /** Returns whether a live or lost node has a spec without an ending, as one does that was away when the agent ended. */
+  /** Returns whether a live or lost node has a spec without an ending. Such a node was away when the agent ended. */
   isPublishedWithoutEnding(id: AgentId): boolean {
     return this.#published(id).some(({ spec }) => spec.ending === undefined);
   }

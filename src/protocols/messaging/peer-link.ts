@@ -3,7 +3,7 @@
  * from the peer are accepted only for calls that were sent to it.
  *
  * Neither side closes a connection as surplus while it has an open channel, because a request may be on its way. Only
- * the sender knows that none is, so it closes its channels when they are idle.
+ * the sender can rule that out, so it closes its channels when they are idle.
  */
 import type { Clock, Timer } from '../../clock.ts';
 import type { QuorateError } from '../../errors.ts';

@@ -47,7 +47,7 @@ export function proposedTime(known: Timekeeping, now: Now): number {
   return Math.max(known.replicated.time, Math.floor(known.clock?.time ?? now.wallMs));
 }
 
-/** Returns true if this replica finds a proposed time right, give or take `skewMs`. */
+/** Returns true if this replica accepts a proposed time. It tolerates a difference of `skewMs`. */
 export function isTimely(known: Timekeeping, time: number, now: Now, skewMs: number): boolean {
   const own = proposedTime(known, now);
   // Measure from the clock. The agreed time may be ahead of it already, and each batch would add the skew again.

@@ -148,7 +148,7 @@ export function onStatus(turn: Turn, from: NodeId, status: Status): void {
 
 /**
  * Returns true if the status may come from the peer's client, which asks for the validators with an empty status each
- * time it retries. That must not count as the word of the peer's replica, or it would withdraw its suspicion.
+ * time it retries. Such a status must not withdraw the suspicion of the peer's replica.
  * In a group that has done nothing yet, an empty status is what replicas send.
  */
 function mayBeQuery(state: ReplicaState, { view, suspects, executed, slots }: Status): boolean {

@@ -97,7 +97,7 @@ function patienceEnds(state: ReplicaState): number {
   return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, doubtEnds(state), joinsAt(state));
 }
 
-/** Returns when this replica joins the suspicion of f + 1 others. This wait does not double: theirs has done so. */
+/** Returns when this replica joins the suspicion of f + 1 others. This wait does not double, as theirs already has. */
 const joinsAt = (state: ReplicaState): number => (state.othersSince ?? Number.POSITIVE_INFINITY) + timeoutOf(state, 1);
 
 /** Returns when the wait ends for the first undecided proposal whose time this replica doubts. */

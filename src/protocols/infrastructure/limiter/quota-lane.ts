@@ -118,7 +118,7 @@ export class QuotaLane extends Lane {
     return tokens > Math.max(1, (this.parts.terms.rate * this.#quota.lifetimeMs) / 2_000);
   }
 
-  /** Returns when it is worth asking for a large request. A small one need not wait, and neither does a debt. */
+  /** Returns when to ask for a large request. Small requests and owed tokens are asked for at once. */
   #refilledAt(tokens: number, stretch: number): number {
     if (!this.#isLarge(tokens) || this.#owed > 0) return Number.NEGATIVE_INFINITY;
     return this.#emptiedAt + shortestAnswerMs + (stretch * Math.ceil(tokens) * 1_000) / this.parts.terms.rate;
@@ -170,7 +170,7 @@ export class QuotaLane extends Lane {
     // A caller that does not wait may not be back in time to use the quota, so its next try asks for it.
     if (now < refilledAt) this.#missed = 0;
     if (now < Math.max(this.#notBefore, refilledAt)) {
-      // Look again soon, because the large request may give up, and leave the first place to a small one.
+      // Look again soon, because the large request may be withdrawn, and the next one may be small.
       this.#alarm.set(Math.max(this.#notBefore, Math.min(refilledAt, now + patienceMs)));
       return;
     }

@@ -3,7 +3,7 @@ import { TokenBucket } from '../../../token-bucket.ts';
 import { Lane } from './lane.ts';
 import type { SharedShare } from './shared-share.ts';
 
-/** How long after it is due a retry is still expected, in milliseconds. */
+/** How late a retry may come and still be expected, in milliseconds. */
 const retryGraceMs = 100;
 
 export class SharedLane extends Lane {
