@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { testFiles, tier } from './test/tiers.ts';
 
 export default defineConfig({
   test: {
@@ -11,7 +12,7 @@ export default defineConfig({
       // No test needs them, and each process would take a tenth longer to start.
       NODE_EXTRA_CA_CERTS: '',
     },
-    include: ['test/**/*.test.ts'],
+    include: testFiles(tier),
     setupFiles: ['test/setup.ts'],
     // Only a test that hangs reaches these limits, even on a slow and busy machine.
     testTimeout: 300_000,

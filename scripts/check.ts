@@ -1,25 +1,29 @@
 /**
- * `npm test` runs every check of the project, the quick ones first. All run even if one fails, so that one run reports
- * every problem. It ends with a summary, and exits with 1 if a check failed.
+ * Runs the checks of the project. All run even if one fails, so that one run reports every problem. It ends with a
+ * summary, and exits with 1 if a check failed.
  *
- * `npm test -- types imports` runs only the named checks. `npm run test:fast` checks only what a change touches, and
- * `npm run test:fast -- test/cli` also runs the tests in that folder.
+ * - `npm test` runs the quick tier, `npm run test:slow` the slow tier, and `npm run test:all` both (`test/tiers.ts`).
+ *   `npm test -- types imports` runs only the named checks, of any tier.
+ * - `npm run test:fast` checks only what a change touches, and `npm run test:fast -- test/cli` also the tests there.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, join, relative } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import type { JsonTestResults } from 'vitest/node';
+import type { Tier } from '../test/tiers.ts';
 import { changedFiles, testsOf } from './touched.ts';
 
 interface Check {
   readonly name: string;
   readonly what: string;
   readonly command: readonly [string, ...string[]];
-  /** When its output is printed. Default: only if it fails. */
-  readonly output?: 'live' | 'at the end';
+  /** Whether its output is printed as it comes. Otherwise it is printed only if the check fails. */
+  readonly isLive?: boolean;
   /** Whether it runs `dist` (see `test/programs.ts`). Then the check `build` runs before it. */
   readonly usesBuild?: boolean;
+  /** The tests and seeds that vitest is limited to. */
+  readonly tier?: Tier;
 }
 
 const root = join(import.meta.dirname, '..');
@@ -30,10 +34,12 @@ const limitMinutes = 60;
 /** Checks of one row run side by side. */
 type Rows = readonly (readonly Check[])[];
 
-const all: Rows = [
+const build: Check = { name: 'build', what: 'the package, in dist', command: ['node', 'scripts/build.ts'] };
+
+const quick: Rows = [
   [
-    { name: 'build', what: 'the package, in dist', command: ['node', 'scripts/build.ts'] },
-    { name: 'types', what: 'tsc, strict', command: ['tsc'] },
+    build,
+    { name: 'types', what: 'tsc, strict, of the source', command: ['tsc', '-p', 'tsconfig.source.json'] },
     {
       name: 'page-types',
       what: 'the same for what runs in a browser',
@@ -47,44 +53,64 @@ const all: Rows = [
     },
     { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
   ],
-  // Not beside the tests: an example fails if it logs a warning, and nodes warn when the machine is overloaded.
   [
-    { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
-    {
-      name: 'package',
-      what: 'the packed package, as users get it',
-      command: ['node', 'scripts/check-package.ts'],
-      usesBuild: true,
-    },
-    { name: 'docs', what: 'the site, and its links', command: ['npm', 'run', 'docs'] },
-  ],
-  // Tests of processes wait much of the time. The other tests keep the processor busy meanwhile.
-  [
-    {
-      // These tests stop and kill processes, and watch how others notice. A test that fails runs once more, and vitest
-      // reports that: other programs may share the machine.
-      name: 'processes',
-      what: 'vitest, real processes',
-      command: ['vitest', 'run', 'test/process', '--retry=1'],
-      output: 'at the end',
-      usesBuild: true,
-    },
     {
       name: 'tests',
-      what: 'vitest, all but real processes',
-      command: ['vitest', 'run', '--exclude', 'test/process/**'],
-      output: 'live',
+      what: 'vitest: units, contracts, one seed of each simulation, smoke tests',
+      command: ['vitest', 'run'],
+      tier: 'quick',
+      isLive: true,
       usesBuild: true,
     },
   ],
 ];
 
+const slow: Rows = [
+  [
+    { name: 'examples', what: 'each runs to its end', command: ['node', 'scripts/run-examples.ts'], usesBuild: true },
+    {
+      name: 'package',
+      what: 'the package from a tarball and from git, as users get it',
+      command: ['node', 'scripts/check-package.ts'],
+      usesBuild: true,
+    },
+    { name: 'docs', what: 'the site, and its links', command: ['npm', 'run', 'docs'] },
+    { name: 'tool-types', what: 'tsc of scripts, benchmarks and tests', command: ['tsc'] },
+  ],
+  [
+    {
+      name: 'slow-tests',
+      what: 'vitest: real processes, hosts and attackers, and more seeds',
+      command: ['vitest', 'run'],
+      tier: 'slow',
+      isLive: true,
+      usesBuild: true,
+    },
+  ],
+];
+
+/** Returns the checks with these names, and the build if they need it. */
+function named(names: readonly string[]): Rows {
+  const all = [...quick, ...slow];
+  const known = all.flat().map(({ name }) => name);
+  const unknown = names.filter((name) => !known.includes(name));
+  if (unknown.length > 0) refuse(`There is no check called ${unknown.join(', ')}. There are: ${known.join(', ')}.`);
+  const needsBuild = all.flat().some(({ name, usesBuild }) => usesBuild && names.includes(name));
+  return all.map((row) => row.filter((check) => names.includes(check.name) || (needsBuild && check === build)));
+}
+
 /** Returns the checks for a change. The compiler runs incrementally, so its second run takes seconds. */
-function fast(alsoTests: readonly string[]): Rows {
+async function fast(alsoTests: readonly string[]): Promise<Rows> {
+  const missing = alsoTests.filter((path) => !existsSync(join(root, path)));
+  if (missing.length > 0) refuse(`There is no file or folder ${missing.join(', ')}.`);
   const changed = changedFiles(root);
-  const tests = [...new Set([...testsOf(root, changed), ...alsoTests])];
+  const tests = [...new Set([...(await testsOf(root, changed)), ...alsoTests])];
   const remembered = ['--incremental', '--tsBuildInfoFile', 'node_modules/.cache/types.tsbuildinfo'];
-  const types: Check = { name: 'types', what: 'tsc, strict', command: ['tsc', ...remembered] };
+  const types: Check = {
+    name: 'types',
+    what: 'tsc, strict, of the source',
+    command: ['tsc', '-p', 'tsconfig.source.json', ...remembered],
+  };
   const lint: Check = {
     name: 'lint',
     what: 'biome',
@@ -94,9 +120,23 @@ function fast(alsoTests: readonly string[]): Rows {
     name: 'tests',
     what: `vitest, ${tests.length} files or folders`,
     command: ['vitest', 'run', ...tests],
-    output: 'live',
+    tier: 'fast',
+    isLive: true,
   };
   return [[types, ...(changed.length > 0 ? [lint] : []), ...(tests.length > 0 ? [run] : [])]];
+}
+
+function refuse(why: string): never {
+  console.error(why);
+  process.exit(2);
+}
+
+function chosen([first, ...others]: readonly string[]): Rows | Promise<Rows> {
+  if (first === undefined) return quick;
+  if (first === '--fast') return fast(others);
+  if (first !== '--all' && first !== '--slow') return named([first, ...others]);
+  if (others.length > 0) return named(others);
+  return first === '--all' ? [...quick, ...slow] : [[build], ...slow];
 }
 
 interface Outcome {
@@ -130,10 +170,11 @@ async function run(check: Check): Promise<Outcome> {
       ...process.env,
       QUORATE_STATE_DIR: '',
       QUORATE_TEST_BUILD: check.usesBuild ? '1' : '',
+      QUORATE_TIER: check.tier ?? '',
       NODE_COMPILE_CACHE: join(root, 'node_modules/.cache/node'),
       PATH: `${join(root, 'node_modules/.bin')}${delimiter}${process.env['PATH'] ?? ''}`,
     },
-    stdio: check.output === 'live' ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe'],
+    stdio: check.isLive ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe'],
   });
   const output: Buffer[] = [];
   child.stdout?.on('data', (chunk: Buffer) => output.push(chunk));
@@ -150,7 +191,7 @@ async function run(check: Check): Promise<Outcome> {
   clearTimeout(limit);
   const passed = code === 0;
   const seconds = (performance.now() - started) / 1000;
-  if (!passed || check.output === 'at the end') process.stdout.write(Buffer.concat(output));
+  if (!passed) process.stdout.write(Buffer.concat(output));
   if (hasTimedOut) console.log(`Time ran out: '${check.name}' was ended after ${limitMinutes} minutes.`);
   console.log(
     `${passed ? 'ok  ' : 'FAIL'}  ${check.name.padEnd(10)} ${seconds.toFixed(1).padStart(6)} s  ${check.what}`,
@@ -160,29 +201,11 @@ async function run(check: Check): Promise<Outcome> {
   return { check, passed, seconds, failedTests };
 }
 
-const isFast = process.argv[2] === '--fast';
-const paths = isFast ? process.argv.slice(3) : [];
-const missing = paths.filter((path) => !existsSync(join(root, path)));
-if (missing.length > 0) {
-  console.error(`There is no file or folder ${missing.join(', ')}.`);
-  process.exit(2);
-}
-const rows = isFast ? fast(paths) : all;
-const asked = isFast ? [] : process.argv.slice(2);
-const names = rows.flat().map(({ name }) => name);
-const unknown = asked.filter((name) => !names.includes(name));
-if (unknown.length > 0) {
-  console.error(`There is no check called ${unknown.join(', ')}. There are: ${names.join(', ')}.`);
-  process.exit(2);
-}
-if (rows.flat().some(({ name, usesBuild }) => usesBuild && asked.includes(name))) asked.push('build');
+const rows = await chosen(process.argv.slice(2));
 console.log(`Node ${process.version}\n`);
 const started = performance.now();
 const outcomes: Outcome[] = [];
-for (const row of rows) {
-  const wanted = row.filter(({ name }) => asked.length === 0 || asked.includes(name));
-  outcomes.push(...(await Promise.all(wanted.map(run))));
-}
+for (const row of rows) outcomes.push(...(await Promise.all(row.map(run))));
 
 const failed = outcomes.filter((outcome) => !outcome.passed);
 console.log(`\nIn ${((performance.now() - started) / 1000).toFixed(0)} s:`);

@@ -1,7 +1,9 @@
-/** What a change touches: the files that differ from the last commit, or the last commit itself in a clean tree, and the tests that mirror them. */
+/** What a change touches: the files that differ from the last commit, or the last commit itself in a clean tree, and the tests that import them. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { testFiles } from '../test/tiers.ts';
 
 const git = (...args: string[]): string[] =>
   execFileSync('git', args, { encoding: 'utf8' }).split('\n').filter(Boolean);
@@ -13,18 +15,31 @@ export function changedFiles(root: string): string[] {
   return changed.filter((file) => existsSync(join(root, file)));
 }
 
-/** The test beside each changed source, or all of its folder where a source has none. Tests of real processes are left to `npm test`. */
-export function testsOf(root: string, changed: readonly string[]): string[] {
-  const tests = changed.flatMap((file) => {
-    if (file.endsWith('.test.ts')) return [file];
-    if (!file.startsWith('src/') || !file.endsWith('.ts')) return [];
-    const mirrored = file.replace(/^src/, 'test').replace(/\.ts$/, '.test.ts');
-    if (existsSync(join(root, mirrored))) return [mirrored];
-    const folder = dirname(mirrored);
-    if (basename(folder) === 'test' || !existsSync(join(root, folder))) return [];
-    return readdirSync(join(root, folder))
-      .filter((name) => name.endsWith('.test.ts'))
-      .map((name) => join(folder, name));
+/** Returns the changed tests, and the quick tests that import a changed file, directly or not. Types do not count. */
+export async function testsOf(root: string, changed: readonly string[]): Promise<string[]> {
+  const quick = testFiles('quick');
+  const importers = await importersOf(root, quick);
+  const touched = new Set(changed);
+  for (const file of touched) for (const importer of importers.get(file) ?? []) touched.add(importer);
+  return testFiles().filter((test) => changed.includes(test) || (touched.has(test) && quick.includes(test)));
+}
+
+/** Returns, for each file that `tests` load, the files that import it. */
+async function importersOf(root: string, tests: readonly string[]): Promise<Map<string, string[]>> {
+  const { metafile } = await build({
+    absWorkingDir: root,
+    stdin: { contents: tests.map((test) => `import './${test}';`).join('\n'), resolveDir: root },
+    bundle: true,
+    packages: 'external',
+    format: 'esm',
+    platform: 'node',
+    metafile: true,
+    write: false,
+    logLevel: 'error',
   });
-  return [...new Set(tests)].filter((file) => !file.startsWith('test/process/'));
+  const importers = new Map<string, string[]>();
+  for (const [file, { imports }] of Object.entries(metafile.inputs)) {
+    for (const { path } of imports) importers.set(path, [...(importers.get(path) ?? []), file]);
+  }
+  return importers;
 }

@@ -1,13 +1,21 @@
+import { tier } from '../tiers.ts';
+
 /**
- * Which seeds a simulation runs with: the first few in `npm test`, as many as asked for in
- * `npm run soak -- --seeds N --first M`. A failure names its seed; `--first SEED --seeds 1` repeats it.
+ * Which seeds a simulation runs with: the first in `npm test`, all of `usually` in `npm run test:all`, and as many as
+ * asked for in `npm run soak -- --seeds N --first M`. A failure names its seed; `--first SEED --seeds 1` repeats it.
+ * The `known` seeds once failed, and are always added, except in a soak.
  */
-export function seeds(usually: number): number[] {
-  const count = Number(process.env['QUORATE_SEEDS'] ?? usually);
+export function seeds(usually: number, known: readonly number[] = []): number[] {
+  const asked = process.env['QUORATE_SEEDS'];
   const first = Number(process.env['QUORATE_FIRST_SEED'] ?? 1);
-  return Array.from({ length: count }, (_, i) => first + i);
+  const all = Array.from({ length: Number(asked ?? usually) }, (_, i) => first + i);
+  if (asked !== undefined) return all;
+  // The slow tier leaves out what the quick one has run, unless that would leave a suite empty.
+  const others = all.slice(1).filter((seed) => !known.includes(seed));
+  if (tier === 'slow' && others.length > 0) return others;
+  return [...new Set([...(tier === 'quick' || tier === 'fast' ? all.slice(0, 1) : all), ...known])];
 }
 
-/** Chooses the size of a simulation: small in `npm test`, and full in `npm run soak`. */
+/** Chooses the size of a simulation: small in the tests, and full in `npm run soak`. */
 export const size = (small: number, full: number): number =>
   process.env['QUORATE_SEEDS'] === undefined ? small : full;

@@ -1,0 +1,47 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { testsOf } from '../../scripts/touched.ts';
+import { testFiles } from '../tiers.ts';
+
+const root = join(import.meta.dirname, '../..');
+
+describe('the tiers', () => {
+  it('hold every test file between them', () => {
+    expect([...new Set([...testFiles('quick'), ...testFiles('slow')])].sort()).toEqual(testFiles());
+    expect(testFiles()).toContain('test/tooling/tiers.test.ts');
+  });
+
+  it('have every simulation in the quick one, and real processes but for smoke tests in the slow one', () => {
+    const simulations = testFiles().filter((file) => file.startsWith('test/simulation/') && !file.includes('.slow.'));
+    expect(testFiles('quick')).toEqual(expect.arrayContaining([...simulations, 'test/process/cli.test.ts']));
+    expect(testFiles('quick')).not.toContain('test/process/site.test.ts');
+    expect(testFiles('slow')).toContain('test/simulation/tasks.test.ts');
+    expect(testFiles('slow')).not.toContain('test/codec.test.ts');
+  });
+
+  it.each([
+    [{ QUORATE_TIER: 'quick' }, [1, 3, 77], [1]],
+    [{ QUORATE_TIER: 'slow' }, [2, 4], [1]],
+    [{}, [1, 2, 3, 4, 77], [1]],
+    [{ QUORATE_SEEDS: '2', QUORATE_FIRST_SEED: '9' }, [9, 10], [9, 10]],
+  ])('divide the seeds: %o', (env, ofFour, ofOne) => {
+    const file = join(root, 'test/simulation', 'seeds.ts');
+    const program = `const { seeds } = require(process.argv[1]); JSON.stringify([seeds(4, [3, 77]), seeds(1)])`;
+    const printed = execFileSync(process.execPath, ['-p', program, file], { env, encoding: 'utf8' });
+    expect(JSON.parse(printed)).toEqual([ofFour, ofOne]);
+  });
+});
+
+describe('the tests of a change', () => {
+  it('are the quick ones that import it, however indirectly', async () => {
+    const tests = await testsOf(root, ['src/mesh.ts']);
+    expect(tests).toEqual(expect.arrayContaining(['test/mesh-start.test.ts', 'test/simulation/tasks.test.ts']));
+    expect(tests).not.toContain('test/backoff.test.ts');
+    expect(tests).not.toContain('test/mesh/hybrid.test.ts');
+  });
+
+  it('include a changed test of any tier', async () => {
+    expect(await testsOf(root, ['test/process/site.test.ts', 'LICENSE'])).toEqual(['test/process/site.test.ts']);
+  });
+});
