@@ -11,8 +11,8 @@ import type { Mesh } from '../../mesh.ts';
 import type { MeshOptions } from '../../options.ts';
 import { directOnes } from '../../relayed-address.ts';
 import { tooOld } from '../../version.ts';
-import { ago } from '../text.ts';
 import { diagnoseAgreement } from './agreement.ts';
+import { checkRefusals } from './refusals.ts';
 import { diagnoseTuning } from './tuning.ts';
 
 type Status = ReturnType<Mesh['status']>;
@@ -242,52 +242,6 @@ async function checkFeeds(mesh: Mesh, signal: AbortSignal): Promise<Finding> {
   const advice =
     "Replication normally catches up within seconds. If this persists, check 'quorate members' and the network.";
   return warn('feeds', found, advice);
-}
-
-/** The advice for a rejected node, by error code. */
-const adviceOnJoining: Readonly<Record<string, string>> = {
-  WRONG_NETWORK_KEY: 'If it belongs here, start it with the key of this node (--network-key-file, or networkKey).',
-  WRONG_MESH: 'If it belongs here, start it with the mesh name of this node (--mesh).',
-  WRONG_VERSION: 'Install the same version of quorate there as here.',
-  NOT_ALLOWED: 'If it belongs here, add its id to --allow on all nodes.',
-  IDENTITY_IN_USE: 'Two processes use the same node key. Stop one of them, or give it its own data directory.',
-};
-/** How long a rejection counts as recent. A rejected node retries every few seconds, or every minute. */
-const latelyMs = 300_000;
-
-/** Reports the nodes that were not allowed to join, followed by other rejected input. */
-function checkRefusals({ refused: counts, lastRefused }: Status): Finding[] {
-  const codeOf = (reason: string): string => reason.split(':', 1)[0] as string;
-  const isRecent = (at: number): boolean => Date.now() - at < latelyMs;
-  const joining = lastRefused.filter(({ reason, at }) => codeOf(reason) in adviceOnJoining && isRecent(at));
-  const stranded = joining.map(({ reason, from = 'somebody', times, at }) =>
-    warn(
-      'refused',
-      `${from} was refused ${times}×, last ${ago(at, Date.now())} ago: ${reason}`,
-      adviceOnJoining[codeOf(reason)] as string,
-    ),
-  );
-  // The latest entry comes last. The counters of feeds and validators have no timestamp.
-  const times = new Map(lastRefused.map(({ reason, at }) => [reason, at]));
-  const others = Object.entries(counts).flatMap(([reason, count]) => {
-    const at = times.get(reason);
-    if (count === 0 || codeOf(reason) in adviceOnJoining || (at !== undefined && !isRecent(at))) return [];
-    return [{ reason, told: `${reason} ${count}×${at === undefined ? '' : `, last ${ago(at, Date.now())} ago`}` }];
-  });
-  if (others.length > 0) return [...stranded, refusedData(others)];
-  return stranded.length > 0 ? stranded : [ok('refused', 'no nodes or messages were refused recently')];
-}
-
-function refusedData(refused: readonly { readonly reason: string; readonly told: string }[]): Finding {
-  const found = `refused from outside: ${refused.map(({ told }) => told).join('; ')}`;
-  return warn('refused', found, adviceOnRefusals(refused.map(({ reason }) => reason)));
-}
-
-function adviceOnRefusals(reasons: readonly string[]): string {
-  if (reasons.includes('refused: authors')) {
-    return 'The mesh has had more nodes than `registry.maxNodes` allows: raise it on all nodes, or stop nodes.';
-  }
-  return 'A peer sends data that is not valid; SECURITY.md describes what a malicious peer can do.';
 }
 
 /** The queue length at which an agent is reported. It is an estimate: the queue of a hung agent keeps growing. */
