@@ -101,7 +101,7 @@ export async function nextEpoch(dataDir: string, clock: Pick<Clock, 'wallNow'> =
 }
 
 /** Returns the last epoch used, or 0 if there is none. */
-async function readEpoch(file: string): Promise<number> {
+export async function readEpoch(file: string): Promise<number> {
   const text = await ifThere(readFile(file, 'utf8'));
   if (text === undefined) return 0;
   const match = /^(\d{1,16}) ([0-9a-f]{16})\n$/.exec(text);
