@@ -10,11 +10,13 @@ export interface Figure {
   readonly name: string;
   /** `histogram`: recorded when an operation ends. `counter`: only increases. `gauge`: a current value. */
   readonly kind: 'histogram' | 'counter' | 'gauge';
-  /** A UCUM unit: `s`, `By`, or the counted item in braces. */
-  readonly unit: string;
+  /** A UCUM unit: `s`, `By`, or a word in braces. Never `1`, for which Prometheus appends `_ratio` to a gauge's name. */
+  readonly unit: 's' | 'By' | `{${string}}`;
   readonly description: string;
   /** Reads a counter or gauge from the results of `status()` and `health()`. */
   readonly read?: (now: Now) => Iterable<Reading>;
+  /** The value of a series that `read` no longer returns, if it has one. */
+  readonly whenGone?: number;
 }
 
 export interface Now extends MeshStatus {
@@ -39,7 +41,7 @@ const read =
   (kind: 'counter' | 'gauge') =>
   (
     name: string,
-    unit: string,
+    unit: Figure['unit'],
     description: string,
     from: (now: Now) => Iterable<Reading> | number | undefined,
   ): Figure => ({
@@ -66,10 +68,18 @@ export const figures: readonly Figure[] = [
   histogram('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
   histogram('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
 
-  gauge('quorate.ready', '1', '1 while this node is ready for work, else 0', ({ health }) => Number(health.ready)),
-  gauge('quorate.findings', '{finding}', 'Health problems of this node; `quorate doctor` gives details', ({ health }) =>
-    health.findings.map(({ check, level }): Reading => [1, { 'quorate.check': check, 'quorate.level': level }]),
-  ),
+  gauge('quorate.ready', '{node}', '1 while this node is ready for work, else 0', ({ health }) => Number(health.ready)),
+  {
+    ...gauge(
+      'quorate.findings',
+      '{finding}',
+      'Health problems of this node; `quorate doctor` gives details',
+      ({ health }) =>
+        health.findings.map(({ check, level }): Reading => [1, { 'quorate.check': check, 'quorate.level': level }]),
+    ),
+    // A problem that is over occurs 0 times.
+    whenGone: 0,
+  },
   gauge('quorate.members', '{node}', 'Nodes of the mesh by state, as this one sees them', ({ members }) =>
     Object.entries(members).map(([state, count]): Reading => [count, { 'quorate.state': state }]),
   ),
@@ -150,12 +160,12 @@ export const figures: readonly Figure[] = [
   counter('quorate.limit.refused', '{call}', 'Calls of this node that a rate limit refused', ({ infrastructure }) =>
     infrastructure.limiters.map(({ id, refused }): Reading => [refused, { 'quorate.limit': id }]),
   ),
-  gauge('quorate.monitor.value', '1', 'The value of each monitor, in its own unit', ({ infrastructure }) =>
+  gauge('quorate.monitor.value', '{value}', 'The value of each monitor, in its own unit', ({ infrastructure }) =>
     infrastructure.monitors.flatMap(({ id, value }): Reading[] =>
       value === undefined ? [] : [[value, { 'quorate.monitor': id }]],
     ),
   ),
-  gauge('quorate.monitor.level', '1', '0: ok, 1: warning, 2: critical', ({ infrastructure }) =>
+  gauge('quorate.monitor.level', '{level}', '0: ok, 1: warning, 2: critical', ({ infrastructure }) =>
     infrastructure.monitors.map(
       ({ id, level }): Reading => [['ok', 'warning', 'critical'].indexOf(level), { 'quorate.monitor': id }],
     ),

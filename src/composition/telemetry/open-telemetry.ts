@@ -74,32 +74,37 @@ class OpenTelemetry implements NodeTelemetry {
   observe(look: () => Now): () => void {
     const { meter } = this;
     if (meter === undefined) return () => undefined;
-    const observed = figures.flatMap(({ name, kind, unit, description, read }) => {
+    const observed = figures.flatMap(({ name, kind, unit, description, read, whenGone = Number.NaN }) => {
       if (read === undefined) return [];
       const make = kind === 'counter' ? meter.createObservableCounter : meter.createObservableGauge;
       const instrument = make.call(meter, name, { unit, description });
-      return [{ read, isGauge: kind === 'gauge', instrument, last: new Map<string, Facts>() }];
+      return [{ read, isGauge: kind === 'gauge', whenGone, instrument, last: new Map<string, Facts>() }];
     });
+    let current: typeof look | undefined = look;
     const collect: BatchObservableCallback = (result) => {
-      const now = look();
-      for (const { read, isGauge, instrument, last } of observed) {
+      const now = current?.();
+      for (const { read, isGauge, whenGone, instrument, last } of observed) {
         const gone = new Map(last);
         last.clear();
-        for (const [value, own] of read(now)) {
+        for (const [value, own] of now === undefined ? [] : read(now)) {
           // Several nodes may run in one process.
-          const labels = { 'quorate.node': now.name, ...own };
+          const labels = { 'quorate.node': now?.name, ...own };
           const key = JSON.stringify(own);
           result.observe(instrument, value, labels);
           last.set(key, labels);
           gone.delete(key);
         }
-        // The SDK repeats the last value forever, so reset the gauges that have disappeared.
-        if (isGauge) for (const labels of gone.values()) result.observe(instrument, 0, labels);
+        // The SDK repeats the last value for ever, and has no way to end a series. NaN says that there is no value.
+        if (isGauge) for (const labels of gone.values()) result.observe(instrument, whenGone, labels);
       }
+      if (now === undefined) meter.removeBatchObservableCallback(collect, instruments);
     };
     const instruments = observed.map(({ instrument }) => instrument);
     meter.addBatchObservableCallback(collect, instruments);
-    return () => meter.removeBatchObservableCallback(collect, instruments);
+    // One more collection ends the gauges. Otherwise a node that has stopped would be reported as ready.
+    return () => {
+      current = undefined;
+    };
   }
 
   /** Returns the parent context. Only outgoing work uses the active one, which in I/O callbacks may be unrelated. */
