@@ -2,11 +2,10 @@
 name: quorate
 
 x-node: &node
-  image: quorate
   build:
     context: ..
     dockerfile: deploy/Containerfile
-  # All nodes have the same bootstrap list. The node with the first address founds the mesh.
+  # All nodes have the same bootstrap list. They found the mesh once a majority of them runs.
   entrypoint: quorate up --listen 0.0.0.0:4700 --metrics 0.0.0.0:9464 --bootstrap node-1:4700 node-2:4700 node-3:4700
   environment:
     QUORATE_NETWORK_KEY: ${QUORATE_NETWORK_KEY:?Make one with 'quorate keygen --network'}
