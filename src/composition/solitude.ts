@@ -83,7 +83,8 @@ export class Solitude {
     // The first node of a mesh, and the last one after the others have left, are alone as expected.
     if (silent.length + lost.length === 0) return;
     this.#round += 1;
-    if (this.#round < rounds && lost.length === 0 && silent.every(({ error }) => error === undefined)) {
+    // Another address that fails says nothing about the one that may still answer.
+    if (this.#round < rounds && lost.length === 0 && silent.some(({ error }) => error === undefined)) {
       this.#wait();
       return;
     }

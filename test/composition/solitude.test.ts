@@ -47,7 +47,7 @@ function set(addresses: number, isRefused = true) {
     members.set(other, member);
     events.emit('change', { member, previous: undefined });
   };
-  return { clock, lines, become, solitude, evidence };
+  return { clock, lines, become, solitude, evidence, bootstrap };
 }
 
 it('says once that nobody answers, and once that somebody does', () => {
@@ -79,6 +79,15 @@ it('gives an address that has not answered yet more time, then says so', () => {
   expect(lines).toEqual([]);
   clock.turn(2_000);
   expect(lines).toEqual([expect.stringMatching(/alone in mesh 'lab'.*no answer yet/)]);
+});
+
+it('gives it that time also if nobody listens at another address', () => {
+  const { clock, lines, become, bootstrap } = set(2);
+  Object.assign(bootstrap[1] as object, { error: undefined });
+  for (let round = 0; round < 3; round++) clock.turn(2_000);
+  become('alive');
+  clock.turn(60_000);
+  expect(lines).toEqual([]);
 });
 
 it('says nothing when nodes that start together find each other', () => {
