@@ -187,6 +187,12 @@ export interface CoordinationOptions {
    */
   readonly group?: string;
   /**
+   * When a node that knows no validators founds the mesh, if `bootstrap` names other hosts. Default `'majority'`.
+   * - `'majority'`: once a majority of the listed hosts has confirmed that it knows no validators either.
+   * - `'now'`: at once. Use it for one start only: with an empty disk, this node would found a second group.
+   */
+  readonly found?: 'majority' | 'now';
+  /**
    * Whether a validator on this node syncs its votes to disk before it sends them. Default true, which needs a
    * directory: `dataDir`, or the one that `discover` chooses.
    *
@@ -272,6 +278,7 @@ export interface ResolvedCoordination {
   readonly validators: readonly (NodeId | 'self')[] | undefined;
   readonly f: number | undefined;
   readonly group: string | undefined;
+  readonly found: 'majority' | 'now';
   readonly durable: boolean;
   readonly timeoutMs: number;
   readonly changes: 'vote' | 'trust' | undefined;
@@ -382,6 +389,7 @@ const coordination = v.object({
   zoneValidators: validators,
   f: v.optional(wholeFrom(0, 21)),
   group: v.optional(v.pipe(v.string(), v.regex(/^[0-9a-fA-F]{64}$/, 'must be 64 hex digits (quorate validators)'))),
+  found: v.optional(v.picklist(['majority', 'now'], "must be 'majority' or 'now'"), 'majority'),
   durable: v.optional(v.boolean('must be true or false'), true),
   timeoutMs: v.optional(numberFrom(1, 86_400_000), 10_000),
   changes: v.optional(v.picklist(['vote', 'trust'], "must be 'vote' or 'trust'")),
@@ -467,7 +475,7 @@ const schema = v.object({
 /** Options that have no effect in a single-process mesh. They are rejected there, because the caller expects peers. */
 const ofClusters = [
   ...['dataDir', 'listen', 'announce', 'relay', 'bootstrap', 'networkKey', 'allow', 'membership', 'registry.maxNodes'],
-  ...['validators', 'f', 'group', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(
+  ...['validators', 'f', 'group', 'found', 'durable', 'changes', 'promoteUpTo', 'zoneValidators'].map(
     (name) => `coordination.${name}`,
   ),
 ];

@@ -41,6 +41,8 @@ export class CoordinationMachine implements Application {
   readonly #maxBytes: number | undefined;
   readonly #deadlines = new Deadlines();
   readonly #fullness = new Fullness();
+  /** The encoded founding state of each reducer. */
+  readonly #founding: ReadonlyMap<AnyReducer, Uint8Array>;
   #time = 0;
   /** The validators for the current command. Not part of the state. */
   #validators: readonly NodeId[] = [];
@@ -56,6 +58,7 @@ export class CoordinationMachine implements Application {
     const inOrder = reducers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     this.#reducers = new Map(inOrder.map((reducer) => [reducer.name, reducer]));
     if (this.#reducers.size !== reducers.length) throw new Error('Two reducers have the same name.');
+    this.#founding = new Map(reducers.map((reducer) => [reducer, encodeValue(reducer.snapshot())]));
   }
 
   apply(command: Uint8Array, { time, client, validators }: CommandContext): Uint8Array {
@@ -72,6 +75,20 @@ export class CoordinationMachine implements Application {
 
   get work(): number {
     return this.#worked * workBytes;
+  }
+
+  /** Returns true if nothing would be lost with this state: it has granted no token, and holds no data of users. */
+  isBlank(): boolean {
+    if (this.#token > 0) return false;
+    return [...this.#founding].every(
+      ([reducer, founding]) => reducer.isBlank?.() ?? Buffer.compare(encodeValue(reducer.snapshot()), founding) === 0,
+    );
+  }
+
+  /** Makes later tokens and revisions greater than `floor`. Only for a state from which a new group starts. */
+  skipTo(floor: number): void {
+    this.#token = Math.max(this.#token, floor);
+    this.#revision = Math.max(this.#revision, floor);
   }
 
   query(query: Uint8Array): Uint8Array {

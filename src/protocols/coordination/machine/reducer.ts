@@ -31,6 +31,8 @@ export interface Reducer<Command extends { kind: string } = never, Query extends
   lost?(node: NodeId, epoch: number, context: Context): void;
   /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */
   settled?(query: Query): Value | undefined;
+  /** Returns true if the state holds no data of users. Default: it equals the founding state. */
+  isBlank?(): boolean;
   /**
    * Returns the whole state. Equal states must give equal values, so sort maps unless their order is part of the state.
    * A reducer added in a later version returns undefined while it is empty, and `restore` then receives undefined.

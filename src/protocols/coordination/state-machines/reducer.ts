@@ -97,6 +97,13 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     return answerOf(query.name, active.running.query(decoded.value));
   }
 
+  /** Declarations do not count: validators repeat them at each start. */
+  isBlank(): boolean {
+    return [...this.#active].every(([of, { version: at, running }]) => {
+      return Buffer.compare(running.snapshot(), this.#code(of, at).start().snapshot()) === 0;
+    });
+  }
+
   snapshot(): Value {
     return {
       declared: [...this.#declared].sort(byKey),
