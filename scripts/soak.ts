@@ -5,6 +5,7 @@
  *
  * Other soak tests:
  * - `pbft --seeds 20000` or `pbft --minutes 60` simulates the agreement protocol without a test runner (soak-pbft.ts).
+ * - `operations --seeds 2000` simulates whole hosts that an operator restarts, wipes and restores (soak-operations.ts).
  * - `linearizability --minutes 5` kills, stops and partitions real processes (soak-linearizability.ts).
  * - `network --minutes 10` does the same on hosts with their own addresses, and with more kinds of network fault.
  * - `terminals --rounds 50` runs `quorate up` in several terminals, kills all, and repeats (soak-terminals.ts).
@@ -22,6 +23,7 @@ process.env['QUORATE_STATE_DIR'] = '';
 const own = process.argv[2];
 const scripts: Readonly<Record<string, readonly string[]>> = {
   pbft: ['soak-pbft.ts'],
+  operations: ['soak-operations.ts'],
   linearizability: ['soak-linearizability.ts'],
   network: ['soak-linearizability.ts', '--hosts'],
   terminals: ['soak-terminals.ts'],

@@ -1,0 +1,69 @@
+/** When an operator would say that the mesh is whole again, and what the operator sees then. */
+import type { Mesh } from '../../../src/index.ts';
+import type { Deployment, Host } from './deployment.ts';
+
+/** Longer than any wait of the product, of which the longest is three minutes for a lost validator. */
+const patienceMs = 240_000;
+const lookMs = 250;
+/** Time for the latest changes to reach every disk. */
+const spreadMs = 1_500;
+
+/** Ends a run whose mesh does not come back. The violation is on record. */
+export class Stuck extends Error {}
+
+/** Returns what is still wrong. */
+function trouble({ programs }: Deployment): string | undefined {
+  const views = new Set<string>();
+  for (const { name, mesh, health } of programs) {
+    if (mesh === undefined) return `${name} has not started`;
+    const { group, epoch, validators, present, quorum } = mesh.coordination.status();
+    if (validators.length === 0) return `${name} knows no validators`;
+    if (present.length < quorum) return `${name} sees ${present.length} of ${validators.length} validators`;
+    views.add(`${group} ${epoch}`);
+    const missed = programs.find((other) => other.mesh && mesh.membership.get(other.mesh.id)?.state !== 'alive');
+    if (missed !== undefined) return `${name} does not see ${missed.name}`;
+    const finding = health?.findings.find(({ unready }) => unready);
+    if (finding !== undefined) return `${name} is not ready: ${finding.found}`;
+    const idle = mesh.agents.list().find(({ state }) => state !== 'running');
+    if (idle !== undefined) return `${name} says that the agent ${idle.id} is ${idle.state}`;
+  }
+  return views.size > 1 ? 'the nodes follow different validators' : undefined;
+}
+
+async function until(deployment: Deployment, problem: () => string | undefined): Promise<void> {
+  const { world, record } = deployment;
+  const since = world.now;
+  let troubledAt = since;
+  while (world.now < troubledAt + spreadMs) {
+    await deployment.sleep(lookMs);
+    const found = problem();
+    if (found === undefined) continue;
+    troubledAt = world.now;
+    if (troubledAt - since < patienceMs) continue;
+    record.violated('liveness', `four minutes after all was repaired, ${found}`);
+    throw new Stuck();
+  }
+  record.say('the mesh is whole');
+  record.endRisks();
+}
+
+/** Waits until all nodes are ready, see each other and follow the same validators. */
+export const untilWhole = (deployment: Deployment): Promise<void> => until(deployment, () => trouble(deployment));
+
+/** Also waits for all validators that the hosts can provide, which is when the mesh can afford to lose a host. */
+export function untilRedundant(deployment: Deployment): Promise<void> {
+  const { hosts } = deployment;
+  const wanted = hosts.length < 3 ? 1 : Math.min(hosts.length, 4);
+  const lack = (mesh: Mesh): string | undefined => {
+    const { validators, present } = mesh.coordination.status();
+    const isFull = present.length >= wanted && present.length === validators.length;
+    return isFull ? undefined : `${present.length} of ${validators.length} validators run on ${hosts.length} hosts`;
+  };
+  return until(deployment, () => trouble(deployment) ?? deployment.meshes.map(lack).find(Boolean));
+}
+
+/** Returns the hosts of the validators that are running. */
+export function validatingHosts({ hosts, meshes }: Deployment): Host[] {
+  const { present } = meshes[0]!.coordination.status();
+  return hosts.filter(({ identities }) => present.some((id) => identities.has(id)));
+}

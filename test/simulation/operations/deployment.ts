@@ -1,0 +1,166 @@
+/** Hosts that are set up as docs/deploy.md says, and the single steps that an operator or a fault can take on them. */
+import type { Rng } from '../../../src/clock.ts';
+import type { Mesh, MeshOptions } from '../../../src/index.ts';
+import { type Layout, layouts, port } from './layouts.ts';
+import type { Load } from './load.ts';
+import { Machine, type World } from './machine/world.ts';
+import { Program } from './program.ts';
+import type { Record } from './record.ts';
+
+export interface Setup {
+  readonly layout: keyof typeof layouts;
+  /** The number of processes on each host. */
+  readonly hosts: readonly number[];
+}
+
+export interface Host {
+  readonly name: string;
+  readonly machine: Machine;
+  /** How many processes it runs. */
+  readonly size: number;
+  /** Empty while the host is meant to be down. */
+  programs: Program[];
+  /** The nodes that have run from its present disk. */
+  readonly identities: Set<string>;
+  /** When its name resolves. */
+  namedAt: number;
+  diskFullUntil: number;
+}
+
+/** `stop` is SIGTERM, `kill` is SIGKILL, and `power` also loses what was not synced. */
+export type Ending = 'stop' | 'kill' | 'power';
+
+/** As `RestartSec` of a service manager. */
+const restartMs = 2_000;
+
+export class Deployment {
+  readonly world: World;
+  readonly record: Record;
+  readonly load: Load;
+  readonly layout: Layout;
+  /** For the operator's choices. */
+  readonly rng: Rng;
+  /** In the order of the bootstrap list. A host reads the list when it starts. */
+  hosts: Host[] = [];
+  /** The host of each node that has run. */
+  readonly names = new Map<string, string>();
+  /** When hosts last began to go down together. */
+  downSince = 0;
+  readonly #told = new Set<string>();
+  #addresses = 0;
+
+  constructor(world: World, record: Record, load: Load, rng: Rng, { layout, hosts }: Setup) {
+    this.world = world;
+    this.record = record;
+    this.load = load;
+    this.rng = rng;
+    this.layout = layouts[layout];
+    const isNamed = ({ programs, namedAt }: Host): boolean => programs.length > 0 && namedAt <= world.now;
+    world.names.set('quorate', () => this.hosts.filter(isNamed).map(({ machine }) => machine));
+    for (const size of hosts) this.addHost(size);
+    record.say(`Layout '${layout}', with processes on each host: ${hosts.join(', ')}`);
+  }
+
+  addHost(size = 1): Host {
+    const { world } = this;
+    const name = `host${world.machines.length}`;
+    const machine = new Machine(world, name, this.newAddress());
+    if (this.layout.isForwarded) machine.privateIp = '172.17.0.2';
+    const host: Host = {
+      name,
+      machine,
+      size,
+      programs: [],
+      identities: new Set(),
+      namedAt: 0,
+      diskFullUntil: -Infinity,
+    };
+    world.names.set(`${name}.quorate`, () => (host.namedAt <= world.now ? [machine] : []));
+    this.hosts.push(host);
+    return host;
+  }
+
+  newAddress(): string {
+    return `10.0.0.${++this.#addresses}`;
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.world.clock.after(ms, resolve));
+  }
+
+  /** Announces a step of the operator, and quickens the load around it. */
+  does(what: string): void {
+    this.record.say(what);
+    this.load.stir();
+  }
+
+  start(host: Host): void {
+    this.does(`start ${host.name}`);
+    host.machine.isOn = true;
+    host.machine.resetConnections();
+    for (let index = 0; index < host.size; index++) this.startProgram(host, index);
+  }
+
+  startProgram(host: Host, index: number): void {
+    const options: MeshOptions = {
+      mode: 'cluster',
+      listen: [`/ip4/0.0.0.0/tcp/${port + index}`],
+      bootstrap: this.layout.list(this.hosts, host),
+      announce: this.layout.isForwarded ? [`/ip4/${host.machine.ip}/tcp/${port + index}`] : [],
+      networkKey: 'ab'.repeat(32),
+    };
+    const again = (): void => {
+      if (host.programs[index] === program) this.startProgram(host, index);
+    };
+    const name = host.size === 1 ? host.name : `${host.name}${'abc'[index]}`;
+    const program: Program = new Program(this, host, name, options, () => this.world.clock.after(restartMs, again));
+    host.programs[index] = program;
+  }
+
+  async end(host: Host, how: Ending): Promise<void> {
+    this.does(`${{ stop: 'stop', kill: 'kill -9', power: 'cut the power of' }[how]} ${host.name}`);
+    const programs = host.programs.splice(0);
+    if (how === 'power') host.machine.losePower();
+    await Promise.all(programs.map((program) => this.endProgram(program, how)));
+  }
+
+  async endProgram(program: Program, how: Ending): Promise<void> {
+    if (how === 'stop') return program.stop();
+    this.record.beginRisk('split');
+    program.kill();
+  }
+
+  wipe(host: Host): void {
+    this.does(`wipe the disk of ${host.name}`);
+    host.machine.disk = host.machine.newDisk();
+    host.identities.clear();
+  }
+
+  cutOff(hosts: readonly Host[]): void {
+    this.does(hosts.length === 0 ? 'open the firewall' : `close the firewall around ${namesOf(hosts)}`);
+    this.record.beginRisk('split');
+    this.world.cutOff(hosts.map(({ machine }) => machine));
+  }
+
+  get programs(): Program[] {
+    return this.hosts.flatMap(({ programs }) => programs);
+  }
+
+  /** The nodes that have started. */
+  get meshes(): Mesh[] {
+    return this.programs.flatMap(({ mesh }) => mesh ?? []);
+  }
+
+  nameOf(node: string): string {
+    return this.names.get(node) ?? `…${node.slice(-6)}`;
+  }
+
+  sawValidators(when: string, validators: readonly string[]): void {
+    const key = `${when} ${validators}`;
+    if (!this.#told.has(key))
+      this.record.say(`  validators of ${when}: ${validators.map((id) => this.nameOf(id)).join(', ')}`);
+    this.#told.add(key);
+  }
+}
+
+export const namesOf = (hosts: readonly Host[]): string => hosts.map(({ name }) => name).join(', ');

@@ -1,0 +1,29 @@
+/** The ways in which docs/deploy.md and docs/operations.md let hosts find each other. */
+import type { Host } from './deployment.ts';
+
+export const port = 4700;
+
+export interface Layout {
+  /** Returns the bootstrap list of `host`. */
+  list(hosts: readonly Host[], host: Host): string[];
+  /** The list has names, so it stays true when addresses change. */
+  readonly hasNames?: true;
+  /** The first host has a part of its own, so the operator neither reorders the list nor removes that host. */
+  readonly needsFirst?: true;
+  /** The first host has no list. With an empty disk it would found a mesh, as it is told to. */
+  readonly firstFounds?: true;
+  /** Each host is a container that others reach through a forwarded port, which it announces. */
+  readonly isForwarded?: true;
+}
+
+const byAddress = ({ machine }: Host): string => `/ip4/${machine.ip}/tcp/${port}`;
+const byName = ({ name }: Host): string => `/dns4/${name}.quorate/tcp/${port}`;
+
+export const layouts = {
+  addresses: { list: (hosts) => hosts.map(byAddress) },
+  names: { list: (hosts) => hosts.map(byName), hasNames: true },
+  announce: { list: (hosts) => hosts.map(byAddress), isForwarded: true },
+  /** deploy/kubernetes.yaml: the first pod, and the headless service. */
+  kubernetes: { list: ([first]) => [byName(first!), `/dns4/quorate/tcp/${port}`], hasNames: true, needsFirst: true },
+  star: { list: ([first], host) => (host === first ? [] : [byAddress(first!)]), needsFirst: true, firstFounds: true },
+} satisfies Record<string, Layout>;

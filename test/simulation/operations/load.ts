@@ -1,0 +1,100 @@
+/**
+ * Runs the workloads in each process. Operations cost most of a run's time, so they come quickly only for a moment
+ * after something has happened, and one workload of each run is busier than the others.
+ */
+import type { Rng } from '../../../src/clock.ts';
+import { isQuorateError } from '../../../src/errors.ts';
+import type { Mesh } from '../../../src/index.ts';
+import type { Program } from './program.ts';
+import type { Record } from './record.ts';
+import { agents } from './workloads/agents.ts';
+import { counter } from './workloads/counter.ts';
+import { locks } from './workloads/locks.ts';
+import { register } from './workloads/register.ts';
+import { tasks } from './workloads/tasks.ts';
+import { workflows } from './workloads/workflows.ts';
+import type { Client, Workload } from './workloads/workload.ts';
+
+export const workloads = { counter, register, locks, tasks, workflows, agents };
+export type WorkloadName = keyof typeof workloads;
+
+const stirredMs = 600;
+/** How much longer a client pauses while nothing happens, and in a workload that is not the busy one. */
+const slower = { idle: 20, others: 6 };
+
+export class Load {
+  readonly #record: Record;
+  readonly #rng: Rng;
+  readonly #busy: WorkloadName;
+  readonly #workloads: [string, Workload][];
+  readonly #sleepers = new Set<() => void>();
+  #stirredUntil = 0;
+  #isOver = false;
+
+  constructor(record: Record, rng: Rng, busy: WorkloadName) {
+    this.#record = record;
+    this.#rng = rng;
+    this.#busy = busy;
+    this.#workloads = Object.entries(workloads).map(([name, create]) => [name, create(record)]);
+    record.say(`The busiest workload is '${busy}'`);
+  }
+
+  stir(): void {
+    this.#stirredUntil = this.#record.now + stirredMs;
+    for (const wake of this.#sleepers) wake();
+  }
+
+  /** Call it in the program's process. */
+  run(program: Program, mesh: Mesh): void {
+    this.stir();
+    for (const [name, workload] of this.#workloads) workload.run(this.#client(name, program, mesh));
+  }
+
+  /** Lets the operations under way finish, and begins no more. */
+  stop(): void {
+    this.#isOver = true;
+  }
+
+  /** Lets each workload read back what it was promised. Call it in the program's process. */
+  async verify(program: Program): Promise<void> {
+    const verifyOne = async ([name, workload]: [string, Workload]): Promise<void> => {
+      await workload.verify(this.#client(name, program, program.mesh!)).catch((error: unknown) => {
+        this.#record.violated(name, `${program.name} cannot read back at the end: ${error}`);
+      });
+    };
+    await Promise.all(this.#workloads.map(verifyOne));
+  }
+
+  #client(workload: string, program: Program, mesh: Mesh): Client {
+    const { name, process, signal } = program;
+    const record = this.#record;
+    const repeat = async (everyMs: number, operation: () => Promise<string>): Promise<void> => {
+      const pauseMs = everyMs * (workload === this.#busy ? 1 : slower.others);
+      await process.sleep(this.#rng.float() * pauseMs);
+      while (!this.#isOver && !signal.aborted) {
+        try {
+          record.detail(`${name} ${workload}: ${await operation()}`);
+          record.count(workload);
+        } catch (error) {
+          if (!isQuorateError(error) && !signal.aborted) throw error;
+          record.detail(`${name} ${workload}: ${error}`);
+        }
+        await this.#pause(program, 2 * this.#rng.float() * pauseMs);
+      }
+    };
+    return { name, mesh, process, signal, rng: this.#rng, repeat: (...given) => void repeat(...given) };
+  }
+
+  async #pause({ process }: Program, ms: number): Promise<void> {
+    if (this.#record.now > this.#stirredUntil) {
+      await new Promise<void>((resolve) => {
+        const wake = (): void => {
+          if (this.#sleepers.delete(wake)) process.after(0, resolve);
+        };
+        this.#sleepers.add(wake);
+        process.after(ms * slower.idle, wake);
+      });
+    }
+    await process.sleep(ms);
+  }
+}

@@ -1,0 +1,44 @@
+/** Module hooks that run the sources of any commit, unchanged, with substitutes for what touches the machine. */
+import { registerHooks } from 'node:module';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+
+const scheme = 'substitute:';
+const table = Symbol.for('quorate.substitutes');
+const substitutes = new Map<string, object>();
+
+/** Sources that import `name`, a built-in module or a file such as `src/file-lock.ts`, get `exports` instead. */
+export function substitute(name: string, exports: object): void {
+  substitutes.set(name, exports);
+}
+
+/** From now on, imports of this checkout's `src` load the one in `checkout`. Its packages come from this checkout. */
+export function loadSourcesFrom(checkout: string): void {
+  const own = new URL('../../../../', import.meta.url).href;
+  const other = pathToFileURL(join(checkout, '/')).href;
+  Object.assign(globalThis, { [table]: substitutes });
+  const substituted = (name: string) => ({ url: scheme + name, shortCircuit: true });
+  registerHooks({
+    resolve(specifier, context, next) {
+      const { parentURL = own } = context;
+      if (!specifier.startsWith('.')) {
+        if (!parentURL.startsWith(`${other}src/`)) return next(specifier, context);
+        return substitutes.has(specifier) ? substituted(specifier) : next(specifier, { ...context, parentURL: own });
+      }
+      const { href } = new URL(specifier, parentURL);
+      const root = [own, other].find((one) => href.startsWith(`${one}src/`));
+      if (root === undefined) return next(specifier, context);
+      const name = href.slice(root.length);
+      return substitutes.has(name) ? substituted(name) : { url: other + name, shortCircuit: true };
+    },
+    load(url, context, next) {
+      if (!url.startsWith(scheme)) return next(url, context);
+      const name = url.slice(scheme.length);
+      const names = Object.keys(substitutes.get(name)!).filter((one) => one !== 'default');
+      const source = `const all = globalThis[Symbol.for('${table.description}')].get('${name}');
+        export const { ${names.join(', ')} } = all;
+        export default all;`;
+      return { format: 'module', source, shortCircuit: true };
+    },
+  });
+}

@@ -1,0 +1,154 @@
+/** Machines with disks, addresses, names and processes, on the virtual time of a `SimulatedWorld`. */
+import { isIP } from 'node:net';
+import type { Timer } from '../../../../src/clock.ts';
+import type { SimulatedProcess } from '../../../../src/p2p/simulated/medium.ts';
+import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
+import { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
+import { Disk, type File } from './disk.ts';
+import { enter } from './running.ts';
+
+/** The network of one node. Its `host` is `IP:PORT`. */
+export type Socket = SimulatedNetwork & { readonly machine: Machine };
+
+export class World extends SimulatedWorld {
+  readonly machines: Machine[] = [];
+  /** The names that resolve, each to the present addresses of some machines. */
+  readonly names = new Map<string, () => readonly Machine[]>();
+  /** A process has one event loop for its timers, and the simulated network has one for each of its nodes. */
+  readonly owners = new WeakMap<SimulatedProcess, OsProcess>();
+  #cutOff: ReadonlySet<Machine> = new Set();
+
+  resolve(name: string): string[] {
+    if (isIP(name) !== 0) return [name];
+    const found = (this.names.get(name)?.() ?? []).map(({ ip }) => ip);
+    const first = this.rng.below(found.length);
+    return [...found.slice(first), ...found.slice(0, first)];
+  }
+
+  /** Drops all packets between these machines and the others, in place of any earlier partition. */
+  cutOff(machines: readonly Machine[]): void {
+    this.#cutOff = new Set(machines);
+    for (const socket of this.machines.flatMap(({ sockets }) => sockets)) socket.releaseStalled();
+  }
+
+  override blocked(from: Socket, to: Socket): boolean {
+    return this.#cutOff.has(from.machine) !== this.#cutOff.has(to.machine);
+  }
+
+  override listenerAt(host: string): Socket | undefined {
+    return this.machineAt(host)?.machine.sockets.find((socket) => socket.host === host && socket.listening);
+  }
+
+  /** Returns a stand-in that is good for `blocked`, because a machine answers also on a port without a listener. */
+  override machineAt(host: string): Socket | undefined {
+    const machine = this.machines.find(({ ip, isOn }) => isOn && host.startsWith(`${ip}:`));
+    return machine && ({ machine } as Socket);
+  }
+
+  override runAt(process: SimulatedProcess, fire: () => void): void {
+    super.runAt(process, () => {
+      enter(this.owners.get(process));
+      fire();
+    });
+  }
+}
+
+export class Machine {
+  readonly world: World;
+  readonly name: string;
+  /** The address at which others reach it. */
+  ip: string;
+  /** Behind a forwarded port, the machine knows only this address. */
+  privateIp: string | undefined;
+  disk: Disk;
+  isOn = true;
+  sockets: Socket[] = [];
+  readonly processes = new Set<OsProcess>();
+  #lastPid = 100;
+
+  constructor(world: World, name: string, ip: string) {
+    this.world = world;
+    this.name = name;
+    this.ip = ip;
+    this.disk = this.newDisk();
+    world.machines.push(this);
+  }
+
+  get ownIp(): string {
+    return this.privateIp ?? this.ip;
+  }
+
+  newDisk(): Disk {
+    return new Disk(this.world.clock.wallNow);
+  }
+
+  spawn(): OsProcess {
+    return new OsProcess(this, ++this.#lastPid);
+  }
+
+  /** Peers notice nothing: their connections go silent. */
+  losePower(): void {
+    this.isOn = false;
+    for (const process of this.processes) process.end();
+    this.disk.losePower(this.world.rng);
+  }
+
+  /** Resets the connections of processes that have ended, as the kernel does. */
+  resetConnections(): void {
+    const isOver = ({ process }: Socket): boolean => process.state === 'crashed';
+    for (const socket of this.sockets.filter(isOver)) socket.resetByCrash();
+    this.sockets = this.sockets.filter((socket) => !isOver(socket));
+  }
+}
+
+export class OsProcess {
+  readonly machine: Machine;
+  readonly pid: number;
+  readonly locks = new Set<File>();
+  readonly #loop: SimulatedProcess = {
+    state: 'running',
+    backlog: [],
+    workingOff: false,
+    busyMsPerEvent: 0,
+    busyUntil: 0,
+  };
+  readonly #loops: SimulatedProcess[] = [];
+
+  constructor(machine: Machine, pid: number) {
+    this.machine = machine;
+    this.pid = pid;
+    this.own(this.#loop);
+    machine.processes.add(this);
+  }
+
+  get isAlive(): boolean {
+    return this.#loop.state !== 'crashed';
+  }
+
+  own(loop: SimulatedProcess): void {
+    this.#loops.push(loop);
+    this.machine.world.owners.set(loop, this);
+  }
+
+  after(delayMs: number, fire: () => void): Timer {
+    return this.machine.world.schedule(delayMs, this.#loop, fire);
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.after(ms, resolve));
+  }
+
+  /** Runs `work` in this process. Never settles if the process ends first. */
+  run<T>(work: () => Promise<T>): Promise<T> {
+    return this.sleep(0).then(work);
+  }
+
+  /** Ends the process at once. None of its timers, frames or system calls is answered any more. */
+  end(): void {
+    for (const loop of this.#loops) loop.state = 'crashed';
+    for (const file of this.locks) file.isLocked = false;
+    this.locks.clear();
+    this.machine.processes.delete(this);
+    if (this.machine.isOn) this.machine.resetConnections();
+  }
+}

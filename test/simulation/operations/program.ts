@@ -1,0 +1,72 @@
+/** One process of a host: it creates a node, runs the load on it, and is held to the checks of a running node. */
+import type { NodeHealth } from '../../../src/admin.ts';
+import { createMesh, type Mesh, type MeshOptions } from '../../../src/index.ts';
+import type { Deployment, Host } from './deployment.ts';
+import type { OsProcess } from './machine/world.ts';
+import { checkStart, checkStop, longestStopMs, watchNode } from './node-checks.ts';
+
+export class Program {
+  readonly host: Host;
+  readonly name: string;
+  readonly process: OsProcess;
+  /** Undefined until `createMesh` has resolved. */
+  mesh: Mesh | undefined;
+  /** The latest answer of `mesh.health()`, which only the process itself may call. */
+  health: NodeHealth | undefined;
+  readonly #deployment: Deployment;
+  readonly #stopping = new AbortController();
+  readonly #ended = Promise.withResolvers<void>();
+
+  constructor(deployment: Deployment, host: Host, name: string, options: MeshOptions, onRefused: () => void) {
+    this.#deployment = deployment;
+    this.host = host;
+    this.name = name;
+    this.process = host.machine.spawn();
+    void this.process.run(() => this.#main(options, onRefused));
+  }
+
+  /** Aborts when the process is asked to stop. */
+  get signal(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  async #main(options: MeshOptions, onRefused: () => void): Promise<void> {
+    const { record, load } = this.#deployment;
+    const detail = (message: string, data?: object) =>
+      record.detail(`${this.name} logs: ${message} ${data === undefined ? '' : JSON.stringify(data)}`);
+    const say = (message: string) => record.say(`  ${this.name} logs: ${message}`);
+    const logger = { debug: detail, info: detail, warn: detail, error: say };
+    try {
+      this.mesh = await createMesh({ ...options, logger, logLevel: 'info', telemetry: false, signal: this.signal });
+    } catch (error) {
+      this.kill();
+      if (this.signal.aborted) return;
+      checkStart(record, this, error);
+      return onRefused();
+    }
+    watchNode(this.#deployment, this, this.mesh);
+    load.run(this, this.mesh);
+  }
+
+  /** SIGTERM, and SIGKILL if that does not help. Resolves when the process has ended. */
+  async stop(): Promise<void> {
+    const { record, world } = this.#deployment;
+    if (!this.process.isAlive) return;
+    const askedAt = world.now;
+    void this.process.run(async () => {
+      this.#stopping.abort();
+      if (this.mesh === undefined) return;
+      await this.mesh.stop();
+      this.kill();
+    });
+    const patience = world.clock.after(longestStopMs, () => this.kill());
+    await this.#ended.promise;
+    patience.cancel();
+    checkStop(record, this, askedAt);
+  }
+
+  kill(): void {
+    this.process.end();
+    this.#ended.resolve();
+  }
+}

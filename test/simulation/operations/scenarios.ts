@@ -1,0 +1,120 @@
+/** Operations that once lost data or hung. The seed of a scenario draws only its timing and its load. */
+import * as act from './actions.ts';
+import { untilRedundant, untilWhole } from './calm.ts';
+import type { Deployment, Host, Setup } from './deployment.ts';
+import type { WorkloadName } from './load.ts';
+
+export interface Scenario extends Setup {
+  readonly busy: WorkloadName;
+  /** Gets the hosts before their first start, and leaves all of them started. */
+  run(deployment: Deployment, ...hosts: Host[]): Promise<void>;
+}
+
+const three = { layout: 'addresses', hosts: [1, 1, 1], busy: 'counter' } as const;
+const two = { ...three, hosts: [1, 1] };
+
+async function found(d: Deployment): Promise<void> {
+  await act.startAll(d, d.hosts, 100);
+  await untilRedundant(d);
+}
+
+/** The role of the only validator goes to the second host, and comes back. */
+async function restartFirstOfTwo(d: Deployment, first: Host): Promise<void> {
+  await found(d);
+  for (let round = 0; round < 3; round++) {
+    await act.restart(d, first, 'stop', 2_000);
+    await d.sleep(22_000);
+  }
+}
+
+export const scenarios: Record<string, Scenario> = {
+  'first-host-empty-disk': {
+    ...three,
+    async run(d) {
+      await found(d);
+      await act.loseDisk(d, d.hosts, 'stop');
+      await act.startAll(d, d.hosts, 3_000);
+    },
+  },
+  'empty-disk-behind-firewall': {
+    ...three,
+    busy: 'locks',
+    async run(d, first) {
+      await found(d);
+      await act.loseDisk(d, [first], 'power');
+      d.start(first);
+      await act.partition(d, [first], 40_000);
+    },
+  },
+  'list-reordered': {
+    ...three,
+    async run(d, a, b, c) {
+      await found(d);
+      await act.endAll(d, d.hosts, 'stop');
+      act.editList(d, [b, c, a]);
+      await act.startAll(d, d.hosts, 100);
+    },
+  },
+  'dead-first-host-removed': {
+    ...three,
+    async run(d, first) {
+      await found(d);
+      await act.shrink(d, first, 'power');
+      await untilWhole(d);
+      await act.endAll(d, d.hosts, 'stop');
+      await act.startAll(d, d.hosts, 100);
+    },
+  },
+  'late-dns': {
+    ...three,
+    layout: 'kubernetes',
+    async run(d, first) {
+      act.delayName(d, first, 2_000);
+      await act.startAll(d, d.hosts);
+    },
+  },
+  'first-address-announced': { ...three, layout: 'announce', run: (d) => act.startAll(d, d.hosts, 100) },
+  'ready-without-validators': { ...three, run: (d, a, b, c) => act.startAll(d, [c, b, a], 15_000) },
+  'restart-on-full-disk': {
+    ...three,
+    async run(d, _, second) {
+      await found(d);
+      await act.restartOnFullDisk(d, second, 'stop', 5_000);
+    },
+  },
+  'stale-read-after-restart': { ...two, run: restartFirstOfTwo },
+  'step-again-after-restart': { ...two, busy: 'workflows', run: restartFirstOfTwo },
+  'saves-lost-on-redeploy': {
+    ...three,
+    busy: 'agents',
+    async run(d) {
+      await found(d);
+      for (let round = 0; round < 4; round++) {
+        await act.endAll(d, d.hosts, 'stop');
+        await act.startAll(d, d.hosts);
+        await untilWhole(d);
+      }
+    },
+  },
+  'slow-last-stop': {
+    ...three,
+    async run(d) {
+      await found(d);
+      for (const gapMs of [0, 300, 600, 1_000]) {
+        await act.endAll(d, d.hosts, 'stop', gapMs);
+        await act.startAll(d, d.hosts);
+        await untilRedundant(d);
+      }
+    },
+  },
+  'recover-from-backup': {
+    ...three,
+    busy: 'locks',
+    async run(d) {
+      await act.startAll(d, d.hosts, 100);
+      const backup = await act.backUp(d);
+      await d.sleep(10_000);
+      await act.recover(d, backup, d.hosts);
+    },
+  },
+};

@@ -1,0 +1,44 @@
+/** One run: a scenario under load, then the wait until the mesh is whole, then the last checks. */
+import { seededRng } from '../../../src/clock.ts';
+import { Stuck, untilWhole } from './calm.ts';
+import { Deployment } from './deployment.ts';
+import { Load } from './load.ts';
+import { World } from './machine/world.ts';
+import { drawScenario } from './plan.ts';
+import { Record } from './record.ts';
+import { type Scenario, scenarios } from './scenarios.ts';
+import type { Job, Outcome } from './simulator.ts';
+
+const longestRunMs = 3_600_000;
+
+async function operate(deployment: Deployment, scenario: Scenario): Promise<void> {
+  const { load, rng } = deployment;
+  await scenario.run(deployment, ...deployment.hosts);
+  await untilWhole(deployment);
+  load.stop();
+  await untilWhole(deployment);
+  const reader = deployment.programs[rng.below(deployment.programs.length)]!;
+  await reader.process.run(() => load.verify(reader));
+}
+
+export async function simulate({ seed, scenario: name, verbose = false }: Job): Promise<Outcome> {
+  // The operator has a generator of its own, so a seed draws much the same actions on every commit.
+  const rng = seededRng(seed);
+  const scenario = name === undefined ? drawScenario(rng) : scenarios[name];
+  if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
+  const world = new World({ seed: ~seed, delay: { minMs: 0.2, maxMs: [1, 4, 15][rng.below(3)]! } });
+  const record = new Record(world, verbose);
+  const load = new Load(record, world.rng, scenario.busy);
+  const crashed = (error: unknown): void => {
+    if (!(error instanceof Stuck)) record.violated('crash', (error as Error).stack ?? String(error));
+  };
+  process.on('uncaughtException', crashed);
+  await world
+    .settled(operate(new Deployment(world, record, load, rng, scenario), scenario), longestRunMs)
+    .catch(crashed);
+  // Node.js reports unhandled rejections at the end of a turn.
+  await world.run(0).catch(crashed);
+  process.off('uncaughtException', crashed);
+  const { transcript, violations, counts } = record;
+  return { transcript, counts, violations: [...violations.values()], virtualMs: world.now, events: world.eventsRun };
+}

@@ -1,0 +1,22 @@
+/** The thread of `Simulator`. It substitutes the machine before it loads any source, then runs one job at a time. */
+import { parentPort, workerData } from 'node:worker_threads';
+import { fileLock, fs, fsPromises } from './machine/files.ts';
+import { loadSourcesFrom, substitute } from './machine/hooks.ts';
+import { crypto, dns, os, replaceGlobals, zlib } from './machine/system.ts';
+import type { Job } from './simulator.ts';
+
+substitute('node:fs', fs);
+substitute('node:fs/promises', fsPromises);
+substitute('node:dns/promises', dns);
+substitute('node:os', os);
+substitute('node:crypto', crypto);
+substitute('node:zlib', zlib);
+substitute('src/file-lock.ts', fileLock);
+loadSourcesFrom(workerData.checkout);
+substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
+// `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
+await import('../../../src/composition/on-site.ts');
+const { simulate } = await import('./simulate.ts');
+replaceGlobals();
+
+parentPort!.on('message', async (job: Job) => parentPort!.postMessage(await simulate(job)));

@@ -1,0 +1,51 @@
+/** Runs the simulation of operations in a thread of its own, because it replaces that thread's machine. */
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+
+export interface Job {
+  readonly seed: number;
+  /** A name in scenarios.ts. Without it, the seed draws the hosts and what happens to them. */
+  readonly scenario?: string | undefined;
+  /** Adds what each node logs, and each operation of the load, to the transcript. */
+  readonly verbose?: boolean;
+}
+
+export interface Outcome {
+  /** The first violation of each check, as `check: what happened`. */
+  readonly violations: readonly string[];
+  readonly transcript: readonly string[];
+  /** How often each action was taken, and how many operations of each workload were acknowledged. */
+  readonly counts: Readonly<Record<string, number>>;
+  readonly virtualMs: number;
+  readonly events: number;
+}
+
+export class Simulator implements AsyncDisposable {
+  readonly #worker: Worker;
+
+  /** `checkout` holds the `src` to run, which may be that of another commit. */
+  constructor(checkout = join(import.meta.dirname, '../../..')) {
+    this.#worker = new Worker(join(import.meta.dirname, 'simulation-worker.ts'), {
+      workerData: { checkout },
+      env: { QUORATE_STATE_DIR: '/var/lib/quorate' },
+      resourceLimits: { maxYoungGenerationSizeMb: 192 },
+    });
+  }
+
+  /** Runs one job. Wait for it before the next. */
+  async run(job: Job): Promise<Outcome> {
+    this.#worker.postMessage(job);
+    return (await once(this.#worker, 'message'))[0];
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#worker.terminate();
+  }
+}
+
+/** Returns the transcript, the violations and the command that repeats them. */
+export function report({ seed, scenario }: Job, { transcript, violations }: Outcome): string {
+  const which = `${scenario === undefined ? '' : `--scenario ${scenario} `}--first ${seed} --seeds 1`;
+  return [...transcript, '', ...violations, `Repeat it with: npm run soak -- operations ${which} --verbose`].join('\n');
+}

@@ -1,0 +1,35 @@
+/** A queue that all processes fill and work on: each task that was acknowledged gets done. */
+import { type Record, seconds } from '../record.ts';
+import { patience, type Workload } from './workload.ts';
+
+export function tasks(record: Record): Workload {
+  const acknowledgedAt = new Map<string, number>();
+  let added = 0;
+
+  return {
+    run({ mesh, process, signal, rng, repeat }) {
+      const queue = mesh.coordination.tasks<string, string>('work');
+      void queue.work(({ input }) => process.sleep(rng.below(200)).then(() => `${input} done`), { leaseMs: 10_000 });
+      repeat(400, async () => {
+        const key = `task-${++added}`;
+        await queue.add({ key, input: key }, { signal });
+        acknowledgedAt.set(key, record.now);
+        return `added ${key}`;
+      });
+    },
+    async verify({ mesh }) {
+      const queue = mesh.coordination.tasks<string, string>('work');
+      const known = new Map((await Array.fromAsync(queue.list())).map((task) => [task.key, task]));
+      const promised = [...acknowledgedAt].filter(([, at]) => !record.wasAtRisk(at, 'rollback'));
+      const lost = promised.filter(([key]) => !known.has(key));
+      for (const [key, at] of lost) {
+        const first = `first ${key}, added at ${seconds(at)}`;
+        record.violated('tasks', `${lost.length} of ${promised.length} acknowledged tasks are lost: ${first}`);
+      }
+      for (const [key, task] of known) {
+        const result = task.result ?? (await queue.result(key, patience));
+        if (result !== `${key} done`) record.violated('tasks', `${key} has the result '${result}'`);
+      }
+    },
+  };
+}

@@ -1,0 +1,26 @@
+/** A workload is a part of the users' program, with the checker of what that part sees. */
+import type { Rng } from '../../../../src/clock.ts';
+import type { Mesh } from '../../../../src/index.ts';
+import type { OsProcess } from '../machine/world.ts';
+
+export interface Client {
+  readonly name: string;
+  readonly mesh: Mesh;
+  readonly process: OsProcess;
+  /** Aborts when the process is asked to stop. */
+  readonly signal: AbortSignal;
+  readonly rng: Rng;
+  /** Repeats an operation, about every `everyMs` at most. It returns its line of the transcript, or fails. */
+  repeat(everyMs: number, operation: () => Promise<string>): void;
+}
+
+/** One object serves all processes of a run, so it knows what each of them was told. */
+export interface Workload {
+  /** Runs in each process once its node has started. */
+  run(client: Client): void;
+  /** Runs in one process at the end, when the mesh is whole again. */
+  verify(client: Client): Promise<void>;
+}
+
+/** How long the mesh may take at the end to finish what is left: longer than any lease. */
+export const patience = { timeoutMs: 90_000 };
