@@ -27,7 +27,7 @@ export type SimulatedNodeOptions = Pick<
   | 'logger'
   | 'logLevel'
 > & {
-  readonly coordination?: Omit<CoordinationOptions, 'validators' | 'zoneValidators' | 'group' | 'durable'>;
+  readonly coordination?: Omit<CoordinationOptions, 'validators' | 'zoneValidators' | 'group' | 'found' | 'durable'>;
 };
 
 /** A latency that is uniformly distributed between two bounds, in milliseconds. */
