@@ -1,7 +1,7 @@
-/** A client's reads. They go to all validators at once, and are ordered if no quorum agrees. */
+/** A client's reads. They go to all validators at once, and are ordered if no quorum agrees. The proof is in reads.ts. */
 import type { NodeId } from '../../node-id.ts';
 import type { ClientInput } from './client-contract.ts';
-import { agreed, type ClientTurn, patienceOf, settle, silentSince } from './client-state.ts';
+import { agreed, type ClientTurn, type OutstandingRead, patienceOf, settle, silentSince } from './client-state.ts';
 import { quorumOf, weakQuorumOf } from './group.ts';
 import { digestOf, type ReadReply } from './messages.ts';
 
@@ -13,18 +13,34 @@ export function startRead(turn: ClientTurn, input: Extract<ClientInput, { type: 
     return;
   }
   const number = state.nextRead++;
-  const { deadlineMs, readTimeoutMs } = state.options;
-  const deadline = now + (input.timeoutMs ?? deadlineMs);
-  // A read with no ordered fallback gets the whole timeout.
-  const orderAt = ordered === undefined ? deadline : Math.min(deadline, now + patienceOf(state, readTimeoutMs));
-  state.reads.set(number, { number, id, ordered, replies: new Map(), since: now, deadline, orderAt });
-  turn.effects.push({ type: 'send', to: state.group.validators, message: { type: 'read', number, query } });
+  const deadline = now + (input.timeoutMs ?? state.options.deadlineMs);
+  const read: OutstandingRead = { number, id, query, ordered, replies: new Map(), since: now, deadline, dueAt: now };
+  state.reads.set(number, read);
+  ask(turn, read);
 }
 
-export function onReadReply(turn: ClientTurn, from: NodeId, { number, result }: ReadReply): void {
+function ask({ state, now, effects }: ClientTurn, read: OutstandingRead): void {
+  const { number, query, ordered, since, deadline } = read;
+  const { readTimeoutMs, retryMs } = state.options;
+  // A read that cannot be ordered is repeated, at intervals that double.
+  const waitMs = patienceOf(state, ordered === undefined ? Math.max(retryMs, now - since) : readTimeoutMs);
+  read.dueAt = Math.min(deadline, now + waitMs);
+  effects.push({ type: 'send', to: state.group.validators, message: { type: 'read', number, query } });
+}
+
+/** Puts the open reads to the validators of a new epoch. Answers of different epochs never add up to a quorum. */
+export function restartReads(turn: ClientTurn): void {
+  for (const read of turn.state.reads.values()) {
+    read.replies.clear();
+    ask(turn, read);
+  }
+}
+
+export function onReadReply(turn: ClientTurn, from: NodeId, { number, epoch, result }: ReadReply): void {
   const { state } = turn;
   const read = state.reads.get(number);
-  if (read === undefined) return;
+  // A replica in an earlier epoch lacks writes. In a later epoch, the quorum is not the one that this client knows.
+  if (read === undefined || epoch !== state.group.epoch) return;
   read.replies.set(from, digestOf(result));
   const needed = read.ordered === undefined ? weakQuorumOf(state.group) : quorumOf(state.group);
   if (!agreed(read.replies, from, needed)) return;
@@ -32,14 +48,18 @@ export function onReadReply(turn: ClientTurn, from: NodeId, { number, result }: 
   settle(turn, read.id, { kind: 'result', result: { ok: true, value: result } });
 }
 
-/** Fails reads that have timed out, and orders reads that found no quorum. */
+/** Fails reads that have timed out. Orders or repeats those that found no quorum. */
 export function expireReads(turn: ClientTurn): void {
   const { state, now } = turn;
-  for (const [number, { id, since, deadline, orderAt, ordered }] of state.reads) {
-    if (now < orderAt) continue;
-    state.reads.delete(number);
-    if (ordered === undefined || now >= deadline) {
+  for (const read of state.reads.values()) {
+    const { number, id, since, deadline, dueAt, ordered } = read;
+    if (now < dueAt) continue;
+    if (now >= deadline) {
+      state.reads.delete(number);
       settle(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
-    } else state.queue.push({ id, operation: ordered, since, deadline });
+    } else if (ordered !== undefined) {
+      state.reads.delete(number);
+      state.queue.push({ id, operation: ordered, since, deadline });
+    } else ask(turn, read);
   }
 }

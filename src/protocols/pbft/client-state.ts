@@ -30,9 +30,11 @@ export interface Outstanding {
 
 export interface OutstandingRead extends Waiting {
   readonly number: number;
+  readonly query: Uint8Array;
   readonly ordered: Uint8Array | undefined;
   readonly replies: Map<NodeId, Digest>;
-  readonly orderAt: number;
+  /** When the read is ordered or repeated, unless enough validators agree by then. */
+  dueAt: number;
 }
 
 export interface ClientState {
@@ -79,6 +81,12 @@ export interface ClientSetup {
   readonly options?: Partial<ClientOptions>;
 }
 
+/**
+ * A late answer to an earlier process of this node must not pass for the answer to a new read. So each incarnation has
+ * its own numbers: 1,024 for each millisecond, if incarnations come from the wall clock.
+ */
+const firstRead = (incarnation: number): number => ((Math.max(1, incarnation) - 1) % 2 ** 42) * 1_024 + 1;
+
 export function createClient(setup: ClientSetup): ClientState {
   return {
     self: setup.self,
@@ -97,7 +105,7 @@ export function createClient(setup: ClientSetup): ClientState {
     outstanding: new Map(),
     opening: undefined,
     reads: new Map(),
-    nextRead: 1,
+    nextRead: firstRead(setup.incarnation),
     askedAllAt: Number.NEGATIVE_INFINITY,
     askedOneAt: Number.NEGATIVE_INFINITY,
     usualMs: 0,

@@ -15,7 +15,7 @@
  */
 import type { NodeId } from '../../node-id.ts';
 import type { ClientEffect, ClientInput } from './client-contract.ts';
-import { expireReads, onReadReply, startRead } from './client-reads.ts';
+import { expireReads, onReadReply, restartReads, startRead } from './client-reads.ts';
 import {
   agreed,
   type ClientState,
@@ -31,7 +31,7 @@ import {
 } from './client-state.ts';
 import type { Now } from './effects.ts';
 import { requestBody, requestBytes } from './encoding.ts';
-import { type GroupParameters, isValidator, weakQuorumOf } from './group.ts';
+import { type GroupParameters, weakQuorumOf } from './group.ts';
 import {
   bodyBytes,
   type CatchUp,
@@ -316,7 +316,7 @@ function setAlarm(turn: ClientTurn): void {
   const { state } = turn;
   let at = awaitedOpening(state)?.retryAt ?? Number.POSITIVE_INFINITY;
   for (const entry of state.outstanding.values()) at = Math.min(at, entry.retryAt, entry.deadline);
-  for (const read of state.reads.values()) at = Math.min(at, read.orderAt);
+  for (const read of state.reads.values()) at = Math.min(at, read.dueAt);
   for (const queued of state.queue) at = Math.min(at, queued.deadline);
   if (state.queue.length > 0 && !isQuorumInReach(state)) at = Math.min(at, state.askedAllAt + state.options.retryMs);
   if (at !== Number.POSITIVE_INFINITY) turn.effects.push({ type: 'wake', atMs: at });
@@ -342,6 +342,7 @@ function askForGroup({ state, effects }: ClientTurn, whom: readonly NodeId[]): v
 /** The proofs were checked when the message was accepted. */
 function learnGroup(turn: ClientTurn, { epochs, checkpoint }: CatchUp): void {
   const { state } = turn;
+  const before = state.group;
   for (const { head } of [...epochs, checkpoint]) {
     state.context.groups.set(head.group.epoch, head.group);
     if (head.group.epoch <= state.group.epoch) continue;
@@ -349,9 +350,6 @@ function learnGroup(turn: ClientTurn, { epochs, checkpoint }: CatchUp): void {
     state.views.clear();
     for (const entry of state.outstanding.values()) entry.replies.clear();
     state.opening?.replies.clear();
-    // Reads are not resent, so keep the answers of the validators that remain.
-    for (const { replies } of state.reads.values()) {
-      for (const from of replies.keys()) if (!isValidator(head.group, from)) replies.delete(from);
-    }
   }
+  if (state.group !== before) restartReads(turn);
 }

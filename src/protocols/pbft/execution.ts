@@ -7,19 +7,13 @@ import { noteAgreed } from './agreed-time.ts';
 import { makeCheckpoint } from './checkpoints.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
-import {
-  type Batch,
-  type FetchBatch,
-  nullBatch,
-  type Read,
-  type ReadReply,
-  type Reply,
-  type Request,
-} from './messages.ts';
+import { type Batch, type FetchBatch, nullBatch, type Request } from './messages.ts';
 import { admit, hasFilled, passOnNow, settle } from './pending.ts';
+import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
 import { standingOf } from './sessions.ts';
 import {
+  answer,
   answerTimeOf,
   armSuspicion,
   executedBy,
@@ -86,11 +80,6 @@ function reply(turn: Turn, { client, session, number }: Request, result: Uint8Ar
   answer(turn, client, { type: 'reply', client, session, number, epoch: group.epoch, view, result });
 }
 
-/** Sends to a client. Unlike `send`, also to this node itself: a validator is a client of its own group. */
-function answer(turn: Turn, client: NodeId, message: Reply | ReadReply): void {
-  turn.effects.push({ type: 'send', to: [client], message });
-}
-
 /**
  * Handles a request from its client, or forwarded by another replica. If it was already executed, the client gets the
  * cached reply, but a peer that replays it gets none. Otherwise it is queued, and a backup forwards it to the primary.
@@ -114,54 +103,6 @@ export function onRequest(turn: Turn, from: NodeId, request: Request): void {
   const known = standing.kind === 'fresh' && from === request.client;
   if (!known || !state.active || isPrimary(state)) return;
   if (passOnNow(state.pending, request, now.monotonicMs)) send(turn, primaryOf(state.group, state.view), request);
-}
-
-/**
- * Handles a read without ordering it. The client accepts a result that a quorum of replicas agree on. Each replica
- * answers only after it has executed everything that it voted to commit.
- *
- * A write acknowledged before the read began has a quorum of commit votes, and two quorums share an honest replica.
- * That replica's answer includes the write, and all the other answers must match it.
- *
- * Writes still need only f + 1 replies. The optimisation of OSDI '99 section 5.1.3 needs more, which lets a primary
- * block them (arXiv 2107.11144). If a read finds no quorum, its client orders it instead.
- */
-export function onRead(turn: Turn, from: NodeId, read: Read): void {
-  const { state } = turn;
-  const waiting = { from, read, after: state.promised };
-  if (waiting.after <= executedBy(state)) answerRead(turn, from, read);
-  else if (state.reads.length < state.options.maxWaitingReads || makeRoom(state, from)) state.reads.push(waiting);
-}
-
-/** Drops the newest waiting read of the client that has the most, if it has more than `client` would. */
-function makeRoom({ reads }: ReplicaState, client: NodeId): boolean {
-  const own = reads.filter(({ from }) => from === client).length;
-  if (own * 2 >= reads.length) return false; // The usual case in a flood, and much cheaper than grouping.
-  const [most = []] = [...Map.groupBy(reads, ({ from }) => from).values()].sort((a, b) => b.length - a.length);
-  const newest = most.length > own + 1 ? most.at(-1) : undefined;
-  if (newest !== undefined) reads.splice(reads.indexOf(newest), 1);
-  return newest !== undefined;
-}
-
-function answerRead(turn: Turn, to: NodeId, read: Read): void {
-  const { state } = turn;
-  let result: Uint8Array;
-  try {
-    result = state.replicated.application.query(read.query, to);
-  } catch {
-    return; // The query gets no quorum. Its client then orders it, and it fails at every replica.
-  }
-  if (result.length > parametersOf(state).maxResultBytes) return;
-  answer(turn, to, { type: 'readReply', number: read.number, epoch: state.group.epoch, result });
-}
-
-export function answerWaitingReads(turn: Turn): void {
-  const { state } = turn;
-  if (state.reads.length === 0) return;
-  const executed = executedBy(state);
-  const ready = state.reads.filter((waiting) => waiting.after <= executed);
-  state.reads = state.reads.filter((waiting) => waiting.after > executed);
-  for (const { from, read } of ready) answerRead(turn, from, read);
 }
 
 /**

@@ -17,7 +17,7 @@
 import type { NodeId } from '../../node-id.ts';
 import { onCheckpoint, resumeCheckpoints } from './checkpoints.ts';
 import type { Effect, Input, Now } from './effects.ts';
-import { executeReady, onFetchBatch, onRead, onRequest } from './execution.ts';
+import { executeReady, onFetchBatch, onRequest } from './execution.ts';
 import { isValidator, primaryOf } from './group.ts';
 import {
   adoptReProposals,
@@ -29,6 +29,7 @@ import {
   propose,
   resumeCommits,
 } from './normal-case.ts';
+import { onRead } from './reads.ts';
 import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
 import { onCatchUp, onFetchState, onStatePart } from './transfer.ts';

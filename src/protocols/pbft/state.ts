@@ -313,6 +313,11 @@ export function send(turn: Turn, to: NodeId, message: Message): void {
   if (to !== turn.state.self) turn.effects.push({ type: 'send', to: [to], message });
 }
 
+/** Sends to a client. Unlike `send`, also to this node itself: a validator is a client of its own group. */
+export function answer(turn: Turn, client: NodeId, message: Message): void {
+  turn.effects.push({ type: 'send', to: [client], message });
+}
+
 /** Sends to every other validator except silent ones. Messages to those would pile up; they catch up on return. */
 export function broadcast(turn: Turn, message: Message): void {
   const { state } = turn;

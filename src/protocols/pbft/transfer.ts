@@ -6,10 +6,10 @@
 import type { NodeId } from '../../node-id.ts';
 import { makeStable } from './checkpoints.ts';
 import { headDigest } from './encoding.ts';
-import { answerWaitingReads } from './execution.ts';
 import { type CatchUp, type CheckpointProof, digestOf, type FetchState } from './messages.ts';
 import { adoptReProposals } from './normal-case.ts';
 import { settleAll } from './pending.ts';
+import { answerWaitingReads } from './reads.ts';
 import { restoreSnapshot, rootOf, type Snapshot } from './replicated.ts';
 import { executedBy, parametersOf, type ReplicaState, report, send, type Transfer, type Turn } from './state.ts';
 

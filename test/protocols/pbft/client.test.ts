@@ -311,16 +311,61 @@ describe('a client', () => {
   });
 });
 
-it('a read does not count the answer of a validator that has been replaced since', () => {
-  const desk = new Desk();
-  const answer: Message = { type: 'readReply', number: 1, epoch: 0, result: Uint8Array.of(66) };
-  desk.feed({ type: 'read', id: 1, query: new Uint8Array(0) });
-  desk.hear(0, answer);
-  const group = { epoch: 1, since: 256, f: 1, validators: [1, 2, 3, 4].map((n) => nodeNumber(n)) };
-  const message = { type: 'catchUp', epochs: [], checkpoint: { head: { group } } };
-  desk.feed({ type: 'message', accepted: { from: nodeNumber(1), message } as never });
-  desk.hear(4, answer);
-  expect(desk.settled.get(1)).toBeUndefined();
-  desk.hear(1, answer);
-  expect(desk.settled.get(1)).toMatchObject({ kind: 'result' });
+describe('a read', () => {
+  const query = new Uint8Array(0);
+  const answer = (epoch: number, number = 1): Message => ({
+    type: 'readReply',
+    number,
+    epoch,
+    result: Uint8Array.of(66),
+  });
+
+  function replaceFirst(desk: Desk): string[] {
+    const group = { epoch: 1, since: 256, f: 1, validators: [1, 2, 3, 4].map((n) => nodeNumber(n)) };
+    const message = { type: 'catchUp', epochs: [], checkpoint: { head: { group } } };
+    return desk.feed({ type: 'message', accepted: { from: nodeNumber(1), message } as never });
+  }
+
+  it('starts over with new validators, and counts no answer of an earlier epoch', () => {
+    const desk = new Desk();
+    desk.feed({ type: 'read', id: 1, query, ordered: query });
+    desk.hear(0, answer(0));
+    desk.hear(1, answer(0));
+    expect(replaceFirst(desk)).toEqual(['read → r1 r2 r3 r4']);
+    desk.hear(4, answer(0));
+    desk.hear(2, answer(1));
+    desk.hear(3, answer(1));
+    expect(desk.settled.get(1)).toBeUndefined();
+    desk.hear(1, answer(1));
+    expect(desk.settled.get(1)).toMatchObject({ kind: 'result' });
+  });
+
+  it('counts no answer of a later epoch, and asks for its validators', () => {
+    const desk = new Desk();
+    desk.feed({ type: 'read', id: 1, query, ordered: query });
+    expect([0, 1, 2, 3].flatMap((from) => desk.hear(from, answer(1)))).toEqual(['status → r0']);
+    expect(desk.settled.get(1)).toBeUndefined();
+  });
+
+  it('is repeated until its deadline if it cannot be ordered', () => {
+    const desk = new Desk();
+    desk.feed({ type: 'read', id: 1, query });
+    const repeats = Array.from({ length: 10 }, () => desk.wait(100).length);
+    expect(repeats).toEqual([1, 1, 0, 1, 0, 0, 0, 1, 0, 0]);
+    expect(desk.settled.get(1)).toMatchObject({ kind: 'unsent' });
+  });
+
+  it('does not take the answer that was meant for an earlier process of its node', () => {
+    const desk = new Desk();
+    const later = createClient({ ...desk.client, incarnation: 2 });
+    const now = { monotonicMs: 0, wallMs: 0 };
+    stepClient(later, { type: 'read', id: 1, query }, now);
+    desk.feed({ type: 'read', id: 1, query });
+    for (const from of [0, 1, 2, 3]) {
+      const accepted = desk.table.accept(0, nodeNumber(from), answer(0));
+      stepClient(later, { type: 'message', accepted: accepted as never }, now);
+      desk.hear(from, answer(0));
+    }
+    expect([desk.client.reads.size, later.reads.size]).toEqual([0, 1]);
+  });
 });

@@ -123,3 +123,41 @@ describe('changing the validators', () => {
     ]);
   });
 });
+
+describe('reads while the validators change', () => {
+  const read = { type: 'read', number: 1, query: new Uint8Array() } as const;
+  const client = nodeNumber(100);
+
+  it('are not answered by a former validator, which names its epoch instead', () => {
+    const table = new Table({ n: 1, f: 0, spares: 1 });
+    expect(table.hand(0, client, read)).toEqual(['readReply → client']);
+    vote(table, [0], nodes(1), 0);
+    table.toClients = [];
+    table.hand(0, client, read);
+    expect(table.toClients.map(({ message }) => message)).toMatchObject([{ type: 'status', epoch: 1 }]);
+  });
+
+  it('are answered by a newcomer only once it has the state', () => {
+    const table = new Table({ n: 1, f: 0, spares: 1 });
+    expect(table.hand(1, client, read)).toEqual([]);
+    vote(table, [0], nodes(1), 0);
+    table.pause(3_000);
+    expect(table.hand(1, client, read)).toEqual(['readReply → client']);
+  });
+
+  it('are not answered after the last checkpoint of an epoch is signed, also after a restart', () => {
+    const table = new Table({ n: 3, f: 0, spares: 1 });
+    const settle = table.settle.bind(table);
+    // r1 signs, and never learns that its vote has begun the next epoch.
+    table.settle = () =>
+      settle(({ to, message }) => {
+        const seq = message.type === 'catchUp' ? message.checkpoint.head.seq : 'seq' in message ? message.seq : 0;
+        return to === 1 && seq === 12 && (message.type === 'checkpoint' || message.type === 'catchUp');
+      });
+    vote(table, [0, 1], nodes(3), 0);
+    expect(table.states.slice(0, 2).map(({ group }) => group.epoch)).toEqual([1, 0]);
+    expect(table.hand(1, client, read)).toEqual([]);
+    table.restart(1);
+    expect(table.hand(1, client, read)).toEqual([]);
+  });
+});

@@ -5,6 +5,7 @@
  * - Total order and at-most-once: one command per position of the ledger, under one hash chain, none twice.
  * - Validity: only commands that a client submitted.
  * - Durability: an acknowledged result stays where it was acknowledged.
+ * - Linearizability: a read sees everything that any client was told before it began, by a write or by a read.
  * - Promises: an honest replica never signs two contents for one thing, restarts included.
  * - Justice: evidence names adversaries only, and convinces a third party.
  * - Time: the agreed time is the same everywhere, never goes back, and no liar pushes it ahead.
@@ -76,12 +77,13 @@ export class Checkers {
     }
   }
 
-  /** A read may not miss what was acknowledged before it began, nor see what never was. */
+  /** A read may not miss what a client had heard of before it began, nor see what never was. */
   read(length: number, atLeast: number): void {
     if (length < atLeast)
       throw new Violation(`linearizability: a read saw ${length} entries after ${atLeast} were acknowledged`);
     if (length > this.#submitted.size)
       throw new Violation(`validity: a read saw ${length} of ${this.#submitted.size} entries`);
+    this.acknowledgedLength = Math.max(this.acknowledgedLength, length);
   }
 
   event(

@@ -18,6 +18,8 @@ export type Fault =
   | { readonly kind: 'blackout'; readonly at: number; readonly backAt: readonly number[] }
   | { readonly kind: 'adversary'; readonly replica: number; readonly name: string }
   | { readonly kind: 'reconfigure'; readonly at: number; readonly validators: readonly number[]; readonly f: number }
+  /** Clients, those on the replicas' nodes too, read and write at this pace. */
+  | { readonly kind: 'load'; readonly everyMs: number }
   | { readonly kind: 'badClient'; readonly name: 'flooder' | 'twoFaced' }
   | { readonly kind: 'skew'; readonly replica: number; readonly offset: number; readonly rate: number };
 
@@ -106,7 +108,7 @@ function adversaries(rng: Rng, n: number, f: number, only: readonly string[] | u
   });
 }
 
-function disturbances(rng: Rng, n: number, chaosMs: number): Fault[] {
+export function disturbances(rng: Rng, n: number, chaosMs: number): Fault[] {
   const faults: Fault[] = [];
   const time = (): number => rng.below(chaosMs);
   for (let count = rng.below(4); count > 0; count--) {

@@ -1,12 +1,14 @@
 /** One seed, and what to say when it fails. */
+import { handOverPlanFor } from './hand-overs.ts';
 import { type Fault, type Plan, planFor } from './plan.ts';
 import { type RunResult, Simulation } from './simulation.ts';
 
 /** Lines of trace a report ends with. */
 const traceLines = 60;
 
+/** Even seeds hand the group over to other validators, unless `only` asks for adversaries. */
 export function runSeed(seed: number, only?: readonly string[]): RunResult & { readonly plan: Plan } {
-  const plan = planFor(seed, only);
+  const plan = only === undefined && seed % 2 === 0 ? handOverPlanFor(seed) : planFor(seed, only);
   return { plan, ...new Simulation(plan, false).run() };
 }
 

@@ -38,6 +38,8 @@ export interface RunResult {
   readonly events: number;
   readonly executed: number;
   readonly views: number;
+  /** How often the validators changed. */
+  readonly epochs: number;
   /** Times that an honest replica proved another to be a liar. */
   readonly evidence: number;
 }
@@ -162,6 +164,7 @@ export class Simulation {
       events: world.events,
       executed,
       views: this.#views,
+      epochs: Math.max(...this.replicas.map(({ state }) => state?.group.epoch ?? 0)),
       evidence: this.#evidence,
     };
   }
@@ -247,6 +250,16 @@ export class Simulation {
     }
   }
 
+  #load(everyMs: number): void {
+    const { plan, world } = this;
+    for (const { id } of this.replicas) if (!this.liars.has(id)) this.#addClient(id);
+    for (let at = 0; at < plan.chaosMs; at += everyMs) {
+      const client = this.clients[world.rng.below(this.clients.length)] as SimulatedClient;
+      const isRead = world.rng.float() < 0.7;
+      world.at(at, () => (isRead ? this.read(client) : this.submit(client, `load-${at}`)));
+    }
+  }
+
   submit(client: SimulatedClient, command: string): void {
     const id = this.#nextId++;
     this.#owed++;
@@ -293,6 +306,8 @@ export class Simulation {
       });
     } else if (fault.kind === 'reconfigure') {
       world.at(fault.at, () => this.#reconfigure(fault));
+    } else if (fault.kind === 'load') {
+      this.#load(fault.everyMs);
     } else if (fault.kind === 'badClient') {
       startBadClient(fault.name, {
         world,

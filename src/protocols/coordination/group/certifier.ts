@@ -5,7 +5,7 @@ import { QuorateError } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import { whoWasSilent } from '../../pbft/driver/client-driver.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
-import { type Group, weakQuorumOf } from '../../pbft/group.ts';
+import { type Group, quorumOf, weakQuorumOf } from '../../pbft/group.ts';
 import { notSettled } from '../answers.ts';
 import { type Certificate, statementBytes } from '../certificates/certificate.ts';
 import { verifyCertificate } from '../certificates/verify.ts';
@@ -19,6 +19,8 @@ type Certified = Extract<GroupFrame, { type: 'certified' }>;
 /** Validators execute at slightly different times, so ask again for this long, at this interval (milliseconds). */
 const settleMs = 500;
 const againMs = 25;
+/** Missing answers are first requested again after this many milliseconds. The interval then doubles. */
+const repeatMs = 1_000;
 
 export class Certifier {
   readonly #tools: GroupTools;
@@ -32,27 +34,33 @@ export class Certifier {
   /** Rejects with `NOT_SETTLED`, `NO_QUORUM`, or the reason of `signal`. */
   async certify(
     definition: GroupDefinition,
-    group: Group,
+    currentGroup: () => Group,
     query: Uint8Array,
-    options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+    { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<Certificate> {
     const { clock, verifier, nameOf, traffic } = this.#tools;
-    const needed = weakQuorumOf(group);
     const began = clock.now();
     for (;;) {
+      const group = currentGroup();
+      const needed = weakQuorumOf(group);
       const spent = clock.now() - began;
       const { result, answers } = await this.#questions.put(
         group.validators,
         (id) => traffic.tellAll(group, { type: 'certify', id, query }),
         (given) => assemble(definition, query, given, needed, verifier),
-        { timeoutMs: Math.max(1, options.timeoutMs - spent), signal: options.signal },
+        // A validator that has only just been named may not run a replica yet, and drops the question.
+        { timeoutMs: Math.max(1, Math.min(timeoutMs - spent, Math.max(repeatMs, spent))), signal },
       );
       if (result !== undefined) return result;
-      const open = [...answers.values()].filter(({ statement }) => statement === undefined).length;
-      if (open < needed) throw tooFew(group, needed, answers, { nameOf, afterMs: options.timeoutMs });
-      const someHaveIt = open < answers.size;
-      if (!someHaveIt || spent >= Math.min(settleMs, options.timeoutMs)) throw notSettled();
-      await pause(clock, againMs, options.signal);
+      // That there is no result counts only from a validator of this epoch. Others lag, or have lost their seat.
+      const current = new Map([...answers].filter(([, { epoch }]) => epoch === group.epoch));
+      const open = [...current.values()].filter(({ statement }) => statement === undefined).length;
+      const isLate = clock.now() - began >= timeoutMs;
+      if (isLate && open < needed) throw tooFew(group, needed, current, { nameOf, afterMs: timeoutMs });
+      const someHaveIt = [...answers.values()].some(({ statement }) => statement !== undefined);
+      const isOpen = open >= needed && current.size >= quorumOf(group) && (!someHaveIt || spent >= settleMs);
+      if (isLate || isOpen) throw notSettled();
+      await pause(clock, againMs, signal);
     }
   }
 

@@ -42,8 +42,9 @@ export class GroupValidators implements Validators {
     const answers = await this.#ordering.health({ ...options, timeoutMs: options.timeoutMs ?? healthTimeoutMs });
     const furthest = Math.max(0, ...[...answers.values()].map((health) => health?.executed ?? 0));
     // Use the median view, so that one malicious answer cannot distort it.
+    const epoch = this.#ordering.group?.epoch;
     const views = [...answers.values()]
-      .flatMap((health) => (health === undefined ? [] : [health.view]))
+      .flatMap((health) => (health === undefined || health.epoch !== epoch ? [] : [health.view]))
       .sort((a, b) => a - b);
     const view = views[Math.floor(views.length / 2)];
     const ids = [...answers.keys()];

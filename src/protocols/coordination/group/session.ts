@@ -3,7 +3,7 @@ import type { NodeId } from '../../../node-id.ts';
 import { ClientDriver, type ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { encodeMessage } from '../../pbft/encoding.ts';
 import type { Group } from '../../pbft/group.ts';
-import type { CatchUp, CheckpointProof } from '../../pbft/messages.ts';
+import { type CatchUp, type CheckpointProof, emptyStatus } from '../../pbft/messages.ts';
 import { createReplica } from '../../pbft/state.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import { type CoordinationMachine, orderedRead } from '../machine/machine.ts';
@@ -72,7 +72,7 @@ export class GroupSession {
   }
 
   certify(query: Uint8Array, options: ClientRequestOptions): Promise<Certificate> {
-    return this.#certifier.certify(this.#definition, this.client.group, query, options);
+    return this.#certifier.certify(this.#definition, () => this.client.group, query, options);
   }
 
   async health(options: ClientRequestOptions): Promise<ReadonlyMap<NodeId, Health | undefined>> {
@@ -87,6 +87,9 @@ export class GroupSession {
   }
 
   onFrame(from: NodeId, frame: GroupFrame): void {
+    const { epoch } = this.client.group;
+    // The validators have changed. The answer to this status is the proof.
+    if ('epoch' in frame && frame.epoch > epoch) this.#tools.traffic.send(from, encodeMessage(emptyStatus(epoch)));
     if (frame.type === 'certified') this.#certifier.onCertified(from, frame);
     else if (frame.type === 'healthy') {
       const { type: _, id, ...health } = frame;

@@ -81,12 +81,20 @@ export class Validator {
     else if (frame.type === 'health') {
       const { epoch, view, active, executed, stable, logBytes } = this.replica.status();
       const health = { epoch, view, active, executed, stable, logBytes };
-      this.#parts.tools.traffic.tell(from, { type: 'healthy', id: frame.id, ...health });
+      // A departing validator exits on this answer, so the state must be on disk here.
+      this.replica.whenDurable(() =>
+        this.#parts.tools.traffic.tell(from, { type: 'healthy', id: frame.id, ...health }),
+      );
     }
   }
 
   forget(peer: NodeId): void {
     this.#events.forget(peer);
+  }
+
+  /** Returns false if this replica is no validator of `group`, or has not reached its epoch. It then answers no query. */
+  servesIn(group: Group): boolean {
+    return this.group.epoch >= group.epoch && isValidator(this.group, this.#parts.tools.identity.id);
   }
 
   /** Queries this replica's current state, which may be stale. */
