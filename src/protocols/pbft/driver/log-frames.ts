@@ -166,7 +166,9 @@ function soundHeader(file: Buffer): Header | { readonly why: string } {
     return { why: 'it does not begin like the log of a validator' };
   }
   const found = file.readUInt32LE(16);
-  if (found !== version) return { why: `it says format ${found}, and this program reads format ${version} only` };
+  // Version 1 lacks only the length, which reads as 0.
+  if (found !== version && found !== 1)
+    return { why: `it says format ${found}, and this program reads format ${version} only` };
   if (crc32(file.subarray(0, 508)) !== file.readUInt32LE(508)) return { why: 'the checksum of its header is wrong' };
   const length = file.readUInt32LE(24);
   const groupId = Uint8Array.from(file.subarray(28, 28 + Math.min(length, maxGroupIdBytes)));
