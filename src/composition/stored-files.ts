@@ -10,7 +10,7 @@ import { loadOrCreateIdentity, readEpoch } from '../p2p/key-file.ts';
 import { openLogFiles } from '../p2p/log-files.ts';
 import { unusable } from '../p2p/whole-file.ts';
 import { decodeDefinition, type GroupDefinition } from '../protocols/coordination/group/definition.ts';
-import { createMachine } from '../protocols/coordination/primitives.ts';
+import { createReducers } from '../protocols/coordination/primitives.ts';
 import { groupOfLog, readLog } from '../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { logName } from '../protocols/pbft/driver/write-ahead-log.ts';
@@ -18,6 +18,7 @@ import type { LogRecord } from '../protocols/pbft/effects.ts';
 import { restore } from '../protocols/pbft/recovery.ts';
 import { feedsName } from '../protocols/replication/feed-journal.ts';
 import { verifyWith } from './coordination-tools.ts';
+import { withMachineForLog } from './format-1/load.ts';
 import { groupMemory, memoryFile } from './validator-files.ts';
 
 const check = 'files';
@@ -103,13 +104,18 @@ async function checkValidator(folder: string, group?: GroupDefinition, identity?
 }
 
 /** Whole records may still hold a state that this version cannot read. */
-function replay(file: string, records: readonly LogRecord[], group: GroupDefinition, identity: Identity): Finding[] {
+async function replay(
+  file: string,
+  records: readonly LogRecord[],
+  group: GroupDefinition,
+  identity: Identity,
+): Promise<Finding[]> {
   const { name, founders, parameters } = group;
-  const application = createMachine(verifyWith(new SignatureVerifier()), []);
+  const setup = { self: identity.id, sign: (bytes: Uint8Array) => identity.sign(bytes), name, founders, parameters };
   try {
-    restore(
-      { self: identity.id, sign: (bytes) => identity.sign(bytes), name, founders, parameters, application },
-      records,
+    await withMachineForLog(
+      () => createReducers(verifyWith(new SignatureVerifier()), []),
+      (application) => restore({ ...setup, application }, records),
     );
     return [];
   } catch (error) {

@@ -12,6 +12,7 @@ import { OrderedGrants } from './grants/ordered-grants.ts';
 import { GrantReducer } from './grants/reducer.ts';
 import { JournalReducer } from './journal/reducer.ts';
 import { CoordinationMachine } from './machine/machine.ts';
+import type { AnyReducer } from './machine/reducer.ts';
 import { NameClaims } from './names/name-claims.ts';
 import { NamesReducer } from './names/reducer.ts';
 import { OrderedProposals } from './proposals/ordered-proposals.ts';
@@ -29,7 +30,11 @@ import type { Validators } from './validators.ts';
 
 /** Creates the machine in its founding state, the same at every validator, with the application's state machines. */
 export function createMachine(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): CoordinationMachine {
-  return new CoordinationMachine([
+  return new CoordinationMachine(createReducers(verify, stateMachines));
+}
+
+export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): AnyReducer[] {
+  return [
     new GrantReducer(),
     new BarrierReducer(verify),
     new ProposalsReducer(),
@@ -43,7 +48,7 @@ export function createMachine(verify: VerifySignature, stateMachines: readonly A
     new TotalsReducer(),
     new JournalReducer(),
     new TasksReducer(),
-  ]);
+  ];
 }
 
 /** The parts of coordination that a mesh owns. */

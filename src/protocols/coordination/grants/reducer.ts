@@ -58,14 +58,13 @@ const maxPatternSize = 131_072;
 /** The cost of one change in the machine, in units where comparing two short patterns costs 10. Measured. */
 const effortOfChange = 64;
 
-/** The longest lease of a queued claim until its node confirms it (`grant.renew`). The waiter may have died. */
-const unconfirmedLeaseMs = 5_000;
-
 export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
   readonly name = 'grant';
   readonly maxStateBytes = 16 << 20;
   readonly commands = grantCommands;
   readonly queries = grantQueries;
+  /** The longest lease of a queued claim until its node confirms it (`grant.renew`). The waiter may have died. */
+  readonly unconfirmedLeaseMs: number = 5_000;
 
   readonly #resources = new Map<string, Resource>();
   /** The names of the resources. */
@@ -310,7 +309,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
         continue;
       }
       resource.waiters.delete(claim.key);
-      this.#grant(resource, claim, Math.min(claim.leaseMs, unconfirmedLeaseMs), context);
+      this.#grant(resource, claim, Math.min(claim.leaseMs, this.unconfirmedLeaseMs), context);
       emitGranted(claim, context);
     }
   }

@@ -37,12 +37,12 @@ export const tickCommand: Uint8Array = encodePayload({ kind: 'tick' }, 64);
 export class CoordinationMachine implements Application {
   readonly format = snapshotFormat;
   /** By name, in the order of their names. */
-  readonly #reducers: ReadonlyMap<string, AnyReducer>;
+  #reducers: ReadonlyMap<string, AnyReducer>;
   readonly #maxBytes: number | undefined;
   readonly #deadlines = new Deadlines();
   readonly #fullness = new Fullness();
   /** The encoded founding state of each reducer. */
-  readonly #founding: ReadonlyMap<AnyReducer, Uint8Array>;
+  readonly #founding: ReadonlyMap<string, Uint8Array>;
   #time = 0;
   /** The validators for the current command. Not part of the state. */
   #validators: readonly NodeId[] = [];
@@ -55,10 +55,13 @@ export class CoordinationMachine implements Application {
   /** Takes ownership of fresh reducers. `maxBytes` overrides the share of each, for tests. */
   constructor(reducers: readonly AnyReducer[], maxBytes?: number) {
     this.#maxBytes = maxBytes;
-    const inOrder = reducers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-    this.#reducers = new Map(inOrder.map((reducer) => [reducer.name, reducer]));
-    if (this.#reducers.size !== reducers.length) throw new Error('Two reducers have the same name.');
-    this.#founding = new Map(reducers.map((reducer) => [reducer, encodeValue(reducer.snapshot())]));
+    this.#reducers = byName(reducers);
+    this.#founding = new Map(reducers.map((reducer) => [reducer.name, encodeValue(reducer.snapshot())]));
+  }
+
+  /** Replaces the reducers by fresh ones, which follow the rules of another format. Call `restore` next. */
+  protected useReducers(reducers: readonly AnyReducer[]): void {
+    this.#reducers = byName(reducers);
   }
 
   apply(command: Uint8Array, { time, client, validators }: CommandContext): Uint8Array {
@@ -80,9 +83,10 @@ export class CoordinationMachine implements Application {
   /** Returns true if nothing would be lost with this state: it has granted no token, and holds no data of users. */
   isBlank(): boolean {
     if (this.#token > 0) return false;
-    return [...this.#founding].every(
-      ([reducer, founding]) => reducer.isBlank?.() ?? Buffer.compare(encodeValue(reducer.snapshot()), founding) === 0,
-    );
+    return [...this.#founding].every(([name, founding]) => {
+      const reducer = this.#reducers.get(name) as AnyReducer;
+      return reducer.isBlank?.() ?? Buffer.compare(encodeValue(reducer.snapshot()), founding) === 0;
+    });
   }
 
   /** Makes later tokens and revisions greater than `floor`. Only for a state from which a new group starts. */
@@ -132,10 +136,11 @@ export class CoordinationMachine implements Application {
   restore(snapshot: Uint8Array): void {
     const decoded = decodeValue(snapshot);
     if (!decoded.ok) throw new Error(`This is not a snapshot of the coordination machine: ${decoded.reason}`);
-    const { format } = v.parse(v.object({ format: v.number() }), decoded.value);
+    const { format } = v.parse(v.object({ format: v.optional(v.number(), 1) }), decoded.value);
+    if (format === 1) throw new Format1Error('The agreed state is in format 1, which needs a migration.');
     if (!readFormats.includes(format)) {
       throw new Error(
-        `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats ${readFormats.join(' and ')}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
+        `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1, ${readFormats.join(' and ')}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
       );
     }
     const state = v.parse(snapshotSchema, decoded.value);
@@ -244,6 +249,18 @@ export class CoordinationMachine implements Application {
       },
     };
   }
+}
+
+/** Thrown by `restore`. The owner of the machine then starts again with one that migrates the state. */
+export class Format1Error extends Error {
+  override readonly name = 'Format1Error';
+}
+
+function byName(reducers: readonly AnyReducer[]): ReadonlyMap<string, AnyReducer> {
+  const inOrder = reducers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const named = new Map(inOrder.map((reducer) => [reducer.name, reducer]));
+  if (named.size !== reducers.length) throw new Error('Two reducers have the same name.');
+  return named;
 }
 
 /** Returns the command that answers a query through the log. */
