@@ -2,12 +2,22 @@
  * Builds and packs the package, and checks it as users get it. publint checks the manifest, and arethetypeswrong the
  * types. Then npm installs the tarball in a new folder. Programs there import and require every entry point, compile
  * against the types, and are bundled into one file. They run on the oldest and the newest supported Node.js, and get a
- * clear error on an older one.
+ * clear error on an older one. Last, npm installs the package from git, into a project and globally.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 
@@ -33,7 +43,7 @@ const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'));
 process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
 let tarball = '';
 
-// Under `npm test` the build exists, and other checks are using it.
+// Under `npm run test:all` the build exists, and other checks are using it.
 if (process.env['QUORATE_TEST_BUILD'] !== '1') step('builds', () => void run('node', ['scripts/build.ts']));
 step('packs', () => {
   const packed = run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder]);
@@ -222,3 +232,47 @@ if (oldNode !== undefined) {
     if (!member.stderr.includes(expected)) throw new Error(`createMesh said: ${member.stderr}`);
   });
 }
+
+const repository = join(folder, 'quorate.git');
+step('the working tree is committed to a repository of its own', () => {
+  const git = ['--git-dir', repository, '--work-tree', root, '-c', 'user.name=check', '-c', 'user.email=check@invalid'];
+  run('git', ['init', '--quiet', '--bare', repository]);
+  run('git', [...git, 'add', '--all']);
+  run('git', [...git, 'commit', '--quiet', '--no-verify', '--no-gpg-sign', '--message', 'The working tree']);
+});
+
+/** Installs from git, on a machine that has this `node` and none of the project's tools. Returns the new folder. */
+function installFromGit(node: string, ...how: readonly string[]): string {
+  const home = mkdtempSync(join(tmpdir(), 'quorate-git-'));
+  process.on('exit', () => rmSync(home, { recursive: true, force: true }));
+  writeFileSync(join(home, 'package.json'), '{}');
+  const others = (process.env['PATH'] ?? '').split(delimiter).filter((path) => !path.startsWith(root));
+  const url = `git+${pathToFileURL(repository)}`;
+  execFileSync('npm', ['install', '--prefix', home, '--prefer-offline', '--no-audit', '--no-fund', ...how, url], {
+    cwd: home,
+    env: { ...env, PATH: [dirname(realpathSync(node)), ...others].join(delimiter) },
+    stdio: 'pipe',
+  });
+  return home;
+}
+
+function expectAsPacked(installed: string, command: string): void {
+  const filesOf = (path: string): string[] => readdirSync(path, { recursive: true, encoding: 'utf8' });
+  const found = new Set(filesOf(installed));
+  const missing = filesOf(join(folder, 'node_modules', 'quorate')).filter((file) => !found.has(file));
+  if (missing.length > 0) throw new Error(`${missing.length} files of the tarball are missing, such as ${missing[0]}`);
+  const version = run(command, ['--version'], folder).trim();
+  if (version !== manifest.version) throw new Error(`quorate --version says ${version}, not ${manifest.version}`);
+}
+
+step('installs from git with the files of the tarball, and import and command work', () => {
+  const home = installFromGit(process.execPath);
+  expectAsPacked(join(home, 'node_modules', 'quorate'), join(home, 'node_modules', '.bin', 'quorate'));
+  writeFileSync(join(home, 'use.mjs'), imports);
+  run('node', ['use.mjs'], home);
+});
+
+step(`installs from git globally${oldNode === undefined ? '' : `, also if npm runs on Node.js ${tooOld}`}`, () => {
+  const home = installFromGit(oldNode ?? process.execPath, '--global');
+  expectAsPacked(join(home, 'lib', 'node_modules', 'quorate'), join(home, 'bin', 'quorate'));
+});

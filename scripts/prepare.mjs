@@ -1,0 +1,31 @@
+/**
+ * Builds the package when a project installs it from git, where `prepare` is the only script that npm runs. npm also
+ * runs it after each `npm ci` in a clone, which needs no build. This is JavaScript, because any Node.js may run it.
+ */
+import { execSync } from 'node:child_process';
+import { existsSync, mkdirSync, realpathSync, unlinkSync } from 'node:fs';
+import { join, sep } from 'node:path';
+
+const root = realpathSync(join(import.meta.dirname, '..'));
+const { INIT_CWD, npm_config_cache: cache, npm_config_global_prefix: prefix } = process.env;
+const isIn = (path, folder) =>
+  existsSync(folder ?? '') && (realpathSync(path) + sep).startsWith(realpathSync(folder) + sep);
+
+// `npm install --global` passes its mode on to the npm that should install the build tools in its temporary clone.
+// That one installs no tools, and links the clone in the place where the package is about to be unpacked.
+const modes = /^npm_config_(global|location|prefix)$/i;
+const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !modes.test(name)));
+const run = (command) => execSync(command, { cwd: root, env, stdio: 'inherit' });
+
+function unlinkTemporaryClone() {
+  const place = join(prefix ?? '', process.platform === 'win32' ? '' : 'lib', 'node_modules/quorate');
+  if (!isIn(root, cache) || !existsSync(place) || realpathSync(place) !== root) return;
+  unlinkSync(place);
+  mkdirSync(place);
+}
+
+if (!isIn(INIT_CWD ?? root, root)) {
+  unlinkTemporaryClone();
+  if (!existsSync(join(root, 'node_modules/esbuild'))) run('npm ci --include=dev --include=optional --no-audit');
+  run('npm run build');
+}
