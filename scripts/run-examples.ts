@@ -1,6 +1,6 @@
 /**
  * Runs every examples/*.ts as a newcomer would. Each must end by itself with exit code 0, print something, and leave
- * standard error empty.
+ * standard error empty, but for the warnings that a slow machine causes.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { execArgv } from '../test/programs.ts';
+import { withoutSlowness } from '../test/slowness.ts';
 
 /** Only an example that hangs takes so long, also on a slow and busy machine. */
 const limitMs = 600_000;
@@ -58,7 +59,7 @@ function complaint({ code, stdout, stderr, timedOut }: Ended): string | undefine
   if (timedOut) return `still running after ${limitMs / 1000} s`;
   if (code !== 0) return `exit code ${code}`;
   if (stdout.trim() === '') return 'printed nothing';
-  if (stderr.trim() !== '') return 'wrote to standard error';
+  if (withoutSlowness(stderr).trim() !== '') return 'wrote to standard error';
   return undefined;
 }
 
@@ -75,6 +76,7 @@ for (const name of files.sort()) {
   if (wrong !== undefined) failed += 1;
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
   console.log(`  ${wrong === undefined ? '✓' : '✗'} examples/${name} (${seconds} s)${wrong ? `: ${wrong}` : ''}`);
-  if (wrong !== undefined) console.log(`${ended.stdout}\n${ended.stderr}`);
+  if (wrong !== undefined) console.log(ended.stdout);
+  if (ended.stderr !== '') console.log(ended.stderr);
 }
 process.exit(failed === 0 ? 0 : 1);
