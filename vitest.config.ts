@@ -13,6 +13,7 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
     },
     include: testFiles(tier),
+    tags: [{ name: 'large', description: 'Takes seconds because of its size, and is left to npm run test:all.' }],
     setupFiles: ['test/setup.ts'],
     // Only a test that hangs reaches these limits, even on a slow and busy machine.
     testTimeout: 300_000,

@@ -87,6 +87,7 @@ const slow: Rows = [
       usesBuild: true,
     },
   ],
+  [{ name: 'large', what: 'vitest: tests of large sizes', command: ['vitest', 'run'], tier: 'large', usesBuild: true }],
 ];
 
 /** Returns the checks with these names, and the build if they need it. */
@@ -163,6 +164,7 @@ async function run(check: Check): Promise<Outcome> {
   const [program, ...args] = check.command;
   const report = join(root, `node_modules/.cache/vitest-${process.pid}-${check.name}.json`);
   if (program === 'vitest') args.push('--reporter=default', '--reporter=json', `--outputFile.json=${report}`);
+  if (check.tier !== undefined) args.push(`--tagsFilter=${check.tier === 'large' ? '' : '!'}large`);
   const started = performance.now();
   const child = spawn(program, args, {
     cwd: root,

@@ -216,7 +216,7 @@ describe('bytes from outside', () => {
     expect(decodeValue(many).ok).toBe(true);
   });
 
-  it('are never more than a reader takes: whoever sends more hears of it', () => {
+  it('are never more than a reader takes: whoever sends more hears of it', { tags: ['large'] }, () => {
     const counts = new Map<unknown, number>([
       [5, 1],
       ['x', 1],

@@ -1,5 +1,7 @@
 import { tier } from '../tiers.ts';
 
+const isQuick = tier === 'quick' || tier === 'fast';
+
 /**
  * Which seeds a simulation runs with: the first in `npm test`, all of `usually` in `npm run test:all`, and as many as
  * asked for in `npm run soak -- --seeds N --first M`. A failure names its seed; `--first SEED --seeds 1` repeats it.
@@ -13,9 +15,12 @@ export function seeds(usually: number, known: readonly number[] = []): number[] 
   // The slow tier leaves out what the quick one has run, unless that would leave a suite empty.
   const others = all.slice(1).filter((seed) => !known.includes(seed));
   if (tier === 'slow' && others.length > 0) return others;
-  return [...new Set([...(tier === 'quick' || tier === 'fast' ? all.slice(0, 1) : all), ...known])];
+  return [...new Set([...(isQuick ? all.slice(0, 1) : all), ...known])];
 }
 
 /** Chooses the size of a simulation: small in the tests, and full in `npm run soak`. */
 export const size = (small: number, full: number): number =>
   process.env['QUORATE_SEEDS'] === undefined ? small : full;
+
+/** How many cases a costly property test tries: a fifth of `usually` in `npm test`. */
+export const runs = (usually: number): number => (isQuick ? Math.ceil(usually / 5) : usually);

@@ -17,7 +17,8 @@ describe('the tiers', () => {
     expect(testFiles('quick')).toEqual(expect.arrayContaining([...simulations, 'test/process/cli.test.ts']));
     expect(testFiles('quick')).not.toContain('test/process/site.test.ts');
     expect(testFiles('slow')).toContain('test/simulation/tasks.test.ts');
-    expect(testFiles('slow')).not.toContain('test/codec.test.ts');
+    expect(testFiles('slow')).not.toContain('test/backoff.test.ts');
+    expect(testFiles('large')).toContain('test/simulation/hybrid/reconnect.test.ts');
   });
 
   it.each([

@@ -4,7 +4,7 @@ import { createIdentity } from '../../../src/identity.ts';
 import { WrittenSpecs } from '../../../src/protocols/agents/written-specs.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
 
-it('keeps nothing of a spec that was replaced, or that had to make room', () => {
+it('keeps nothing of a spec that was replaced, or that had to make room', { tags: ['large'] }, () => {
   const { id: author } = createIdentity();
   const entries = new LocalEntries({ self: author, zone: 'z', nameOf: String, onError: () => undefined });
   const specs = new WrittenSpecs(entries, { wallNow: () => 1 }, new HybridClock(() => 1));

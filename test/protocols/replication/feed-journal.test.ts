@@ -65,7 +65,7 @@ describe('the feeds on disk', () => {
     expect(files.written).toBe(written);
   });
 
-  it('do not grow with what was overwritten', async () => {
+  it('do not grow with what was overwritten', { tags: ['large'] }, async () => {
     const files = new SmallDisk();
     const { journal, store } = await started(files);
     for (let value = 0; value < 20_000; value++) {

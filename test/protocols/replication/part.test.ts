@@ -38,7 +38,9 @@ describe('A node that holds only its zone', () => {
     expect([heldOf([wanted]), heldOf(lies)]).toEqual([1, 0]);
   });
 
-  it('has what is of its zone and what it asks for, and gives up what was asked for longest ago', async () => {
+  it('has what is of its zone and what it asks for, and gives up what was asked for longest ago', {
+    tags: ['large'],
+  }, async () => {
     const sim = new ReplicationWorld({ seed: 1 });
     const nodes = await sim.ring(40);
     for (const [index, node] of nodes.entries()) write(node, index < 2 ? 'here' : `zone-${index}`);

@@ -32,7 +32,9 @@ describe('Replication by broadcast', () => {
     expect(a.replication.counters.published - before).toBe(2);
   });
 
-  it('takes turns when many nodes write all the time, so that the messages of all stay few', async () => {
+  it('takes turns when many nodes write all the time, so that the messages of all stay few', {
+    tags: ['large'],
+  }, async () => {
     const sim = new ReplicationWorld({ seed: 2 });
     const nodes = await sim.ring(10);
     await sim.world.run(1_000);

@@ -76,7 +76,7 @@ it('devices of a zone that is cut off go on with each other, and are back with a
   expect(await devices[1].call('office', null)).toBe('office');
 });
 
-it('news passes through few nodes that hold everything, among many that do not', async () => {
+it('news passes through few nodes that hold everything, among many that do not', { tags: ['large'] }, async () => {
   const nodes = [...whole(3), ...Array.from({ length: 24 }, (_, index) => ({ ...device, zone: `shop-${index % 8}` }))];
   await using mesh: SimulatedMesh = await simulateMesh({ nodes, seed: 3 });
   const all = mesh.nodes as readonly Mesh[];

@@ -2,7 +2,9 @@ import { expect, it } from 'vitest';
 import type { Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
-it('a node that was cut off for 10,000 changes has them all within two seconds, and the others have its own', async () => {
+it('a node that was cut off for 10,000 changes has them all within two seconds, and the others have its own', {
+  tags: ['large'],
+}, async () => {
   await using mesh: SimulatedMesh = await simulateMesh({
     nodes: [...Array.from({ length: 9 }, () => ({})), { mode: 'hybrid', zone: 'shop' }],
     seed: 5,

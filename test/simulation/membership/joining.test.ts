@@ -8,7 +8,10 @@ afterEach(async () => {
   expect(mesh.errors, `seed ${mesh.world.seed}`).toEqual([]);
 });
 
-test('100 nodes join at once through one seed, know each other, and keep few links', async () => {
+test('100 nodes join at once through one seed, know each other, and keep few links', {
+  tags: ['large'],
+  timeout: 1_200_000,
+}, async () => {
   mesh = new MembersWorld({ seed: 1 });
   const nodes: TestNode[] = [];
   for (let i = 0; i < 100; i++) nodes.push(await mesh.start());
@@ -23,7 +26,7 @@ test('100 nodes join at once through one seed, know each other, and keep few lin
   mesh.world.pause(victim.network);
   await mesh.world.until(() => mesh.seenAs(others, victim, 'unreachable'), 5_000);
   expect(mesh.falseVerdicts(others, [victim])).toEqual([]);
-}, 1_200_000);
+});
 
 test('surplus connections are closed although nodes never stop joining', async () => {
   mesh = new MembersWorld({ seed: 1 });
@@ -136,7 +139,9 @@ describe.each([1, 2])('seed %i', (seed) => {
     expect(others.flatMap(({ membership }) => membership.accusations())).toEqual([]);
   });
 
-  test('nodes come and go for two minutes: those that stay are never doubted, and agree in the end', async () => {
+  test('nodes come and go for two minutes: those that stay are never doubted, and agree in the end', {
+    tags: ['large'],
+  }, async () => {
     mesh = new MembersWorld({ seed });
     const stable = await mesh.formed(8);
     const visitors: TestNode[] = [];

@@ -75,7 +75,7 @@ describe.each(seeds(2))('seed %i', (seed) => {
     expect([history[0]?.what, history.at(-1)?.what]).toEqual(['started', 'ended']);
   });
 
-  it('100 runs on four nodes, one of which is killed every 5 s', async () => {
+  it('100 runs on four nodes, one of which is killed every 5 s', { tags: ['large'] }, async () => {
     await using mesh = await simulateMesh({ nodes: 8, seed });
     const effects = new Map<string, number>();
     const code = async (flow: Flow, input: number): Promise<number> => {

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../../src/node-id.ts';
 import { overlap, parsePatterns } from '../../../../src/path-patterns.ts';
 import { claimsName, termsIn } from '../../../../src/protocols/coordination/grants/area.ts';
 import type { Value } from '../../../../src/value.ts';
+import { runs } from '../../../simulation/seeds.ts';
 import { alice, bob, carol, idOf, Log, type Told } from './log.ts';
 
 type Step =
@@ -116,7 +117,7 @@ it('never grants what another owner holds, and everybody gets a turn', () => {
         for (const { value, node, token } of holders) world.log.release(node, Number(termsIn(value)?.agent), token);
       }
     }),
-    { numRuns: 500 },
+    { numRuns: runs(500) },
   );
 });
 
@@ -136,7 +137,7 @@ it('lets no owner wait for itself', () => {
         expect(world.all().filter((one) => one.token === 0 && world.ownerOf(one) === owner)).toEqual([]);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });
 
@@ -154,7 +155,7 @@ it('lets nobody pass who wants the same, but for those that others wait for', ()
         if (!own) expect(passed).toEqual([]);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });
 
@@ -173,7 +174,7 @@ it('is the same at a replica that took over', () => {
       }
       expect(heir.log.machine.snapshot()).toEqual(world.log.machine.snapshot());
     }),
-    { numRuns: 200 },
+    { numRuns: runs(200) },
   );
 });
 

@@ -8,6 +8,7 @@ import { JournalReducer } from '../../../../src/protocols/coordination/journal/r
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
 import type { Value } from '../../../../src/value.ts';
+import { runs } from '../../../simulation/seeds.ts';
 
 const nodes = ['one', 'two', 'three', 'four'] as unknown as readonly NodeId[];
 const maxBytes = 60_000;
@@ -168,7 +169,7 @@ describe('journals of workflows', () => {
         }
         expect(Buffer.compare(heir.machine.snapshot(), journals.machine.snapshot())).toBe(0);
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 });

@@ -29,7 +29,7 @@ it('has room for the shares of all parts and for what is kept of clients', () =>
   expect(parts + replies + sessions).toBeLessThan(maxStateBytes - (1 << 20));
 });
 
-it('reads back more entries than a message may have items', () => {
+it('reads back more entries than a message may have items', { tags: ['large'] }, () => {
   const map = new MapReducer();
   map.restore([['many', 1, Array.from({ length: 200_000 }, (_, n) => [`k${n}`, Uint8Array.of(1), 1])]]);
   const snapshot = new CoordinationMachine([map] as AnyReducer[]).snapshot();

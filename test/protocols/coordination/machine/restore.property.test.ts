@@ -5,6 +5,7 @@ import { decodeValue, encodeValue } from '../../../../src/codec.ts';
 import { encodePayload } from '../../../../src/payload.ts';
 import type { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { Value } from '../../../../src/value.ts';
+import { runs } from '../../../simulation/seeds.ts';
 import { oddTexts } from '../../../values.ts';
 import { Known, queries, Replica, type Step, steps } from './everything.ts';
 
@@ -58,7 +59,7 @@ const restarts = fc.uniqueArray(fc.nat(120), { maxLength: 4 }).map((places) => n
 it('is the same at validators that restart and at those that never do', () => {
   fc.assert(
     fc.property(steps, restarts, (all, places) => void runAlike(all, places, undefined)),
-    { numRuns: 30 },
+    { numRuns: runs(30) },
   );
 });
 
@@ -75,6 +76,6 @@ it('is the same when there is no more room, and goes on', () => {
       for (const [part, bytes] of real)
         expect([part, bytes]).toEqual([part, expect.toSatisfy((size: number) => size <= maxBytes + 16_000)]);
     }),
-    { numRuns: 30 },
+    { numRuns: runs(30) },
   );
 });

@@ -198,7 +198,7 @@ describe('numbers that clients choose as keys, and choose so that they collide',
       ...own,
     });
 
-  test('are stored and read back in a state of its own', () => {
+  test('are stored and read back in a state of its own', { tags: ['large'] }, () => {
     const definition = start({ snapshot: (state: unknown) => state, restore: (state: unknown) => state });
     const machine = definition.start();
     for (const key of keys) machine.apply({ key }, context);
@@ -207,7 +207,9 @@ describe('numbers that clients choose as keys, and choose so that they collide',
     expect(value(heir.query(null))).toBe(keys.length);
   });
 
-  test('are refused in a plain state before they make it slow, and what is there is stored, read back and deleted', () => {
+  test('are refused in a plain state before they make it slow, and what is there is stored, read back and deleted', {
+    tags: ['large'],
+  }, () => {
     const definition = start({});
     const machine = definition.start();
     const refusals = keys.map((key) => machine.apply({ key }, context)).filter(({ ok }) => !ok);

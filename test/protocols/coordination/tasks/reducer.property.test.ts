@@ -9,6 +9,7 @@ import { CoordinationMachine } from '../../../../src/protocols/coordination/mach
 import type { TaskRecord, Waiter } from '../../../../src/protocols/coordination/tasks/commands.ts';
 import { TasksReducer } from '../../../../src/protocols/coordination/tasks/reducer.ts';
 import type { Value } from '../../../../src/value.ts';
+import { runs } from '../../../simulation/seeds.ts';
 
 const nodes: readonly NodeId[] = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 const encode = (value: Value): Uint8Array => encodePayload(value, 100_000);
@@ -154,7 +155,7 @@ it('loses no task, and gives each to one worker at a time', () => {
         check(before, replica.state, step.command);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });
 
@@ -174,7 +175,7 @@ it('is the same at every replica, also at one that took over in between, and kee
       expect(third.machine.snapshot()).toEqual(one.machine.snapshot());
       expect(third.machine.nextDeadline()).toBe(one.machine.nextDeadline());
     }),
-    { numRuns: 200 },
+    { numRuns: runs(200) },
   );
 });
 
@@ -192,7 +193,7 @@ it('always has a next moment for what a worker holds or what waits for a time', 
         if (state === 'waiting') expect(after.length).toBeGreaterThan(0);
       }
     }),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });
 

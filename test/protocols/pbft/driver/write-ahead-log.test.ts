@@ -15,6 +15,7 @@ import {
 } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../../../src/protocols/pbft/effects.ts';
 import { recordsToKeep } from '../../../../src/protocols/pbft/recovery.ts';
+import { runs } from '../../../simulation/seeds.ts';
 import { CrashingFiles, idle, sectorBytes, systemError } from './crashing-files.ts';
 
 const groupId = new Uint8Array(32).fill(7);
@@ -491,7 +492,7 @@ describe('whatever crashes when', () => {
         }
         await lives.end('close', 0, 0);
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 
