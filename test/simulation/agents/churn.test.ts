@@ -45,7 +45,7 @@ async function runsOnceEverywhere(mesh: SimulatedMesh, agents: number): Promise<
 }
 
 describe.each(seeds(2))('seed %i', (seed) => {
-  it('100 agents on ten nodes, one of which is killed every 5 s and started again', async () => {
+  it('100 agents on ten nodes, one of which is killed every 5 s and started again', { tags: ['large'] }, async () => {
     await using mesh = await simulateMesh({ nodes: 10, seed });
     for (const node of mesh.nodes) host(node);
     const ids = Array.from({ length: 100 }, (_, index) => `agent-${index}`);

@@ -181,7 +181,9 @@ it('an agent that was stopped stays stopped, however often the other side of a p
   expect(e.registry.lookup('x')).toBeDefined();
 });
 
-it('an agent that was stopped stays stopped, however late its former node comes back', async () => {
+it('an agent that was stopped stays stopped, however late its former node comes back', {
+  tags: ['large'],
+}, async () => {
   await using mesh = await lists(6);
   const [a, b] = mesh.nodes as readonly Mesh[] as [Mesh, Mesh];
   await a.agents.start('list', { id: 'x' });

@@ -181,7 +181,7 @@ it('nodes that define a kind and ask for one agent at the same moment share it',
   expect(sums.sort()).toEqual([10, 20, 30, 40]);
 });
 
-it('agents that ended do not fill their node', async () => {
+it('agents that ended do not fill their node', { tags: ['large'] }, async () => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: 1, seed: 1 });
   const [a] = mesh.nodes as [Mesh];
   a.agents.define('job', ({ save }) => ({ run: () => save('x'.repeat(16_000)) }));
