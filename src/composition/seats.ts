@@ -1,17 +1,31 @@
 /** Manages which members are validators: promotes members while there are too few, and replaces one that leaves. */
 import { pause } from '../clock.ts';
+import { duration } from '../duration.ts';
+import { QuorateError } from '../errors.ts';
 import type { NodeId } from '../node-id.ts';
+import type { ResolvedOptions } from '../options.ts';
 import { idOf } from '../protocols/coordination/group/definition.ts';
 import type { GroupOrdering } from '../protocols/coordination/group/group-ordering.ts';
 import type { Offers } from '../protocols/coordination/group/offers.ts';
 import { type Candidate, faultyOf, Promotion, validatorsWithout } from '../protocols/coordination/group/promotion.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
-import { isValidator } from '../protocols/pbft/group.ts';
-import { quorum } from '../protocols/pbft/quorum.ts';
+import { type Group, isValidator, quorumOf } from '../protocols/pbft/group.ts';
 import type { Assembly } from './parts.ts';
 
 /** The role by which a member offers to become a validator. */
 export const validatorRole = 'validator';
+
+type ListOptions = Pick<ResolvedOptions, 'mode' | 'bootstrap' | 'discover'>;
+
+/**
+ * Returns true if the bootstrap list names several hosts. Addresses that end in the same node id are one host.
+ * Undefined for the second node of a process (`seat-keeper.ts`), which does not have the operator's list.
+ */
+export function isListed({ mode, bootstrap, discover }: ListOptions): boolean | undefined {
+  // The list of a hybrid node names the mesh's hosts, not those of its zone.
+  if (mode === 'hybrid') return false;
+  return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size > 1 : undefined;
+}
 
 export function promote<Custom>(
   { options, clock, onError }: Assembly<Custom>,
@@ -25,24 +39,34 @@ export function promote<Custom>(
     clock,
     upTo: promoteUpTo,
     onError,
-    candidates: () => candidatesAmong(ordering, membership, offers),
+    candidates: () => candidatesAmong(options, ordering, membership, offers),
     isAlive: (id) => membership.get(id)?.state === 'alive',
-    leading: () => {
+    isPresent: (id) => ordering.present.includes(id),
+    group: () => ordering.validator?.group,
+    leads: () => {
       const { validator } = ordering;
-      if (validator === undefined || validator.nextGroup !== undefined) return undefined;
+      if (validator === undefined || validator.nextGroup !== undefined) return false;
       const { primary, active } = validator.replica.status();
-      return primary === ordering.self && active ? validator.group : undefined;
+      return primary === ordering.self && active;
     },
     propose: (validators, f) => ordering.reconfigure(validators, f),
   });
 }
 
 /** Returns the live members that offer to be validators of the group that this node follows. */
-function candidatesAmong({ definition }: GroupOrdering, membership: Membership, offers: Offers): Candidate[] {
+function candidatesAmong(
+  options: ListOptions,
+  { definition, group }: GroupOrdering,
+  membership: Membership,
+  offers: Offers,
+): Candidate[] {
   if (definition === undefined) return [];
-  return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves }]) => {
+  const isListedHere = isListed(options) === true;
+  return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves, isListed = isListedHere }]) => {
     const member = membership.get(id);
-    return member?.state !== 'alive' || leaves ? [] : [{ id, startedAt: member.startedAt, isHome }];
+    if (member?.state !== 'alive' || leaves) return [];
+    const namesake = group?.validators.find((other) => other !== id && membership.get(other)?.name === member.name);
+    return [{ id, startedAt: member.startedAt, isHome, isListed, namesake }];
   });
 }
 
@@ -54,63 +78,107 @@ const lookMs = 50;
 
 /**
  * Ensures that the mesh can still decide after this node stops. If enough validators remain, nothing changes, because
- * this node may return soon. Otherwise the remaining members become the validators. Never rejects.
+ * this node may return soon. Otherwise the remaining members become the validators, if `validatorsWithout` allows it.
+ * Returns as soon as nobody is left to wait for. Never rejects.
  */
 export async function giveUpSeat<Custom>(
-  { options, clock, onError }: Assembly<Custom>,
+  assembly: Assembly<Custom>,
   ordering: GroupOrdering,
   membership: Membership,
   offers: Offers,
 ): Promise<void> {
   const { definition } = ordering;
-  const { promoteUpTo = 0 } = options.coordination;
+  const { promoteUpTo = 0 } = assembly.options.coordination;
   if (promoteUpTo < 2 || definition === undefined) return;
-  const until = clock.now() + handOverMs;
-  let problem: unknown;
+  const over = new AbortController();
   try {
-    const id = idOf(definition);
     offers.leave(definition);
-    const stays = (other: NodeId): boolean =>
-      other !== ordering.self && membership.get(other)?.state === 'alive' && offers.of(id).get(other)?.leaves !== true;
-    let wasIn = false;
-    let hasListened = false;
-    while (clock.now() < until) {
-      const { group } = ordering;
-      if (group === undefined) return;
-      const isIn = isValidator(group, ordering.self);
-      if (!isIn && !wasIn) return;
-      wasIn = true;
-      const candidates = candidatesAmong(ordering, membership, offers);
-      const successors = isIn ? validatorsWithout(group, ordering.self, { candidates, isAlive: stays }) : [];
-      if (successors === undefined) return;
-      const needed = quorum(group.validators.length, group.f);
-      if (!isIn || group.validators.filter(stays).length >= needed) {
-        // A new validator gets the state from this node, so this node waits until the others can decide.
-        if ((await deciding(ordering)).filter(stays).length >= needed) return;
-      } else if (hasListened) {
-        const isUnderWay = ordering.validator?.nextGroup !== undefined;
-        const timeoutMs = until - clock.now();
-        // Another departing node may reconfigure first. The loop then checks again.
-        if (!isUnderWay) {
-          problem = await ordering.reconfigure(successors, faultyOf(group, successors), { timeoutMs }).then(
-            () => undefined,
-            (error: unknown) => error,
-          );
-        }
-      }
-      await pause(clock, isIn && !hasListened ? leaveTogetherMs : lookMs);
-      hasListened = true;
-    }
+    await handOver(assembly, { ordering, membership, offers, groupId: idOf(definition) }, over.signal);
   } catch (error) {
-    problem = error;
+    assembly.onError(error, 'giving up the seat of a validator');
+  } finally {
+    over.abort();
   }
-  if (problem !== undefined) onError(problem, 'giving up the seat of a validator');
 }
 
-/** Returns the validators that are active in the current epoch. */
-async function deciding(ordering: GroupOrdering): Promise<NodeId[]> {
-  const answers = await ordering.health({ timeoutMs: 1_000 });
-  return [...answers].flatMap(([id, health]) =>
-    health?.active === true && health.epoch === ordering.group?.epoch ? [id] : [],
+interface Departure {
+  readonly ordering: GroupOrdering;
+  readonly membership: Membership;
+  readonly offers: Offers;
+  /** Hexadecimal. */
+  readonly groupId: string;
+}
+
+async function handOver<Custom>(
+  { options, clock }: Assembly<Custom>,
+  departure: Departure,
+  signal: AbortSignal,
+): Promise<void> {
+  const { ordering } = departure;
+  const began = clock.now();
+  let voteAt = began;
+  let problem: unknown;
+  for (; clock.now() < began + handOverMs; await pause(clock, lookMs)) {
+    const { group } = ordering;
+    if (group === undefined) return;
+    const step = nextStep(options, departure, group, clock.now() >= began + leaveTogetherMs);
+    if (step.kind === 'go') return;
+    if (step.kind === 'await' && (await areDeciding(ordering, group, step.validators))) return;
+    if (step.kind !== 'vote' || clock.now() < voteAt || ordering.validator?.nextGroup !== undefined) continue;
+    // The vote is not awaited: the quorum that it needs may be leaving too. Another node's vote may also prevail.
+    voteAt = Number.POSITIVE_INFINITY;
+    void ordering
+      .reconfigure(step.validators, faultyOf(group, step.validators), { timeoutMs: handOverMs, signal })
+      .catch((error: unknown) => {
+        problem = error;
+      })
+      .finally(() => {
+        voteAt = clock.now() + leaveTogetherMs;
+      });
+  }
+  throw new QuorateError(
+    'TIMED_OUT',
+    `The other validators did not take over within ${duration(handOverMs)}. If the mesh stops deciding, start this node again with its data: they may still need its state.`,
+    { afterMs: handOverMs },
+    { cause: problem },
   );
+}
+
+type Step =
+  | { readonly kind: 'go' | 'listen' }
+  /** Wait until a quorum of these validators decides, or vote for them. */
+  | { readonly kind: 'await' | 'vote'; readonly validators: readonly NodeId[] };
+
+function nextStep(
+  options: ListOptions,
+  { ordering, membership, offers, groupId }: Departure,
+  group: Group,
+  hasListened: boolean,
+): Step {
+  const { self } = ordering;
+  const offered = offers.of(groupId);
+  // A node that installs a large state may be too busy to answer probes.
+  const running = group.validators.filter((id) => ['alive', 'suspect'].includes(membership.get(id)?.state ?? ''));
+  if (running.length < quorumOf(group)) return { kind: 'go' };
+  if (!isValidator(group, self)) {
+    // The only validator may be handing its role back to this machine just now.
+    if (!hasListened && group.validators.length === 1 && offered.get(self)?.isHome === true) return { kind: 'listen' };
+    // New validators get the state from a former one.
+    return ordering.validator === undefined ? { kind: 'go' } : { kind: 'await', validators: running };
+  }
+  const stays = (id: NodeId): boolean =>
+    id !== self && membership.get(id)?.state === 'alive' && offered.get(id)?.leaves !== true;
+  const staying = group.validators.filter(stays);
+  if (staying.length >= quorumOf(group)) return { kind: 'await', validators: staying };
+  const candidates = candidatesAmong(options, ordering, membership, offers);
+  const successors = validatorsWithout(group, self, { candidates, isAlive: stays });
+  if (successors === undefined) return { kind: 'go' };
+  return hasListened ? { kind: 'vote', validators: successors } : { kind: 'listen' };
+}
+
+/** Returns true if a quorum of `validators` are active in the group's epoch. Then they have its state on disk. */
+async function areDeciding(ordering: GroupOrdering, group: Group, validators: readonly NodeId[]): Promise<boolean> {
+  const answers = await ordering.health({ timeoutMs: 1_000 });
+  const active = validators.filter((id) => answers.get(id)?.active === true && answers.get(id)?.epoch === group.epoch);
+  return active.length >= quorumOf(group);
 }

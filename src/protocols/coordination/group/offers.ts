@@ -4,7 +4,7 @@ import type { NodeId } from '../../../node-id.ts';
 import { isValidator } from '../../pbft/group.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf } from '../machine/shapes.ts';
-import type { GroupDefinition } from './definition.ts';
+import { type GroupDefinition, idOf } from './definition.ts';
 
 const entriesKey = 'offer';
 
@@ -15,27 +15,32 @@ const offerSchema = v.object({
   h: v.boolean(),
   /** True if the member is about to stop. */
   l: v.boolean(),
+  /** True if the member's bootstrap list names several hosts. */
+  k: v.optional(v.boolean()),
 });
 
 export interface Offer {
   readonly isHome: boolean;
   readonly leaves: boolean;
+  /** Undefined if the member does not say. */
+  readonly isListed: boolean | undefined;
 }
 
 export class Offers {
   readonly #entries: Pick<SharedEntries, 'set' | 'of'>;
   readonly #self: NodeId;
-  #hasOffered = false;
+  readonly #isListed: boolean | undefined;
+  /** The id of the group that has this node's offer. */
+  #offeredTo: string | undefined;
 
-  constructor(entries: Pick<SharedEntries, 'set' | 'of'>, self: NodeId) {
+  constructor(entries: Pick<SharedEntries, 'set' | 'of'>, self: NodeId, isListed?: boolean) {
     this.#entries = entries;
     this.#self = self;
+    this.#isListed = isListed;
   }
 
   offer(group: GroupDefinition): void {
-    if (this.#hasOffered) return;
-    this.#hasOffered = true;
-    this.#write(group, false);
+    if (this.#offeredTo !== idOf(group)) this.#write(group, false);
   }
 
   leave(group: GroupDefinition): void {
@@ -48,12 +53,14 @@ export class Offers {
     for (const [member, entry] of this.#entries.of(entriesKey)) {
       const parsed = v.safeParse(offerSchema, entry);
       if (!parsed.success || Buffer.from(parsed.output.g).toString('hex') !== group) continue;
-      offers.set(member, { isHome: parsed.output.h, leaves: parsed.output.l });
+      offers.set(member, { isHome: parsed.output.h, leaves: parsed.output.l, isListed: parsed.output.k });
     }
     return offers;
   }
 
-  #write({ id, founders }: GroupDefinition, leaves: boolean): void {
-    this.#entries.set(entriesKey, { g: id, h: isValidator(founders, this.#self), l: leaves });
+  #write(group: GroupDefinition, leaves: boolean): void {
+    this.#offeredTo = idOf(group);
+    const listed = this.#isListed === undefined ? {} : { k: this.#isListed };
+    this.#entries.set(entriesKey, { g: group.id, h: isValidator(group.founders, this.#self), l: leaves, ...listed });
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Promotes members to validators automatically, in meshes whose members trust each other. This happens while there are
- * too few validators, or when one is permanently gone. The primary votes for the longest-running member that has made
+ * too few validators, or when one is gone. The primary votes for the longest-running member that has made
  * an offer (`offers.ts`), and the others second the vote. One change runs at a time.
  *
  * Promotion is off if the options name validators. An attacker who can add members could otherwise gain the quorum.
@@ -16,6 +16,10 @@ export interface Candidate {
   readonly startedAt: number;
   /** True if the member's machine founded the mesh. */
   readonly isHome: boolean;
+  /** True if the member's bootstrap list names several hosts. Such hosts are meant to stay, unlike laptops or jobs. */
+  readonly isListed: boolean;
+  /** The other validator that has this member's name, if any. A host that lost its disk returns under its old name. */
+  readonly namesake: NodeId | undefined;
 }
 
 export interface KnownCandidate extends Candidate {
@@ -28,61 +32,89 @@ export interface PromotionParts {
   readonly upTo: number;
   readonly candidates: () => readonly Candidate[];
   readonly isAlive: (validator: NodeId) => boolean;
-  /** Returns the local replica's group if this node is its primary and no change is in progress. */
-  readonly leading: () => Group | undefined;
+  /** Returns true if the validator runs and has received the state. */
+  readonly isPresent: (validator: NodeId) => boolean;
+  /** Returns the local replica's group, if there is one. */
+  readonly group: () => Group | undefined;
+  /** Returns true if this node is the primary and no change is in progress. */
+  readonly leads: () => boolean;
   readonly propose: (validators: readonly NodeId[], f: number) => Promise<unknown>;
   readonly onError: (error: unknown, where: string) => void;
 }
 
-const lookMs = 5_000;
+const lookMs = 1_000;
+/** The time that the other validators get to second a proposal, before the next one. */
+const restMs = 2_000;
 /** The minimum uptime of a candidate. A guess: long enough to reveal a restart loop. */
 const minAliveMs = 10_000;
 /** A validator unseen for this long counts as permanently gone. A guess: longer than most machines take to restart. */
 const goneMs = 180_000;
+/** Takes the place of both waits while one more failure would stop the group or lose its data. */
+const urgentMs = 1_000;
+
+/** What the primary knows when it chooses validators. */
+export interface Sightings {
+  readonly upTo: number;
+  readonly candidates: readonly KnownCandidate[];
+  /** For how many milliseconds each validator that is not alive has been missed. */
+  readonly missing: ReadonlyMap<NodeId, number>;
+  /** True if every validator runs and has the state. */
+  readonly isComplete: boolean;
+}
 
 /** Returns the validators to vote for next, the same at every node; undefined when nothing is to be changed. */
 export function nextValidators(
   { validators }: Pick<Group, 'validators'>,
-  {
-    upTo,
-    candidates,
-    gone,
-    isComplete = true,
-  }: {
-    readonly upTo: number;
-    readonly candidates: readonly KnownCandidate[];
-    readonly gone: ReadonlySet<NodeId>;
-    readonly isComplete?: boolean;
-  },
+  { upTo, candidates, missing, isComplete }: Sightings,
 ): readonly NodeId[] | undefined {
-  const others = candidates.filter(({ id, aliveMs }) => aliveMs >= minAliveMs && !validators.includes(id));
-  const eligible = inOrder(others);
-  const lost = validators.find((id) => gone.has(id));
-  const [first] = eligible;
-  if (first === undefined) return undefined;
-  if (lost !== undefined) return validators.map((id) => (id === lost ? first : id));
+  const others = inOrder(candidates.filter(({ id }) => !validators.includes(id)));
+  const steady = others.filter(({ aliveMs }) => aliveMs >= minAliveMs);
+  const atHand = others.filter(({ aliveMs, isListed }) => aliveMs >= (isListed ? urgentMs : minAliveMs));
+  for (const [lost, missedMs] of missing) {
+    if (missedMs < urgentMs) continue;
+    // While there is room, nobody needs to wait for the validator: if it returns, it is promoted again.
+    const spare = validators.length < upTo ? atHand[0] : missedMs >= goneMs ? steady[0] : undefined;
+    const successor = atHand.find(({ namesake }) => namesake === lost) ?? spare;
+    if (successor !== undefined) return validators.map((id) => (id === lost ? successor.id : id));
+  }
   // Adding a validator raises the quorum, which is risky while another validator is down.
   if (!isComplete) return undefined;
   // Two validators need each other, so losing either would stop the group. Grow from one straight to three.
-  const more = validators.length === 1 ? 2 : 1;
-  if (eligible.length >= more && validators.length + more <= upTo) return [...validators, ...eligible.slice(0, more)];
+  const [more, eligible] = validators.length < fewest ? [fewest - validators.length, atHand] : [1, steady];
+  if (eligible.length >= more && validators.length + more <= upTo) {
+    return [...validators, ...eligible.slice(0, more).map(({ id }) => id)];
+  }
   // A restarted server takes the role back from the laptop that it handed it to.
-  const isHome = (id: NodeId): boolean => candidates.some((one) => one.id === id && one.isHome);
-  const returns = validators.length === 1 && !isHome(validators[0] as NodeId) && isHome(first);
-  return returns ? [first] : undefined;
+  const [first] = steady;
+  const isAtHome = candidates.some(({ id, isHome }) => id === validators[0] && isHome);
+  return validators.length === 1 && !isAtHome && first?.isHome === true ? [first.id] : undefined;
 }
 
-/** Returns the validators to vote for when one leaves; undefined when there is no other member to take over. */
+/** The fewest validators that survive the loss of one. */
+const fewest = 3;
+
+/**
+ * Returns the validators to vote for when one leaves and too few would remain; undefined if nobody can take over.
+ *
+ * Listed hosts never go from three validators to one. What a single validator acknowledges is on a single disk, and the
+ * mesh could not start again without that host. Other machines do, so that a server outlasts the laptops that joined it.
+ */
 export function validatorsWithout(
   { validators }: Pick<Group, 'validators'>,
   leaving: NodeId,
   { candidates, isAlive }: Pick<PromotionParts, 'isAlive'> & { readonly candidates: readonly Candidate[] },
 ): readonly NodeId[] | undefined {
-  const others = validators.filter((id) => id !== leaving && isAlive(id));
-  const rest = others.length > 0 ? others : inOrder(candidates.filter(({ id }) => id !== leaving)).slice(0, 1);
-  if (rest.length === 0) return undefined;
+  const staying = validators.filter((id) => id !== leaving && isAlive(id));
+  if (staying.length >= fewest) return staying;
+  const spares = inOrder(candidates.filter(({ id }) => id !== leaving && !validators.includes(id)));
+  const heirs = [...staying, ...spares.map(({ id }) => id)];
+  const [first] = heirs;
+  if (first === undefined) return undefined;
+  const isListed = candidates.some((one) => one.id === first && one.isListed);
   // If two remain, keep only one, which can continue alone.
-  return rest.length === 2 ? rest.slice(0, 1) : rest;
+  if (validators.length < fewest || !isListed) return [first];
+  // Two are a majority of three. The third seat stays with this node, whose disk is up to date.
+  return heirs.length < 2 ? undefined : [...heirs, leaving].slice(0, fewest);
 }
 
 /** Returns how many malicious validators the new set tolerates; 0 if the group was configured to tolerate none. */
@@ -92,22 +124,23 @@ export function faultyOf(before: Group, validators: readonly NodeId[]): number {
 }
 
 /** Sorts candidates: those on the founding machine first, then by longest uptime. */
-const inOrder = (candidates: readonly Candidate[]): NodeId[] =>
-  candidates
-    .toSorted((a, b) => Number(b.isHome) - Number(a.isHome) || a.startedAt - b.startedAt || (a.id < b.id ? -1 : 1))
-    .map(({ id }) => id);
+const inOrder = <One extends Candidate>(candidates: readonly One[]): One[] =>
+  candidates.toSorted(
+    (a, b) => Number(b.isHome) - Number(a.isHome) || a.startedAt - b.startedAt || (a.id < b.id ? -1 : 1),
+  );
 
 export class Promotion {
   readonly #parts: PromotionParts;
-  /** When each validator was last seen alive, or first missed, on the monotonic clock. */
-  #seenAt = new Map<NodeId, number>();
+  /** When each validator that is not alive was first missed, on the monotonic clock. */
+  #missedAt = new Map<NodeId, number>();
   #offeredAt = new Map<NodeId, number>();
   readonly #timer: () => void;
-  #isProposing = false;
+  /** No change is proposed before this time. */
+  #restsUntil = 0;
 
   constructor(parts: PromotionParts) {
     this.#parts = parts;
-    this.#timer = every(parts.clock, lookMs, () => (this.#isProposing ? undefined : this.#look()));
+    this.#timer = every(parts.clock, lookMs, () => this.#look());
   }
 
   stop(): void {
@@ -115,22 +148,21 @@ export class Promotion {
   }
 
   async #look(): Promise<void> {
-    const { upTo, leading, isAlive, propose, onError } = this.#parts;
-    const candidates = this.#candidates();
-    // Also on a backup: if it becomes the primary again, old sightings must not make a validator look gone.
-    for (const id of this.#seenAt.keys()) if (isAlive(id)) this.#seenAt.set(id, this.#parts.clock.now());
-    const group = leading();
-    if (group === undefined) return;
-    const isComplete = group.validators.every(isAlive);
-    const chosen = nextValidators(group, { upTo, candidates, gone: this.#goneFrom(group), isComplete });
+    const { clock, upTo, leads, isPresent, propose, onError } = this.#parts;
+    const group = this.#parts.group();
+    // Backups keep watch too, because the validator that goes missing may be the primary.
+    const [candidates, missing] = [this.#candidates(), this.#missingOf(group?.validators ?? [])];
+    if (group === undefined || !leads() || clock.now() < this.#restsUntil) return;
+    const isComplete = missing.size === 0 && group.validators.every(isPresent);
+    const chosen = nextValidators(group, { upTo, candidates, missing, isComplete });
     if (chosen === undefined) return;
-    this.#isProposing = true;
+    this.#restsUntil = Number.POSITIVE_INFINITY;
     try {
       await propose(chosen, faultyOf(group, chosen));
     } catch (error) {
       onError(error, 'promoting a validator');
     }
-    this.#isProposing = false;
+    this.#restsUntil = clock.now() + restMs;
   }
 
   #candidates(): KnownCandidate[] {
@@ -140,10 +172,10 @@ export class Promotion {
     return candidates.map((one) => ({ ...one, aliveMs: now - (this.#offeredAt.get(one.id) ?? now) }));
   }
 
-  #goneFrom({ validators }: Group): ReadonlySet<NodeId> {
+  #missingOf(validators: readonly NodeId[]): ReadonlyMap<NodeId, number> {
     const { clock, isAlive } = this.#parts;
     const now = clock.now();
-    this.#seenAt = new Map(validators.map((id) => [id, isAlive(id) ? now : (this.#seenAt.get(id) ?? now)]));
-    return new Set(validators.filter((id) => now - (this.#seenAt.get(id) ?? now) >= goneMs));
+    this.#missedAt = new Map(validators.filter((id) => !isAlive(id)).map((id) => [id, this.#missedAt.get(id) ?? now]));
+    return new Map([...this.#missedAt].map(([id, since]) => [id, now - since]));
   }
 }

@@ -18,16 +18,23 @@ const candidate = (index: number, startedAt: number, aliveMs = 60_000, isHome = 
   startedAt,
   aliveMs,
   isHome,
+  isListed: false,
+  namesake: undefined,
+});
+const listed = (index: number, aliveMs = 1_000): KnownCandidate => ({
+  ...candidate(index, index, aliveMs),
+  isListed: true,
 });
 
-const none: ReadonlySet<NodeId> = new Set();
+const whole = { missing: new Map<NodeId, number>(), isComplete: true };
+const missed = (ms: number) => ({ missing: new Map([[ids[1] as NodeId, ms]]), isComplete: false });
 const everybody = () => true;
 
 describe('promotion', () => {
   test('takes the member that has run longest, never one that has just come, never beyond the target', () => {
     const candidates = [candidate(3, 200), candidate(4, 100), candidate(5, 50, 1_000), candidate(0, 1)];
     const next = (upTo: number, from: readonly KnownCandidate[]) =>
-      nextValidators(group, { upTo, candidates: from, gone: none });
+      nextValidators(group, { upTo, candidates: from, ...whole });
     expect(next(5, candidates)).toEqual([...group.validators, ids[4]]);
     expect(next(5, [...candidates].reverse())).toEqual([...group.validators, ids[4]]);
     expect(next(3, candidates)).toBeUndefined();
@@ -35,7 +42,7 @@ describe('promotion', () => {
   });
 
   test('adds nobody while a validator is away', () => {
-    const next = { upTo: 4, candidates: [candidate(4, 1)], gone: none };
+    const next = { upTo: 4, candidates: [candidate(4, 1)], ...whole };
     expect(nextValidators(group, next)).toHaveLength(4);
     expect(nextValidators(group, { ...next, isComplete: false })).toBeUndefined();
   });
@@ -43,7 +50,7 @@ describe('promotion', () => {
   test('one validator becomes three at once: two could lose neither', () => {
     const alone = foundingGroup(ids.slice(0, 1), 0);
     const next = (upTo: number, ...candidates: KnownCandidate[]) =>
-      nextValidators(alone, { upTo, candidates, gone: none });
+      nextValidators(alone, { upTo, candidates, ...whole });
     expect(next(4, candidate(1, 1))).toBeUndefined();
     expect(next(4, candidate(2, 2), candidate(1, 1), candidate(3, 3))).toEqual(ids.slice(0, 3));
     expect(next(2, candidate(2, 2), candidate(1, 1))).toBeUndefined();
@@ -51,7 +58,7 @@ describe('promotion', () => {
 
   test('a server that was restarted gets back what it left to a laptop', () => {
     const alone = foundingGroup(ids.slice(0, 1), 0);
-    const next = (...candidates: KnownCandidate[]) => nextValidators(alone, { upTo: 4, candidates, gone: none });
+    const next = (...candidates: KnownCandidate[]) => nextValidators(alone, { upTo: 4, candidates, ...whole });
     const laptop = candidate(0, 1);
     expect(next(laptop, candidate(1, 2, 60_000, true))).toEqual([ids[1]]);
     expect(next(laptop, candidate(1, 2, 5_000, true))).toBeUndefined();
@@ -60,9 +67,47 @@ describe('promotion', () => {
   });
 
   test('fills the place of one that is gone, also in a full group', () => {
-    const gone = new Set([ids[1] as NodeId]);
-    expect(nextValidators(group, { upTo: 3, candidates: [candidate(4, 1)], gone })).toEqual([ids[0], ids[4], ids[2]]);
-    expect(nextValidators(group, { upTo: 3, candidates: [], gone })).toBeUndefined();
+    const gone = missed(180_000);
+    expect(nextValidators(group, { upTo: 3, candidates: [candidate(4, 1)], ...gone })).toEqual([
+      ids[0],
+      ids[4],
+      ids[2],
+    ]);
+    expect(nextValidators(group, { upTo: 3, candidates: [], ...gone })).toBeUndefined();
+  });
+
+  test('listed hosts become three validators within seconds, and a fourth only after it has proved steady', () => {
+    const alone = foundingGroup(ids.slice(0, 1), 0);
+    expect(nextValidators(alone, { upTo: 4, candidates: [listed(1), listed(2)], ...whole })).toEqual(ids.slice(0, 3));
+    expect(nextValidators(alone, { upTo: 4, candidates: [listed(1), listed(2, 0)], ...whole })).toBeUndefined();
+    expect(nextValidators(group, { upTo: 4, candidates: [listed(3)], ...whole })).toBeUndefined();
+  });
+
+  test('a host that lost its disk takes its own place at once', () => {
+    const replaced = [ids[0], ids[4], ids[2]];
+    expect(nextValidators(group, { upTo: 4, candidates: [listed(4)], ...missed(1_000) })).toEqual(replaced);
+    expect(nextValidators(group, { upTo: 4, candidates: [listed(4)], ...missed(0) })).toBeUndefined();
+    // In a full group, a spare waits for a validator that may only be restarting.
+    const spare = listed(3, 60_000);
+    expect(nextValidators(group, { upTo: 3, candidates: [spare], ...missed(60_000) })).toBeUndefined();
+    const candidates = [spare, { ...listed(4), namesake: ids[1] }];
+    expect(nextValidators(group, { upTo: 3, candidates, ...missed(1_000) })).toEqual(replaced);
+  });
+
+  test('listed hosts keep three validators when one leaves', () => {
+    const [a, b, c, d] = ids as [NodeId, NodeId, NodeId, NodeId];
+    const without = (validators: NodeId[], ...staying: number[]) =>
+      validatorsWithout({ validators }, a, {
+        candidates: staying.map((index) => listed(index)),
+        isAlive: (id) => staying.includes(ids.indexOf(id)),
+      });
+    expect(without([a, b, c], 1)).toBeUndefined();
+    expect(without([a, b, c], 1, 3)).toEqual([b, d, a]);
+    expect(without([a, b, c, d], 1, 2)).toEqual([b, c, a]);
+    expect(without([a, b, c, d], 1)).toBeUndefined();
+    // These never had a third copy.
+    expect(without([a], 1)).toEqual([b]);
+    expect(without([a, b], 1)).toEqual([b]);
   });
 
   test('who leaves is followed by those that can go on without it', () => {
@@ -92,7 +137,9 @@ describe('promotion', () => {
       upTo: 3,
       candidates: () => [candidate(4, 1)],
       isAlive: (id) => id !== missing,
-      leading: () => group,
+      isPresent: everybody,
+      group: () => group,
+      leads: () => true,
       propose: async (validators) => void proposed.push(validators),
       onError: (error) => expect.unreachable(String(error)),
     });
@@ -117,7 +164,9 @@ describe('promotion', () => {
       upTo: 3,
       candidates: () => [candidate(4, 1)],
       isAlive: (id) => id !== missing,
-      leading: () => (leading ? group : undefined),
+      isPresent: everybody,
+      group: () => group,
+      leads: () => leading,
       propose: async (validators) => void proposed.push(validators),
       onError: (error) => expect.unreachable(String(error)),
     });
@@ -142,7 +191,9 @@ describe('promotion', () => {
       upTo: 4,
       candidates: () => [candidate(3, 1)],
       isAlive: everybody,
-      leading: () => (leading ? group : undefined),
+      isPresent: everybody,
+      group: () => group,
+      leads: () => leading,
       propose: async (validators, f) => {
         expect(f).toBe(1);
         proposed.push(validators);
@@ -153,7 +204,7 @@ describe('promotion', () => {
     await clock.advance(20_000);
     expect(proposed).toEqual([]);
     leading = true;
-    await clock.advance(12_000);
+    await clock.advance(4_000);
     expect(proposed).toEqual([ids.slice(0, 4), ids.slice(0, 4)]);
     expect(errors.length).toBe(1);
     promotion.stop();
