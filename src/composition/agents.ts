@@ -2,6 +2,7 @@
 import type { FormerFeed } from '../crdt/feed-file.ts';
 import type { HybridClock } from '../hlc.ts';
 import { MeshAgents } from '../protocols/agents/mesh-agents.ts';
+import type { Resumption } from '../protocols/agents/resumption.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { LocalMessaging } from '../protocols/messaging/local.ts';
@@ -19,6 +20,7 @@ export interface AgentsParts {
   readonly infrastructure: Infrastructure;
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly former: () => readonly FormerFeed[];
+  readonly resumption: Resumption;
 }
 
 export function agentsOver<Custom>(

@@ -6,6 +6,7 @@ import type { FormerFeed } from '../crdt/feed-file.ts';
 import type { StoreName } from '../crdt/feeds.ts';
 import { HybridClock } from '../hlc.ts';
 import type { NodeId } from '../node-id.ts';
+import { noResumption, type Resumption } from '../protocols/agents/resumption.ts';
 import type { CoordinationParts } from '../protocols/coordination/primitives.ts';
 import type { CoordinationTools } from '../protocols/coordination/tools.ts';
 import type { MemberInfo, Membership } from '../protocols/membership/membership.ts';
@@ -42,6 +43,8 @@ export interface Platform<Custom> {
   join(): Promise<void>;
   /** The contents of the feeds when this node last ran. */
   readonly former: readonly FormerFeed[];
+  /** Tells when this node has the latest saved states of agents. Undefined if no other node can have later ones. */
+  readonly resumption?: Resumption | undefined;
   /** Starts persisting the feeds. Called once, after all parts have restored their state from `former`. */
   keep(): void;
   /**
@@ -160,6 +163,7 @@ export async function assemble<Custom>(
           registry: agents,
           settled,
           former: () => platform.former,
+          resumption: platform.resumption ?? noResumption,
         });
   const outboxParts: OutboxParts = {
     coordination: coordination.coordination,

@@ -12,6 +12,7 @@ import { defaultNodeName } from '../node-name.ts';
 import type { DiskRoom } from '../p2p/disk-room.ts';
 import type { Network } from '../p2p/network.ts';
 import { misbehaviourBanMs, Reputation } from '../p2p/reputation.ts';
+import type { MeshResumption } from '../protocols/agents/resumption.ts';
 import { answerCheckups } from '../protocols/membership/checkup.ts';
 import { formerMembers } from '../protocols/membership/entries.ts';
 import { holdsAll, zoneOnlyRole } from '../protocols/membership/membership.ts';
@@ -34,6 +35,7 @@ import type { Host } from './host.ts';
 import { hybridCoordination } from './hybrid.ts';
 import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
 import { type Assembly, partOf } from './parts.ts';
+import { resumptionOver } from './resumption.ts';
 import { Solitude } from './solitude.ts';
 import { feedStatus, peerStatus, RefusalCounts } from './status.ts';
 import { sourceChoice } from './zone-only.ts';
@@ -60,6 +62,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   #registry!: ClusterRegistry<Custom>;
   #finds: Finds | undefined;
   #entries!: MemberEntries;
+  #resumption: MeshResumption | undefined;
   #messaging!: ClusterMessaging;
   #coordination!: ClusterCoordination;
 
@@ -195,7 +198,17 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
         variables.stop();
       },
     };
+    this.#resumption = resumptionOver(partOf(this.#assembly, 'agents'), this.#host, {
+      entries: counters,
+      membership: this.membership,
+      exchanged: (peer) => this.#replication.exchanged(peer),
+      validators: () => this.#coordination.coordination.status(),
+    });
     return this.#entries;
+  }
+
+  get resumption(): MeshResumption | undefined {
+    return this.#resumption;
   }
 
   messaging(parts: LocalMessagingOptions): ClusterMessaging {
@@ -226,6 +239,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 
   async join(): Promise<void> {
     const { network } = this.#host;
+    this.#resumption?.readBeside((await this.#assembly.stoppedBeside?.()) ?? []);
     await network.start();
     await this.#assembly.onListening?.(network.addresses());
     this.#replication.start();

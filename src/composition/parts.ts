@@ -11,6 +11,7 @@ import type { NodeId } from '../node-id.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { DiskRoom } from '../p2p/disk-room.ts';
 import type { Agents, FailedAgent } from '../protocols/agents/agents.ts';
+import type { StoppedNode } from '../protocols/agents/last-run.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
@@ -140,6 +141,8 @@ export interface Assembly<Custom> {
   readonly mayDecide?: boolean;
   /** Whether the caller holds the data directory's lock, and releases it after the mesh stops. Default false. */
   readonly isDataDirLocked?: boolean;
+  /** Reads the disks of stopped nodes that take turns with this one on its machine. Default: there are none. */
+  readonly stoppedBeside?: (() => Promise<readonly StoppedNode[]>) | undefined;
   /** Stops the mesh after a fatal error. */
   readonly fail: (error: QuorateError) => void;
   /** Undefined if telemetry is off. */

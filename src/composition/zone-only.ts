@@ -54,6 +54,7 @@ export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<vo
     team: async () => refuse('team')(),
     plan: refuse('plan'),
     rebalance: async () => refuse('rebalance')(),
+    resume: refuse('resume'),
     list: () => [],
     drain: async () => undefined,
     close: async () => undefined,

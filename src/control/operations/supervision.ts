@@ -62,6 +62,17 @@ export const supervision: readonly Operation[] = [
     text: describeWhere,
   }),
   operation({
+    name: 'agents resume',
+    summary: 'run agents without the saves of the stopped nodes that they wait for',
+    input: {},
+    run: async (mesh) => ({ without: mesh.agents.resume() }),
+    text: ({ without }) =>
+      without.length === 0
+        ? 'Agents wait for no node.\n'
+        : `Agents go on without the saves of ${without.join(', ')}.\n`,
+    json: (answer) => [answer],
+  }),
+  operation({
     name: 'place',
     isReading: true,
     summary: 'show where agents of a kind would run',

@@ -223,6 +223,12 @@ export interface Agents {
    * An agent that has just started or moved stays where it is, so call this again later.
    */
   rebalance(options?: RebalanceOptions): Promise<Rebalancing>;
+  /**
+   * After all nodes have stopped, agents wait for the nodes that stopped last, which have the latest saves. If one of
+   * those will not come back, this lets all agents go on from the states that the running nodes have.
+   * Returns the names of the nodes that were awaited.
+   */
+  resume(): readonly string[];
 }
 
 export interface RebalanceOptions {

@@ -67,12 +67,18 @@ export interface Keepers {
   readonly live: readonly NodeId[];
   /** The previous host, which may have lost the spec in a restart. */
   readonly lost: NodeId | undefined;
+  /** The node that holds the agent until a host is found, if one does. */
+  readonly holder?: NodeId | undefined;
   /** How many keepers have timed out without acting. A keeper may never have received the spec. */
   readonly turn: number;
 }
 
-/** Returns the keeper: first the owner of the id among the hosts of the kind, then each live node in turn. */
-export function keeperOf(id: string, { hosts, live, lost, turn }: Keepers): NodeId | undefined {
+/**
+ * Returns the keeper: first the holder, or else the owner of the id among the hosts of the kind; then each live node in
+ * turn. Nodes that define the kind at the same moment would each be that owner, but they agree on the holder.
+ */
+export function keeperOf(id: string, { hosts, live, lost, holder, turn }: Keepers): NodeId | undefined {
+  if (turn === 0 && holder !== undefined) return holder;
   const able = hosts.filter((node) => node !== lost);
   const left = new Set(
     turn === 0 && able.length > 0 ? able : live.filter((node) => node !== lost || live.length === 1),

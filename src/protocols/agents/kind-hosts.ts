@@ -9,6 +9,8 @@ import type { PlacementRules } from './placement/placement.ts';
 
 const kindPrefix = 'kind ';
 
+export const isKindKey = (key: string): boolean => key.startsWith(kindPrefix);
+
 /** A live node that can run agents of a kind. */
 export interface KindHost {
   readonly node: NodeId;
@@ -34,13 +36,9 @@ export class KindHosts {
     this.#readKind = parseOnce(readKind, () => entries.countMalformed());
   }
 
-  isKind(key: string): boolean {
-    return key.startsWith(kindPrefix);
-  }
-
   /** Yields the kinds that live nodes host. */
   *kinds(): Iterable<string> {
-    for (const key of this.#entries.keys()) if (this.isKind(key)) yield key.slice(kindPrefix.length);
+    for (const key of this.#entries.keys()) if (isKindKey(key)) yield key.slice(kindPrefix.length);
   }
 
   of(kind: string): readonly KindHost[] {

@@ -132,6 +132,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   async stop(id: AgentId, options: Patience = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
+    if (this.#isBehind) await this.#until(id, () => !this.#isBehind, options);
     if (!this.#supervisor.specs.end(id, 'stopped')) return false;
     await this.#until(id, () => this.#parts.registry.lookup(id) === undefined, options);
     await this.#parts.settled();
@@ -140,6 +141,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
     checkCall('move', moveArguments, options);
+    if (this.#isBehind) await this.#until(id, () => !this.#isBehind, options);
     const spec = this.#spec(id);
     if (spec?.host === undefined) {
       throw new QuorateError(
@@ -223,8 +225,8 @@ export class MeshAgents implements Agents, AgentKeeper {
         : { ...options, timeoutMs: Math.max(1, Math.ceil(beganAt + options.timeoutMs - clock.now())) };
     const lastTryAt = beganAt + (options?.timeoutMs ?? usualPatienceMs) - againMs;
     for (let misses = 0; ; misses++) {
-      const waits = misses > 0 || this.#isEnding(id);
-      if (waits) await this.#untilEnded(id, (rest() ?? {}) as Patience);
+      const waits = misses > 0 || !this.#mayStart(id);
+      if (waits) await this.#untilStartable(id, (rest() ?? {}) as Patience);
       this.#want(kind, id, {});
       try {
         return await (waits ? send(copy, rest()) : send(message, options));
@@ -241,11 +243,20 @@ export class MeshAgents implements Agents, AgentKeeper {
     }
   }
 
-  async #untilEnded(id: AgentId, patience: Patience): Promise<void> {
-    await this.#until(id, () => !this.#isEnding(id), patience).catch((error: unknown) => {
+  async #untilStartable(id: AgentId, patience: Patience): Promise<void> {
+    await this.#until(id, () => this.#mayStart(id), patience).catch((error: unknown) => {
       if (patience.signal?.aborted === true) throw notDelivered(id, 'cancelled');
       throw isQuorateError(error, 'TIMED_OUT') ? notBack(id, error) : error;
     });
+  }
+
+  /** Whether other nodes may know agents, or states, that this one does not. */
+  get #isBehind(): boolean {
+    return !this.#parts.resumption.isCurrent;
+  }
+
+  #mayStart(id: AgentId): boolean {
+    return !this.#isBehind && !this.#isEnding(id);
   }
 
   /** Returns whether the last run may still save a state. A new start must wait for that state. */
@@ -290,11 +301,19 @@ export class MeshAgents implements Agents, AgentKeeper {
     return proposed;
   }
 
+  resume(): readonly string[] {
+    return this.#parts.resumption.force();
+  }
+
   list(): readonly AgentStatus[] {
     const { specs } = this.#supervisor;
+    const { obstacle } = this.#parts.resumption;
     return [...specs.ids()].sort().flatMap((id) => {
       const spec = specs.newest(id)?.spec;
-      return spec === undefined ? [] : [this.#statusOf(id, spec)];
+      if (spec === undefined) return [];
+      const status = this.#statusOf(id, spec);
+      const isHeld = obstacle !== undefined && spec.ending === undefined && status.state !== 'running';
+      return [isHeld ? { ...status, state: 'waiting', error: obstacle } : status];
     });
   }
 
@@ -305,6 +324,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   /** Moves the agents of this node, ends those that cannot move, and stops the supervisor. */
   async close(): Promise<void> {
+    this.#parts.resumption.leave();
     await this.#supervisor.drain(true);
     this.#supervisor.stop();
   }
@@ -325,7 +345,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     checkCall('start', startArguments, options, { kind });
     const { id = this.#newId(kind), input } = options;
     checkStart(id, input);
-    if (this.#isEnding(id)) await this.#until(id, () => !this.#isEnding(id), options);
+    if (!this.#mayStart(id)) await this.#until(id, () => this.#mayStart(id), options);
     const former = this.#want(kind, id, { input: input as Value, ...wanted });
     try {
       await this.#until(id, () => this.#isRunning(id, kind), options);
@@ -410,7 +430,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
   async #until(id: AgentId, test: () => boolean, options: Patience): Promise<void> {
-    const { registry, entries, clock } = this.#parts;
+    const { registry, entries, clock, resumption } = this.#parts;
     const { signal, timeoutMs = usualPatienceMs } = options;
     signal?.throwIfAborted();
     if (test()) return;
@@ -424,14 +444,14 @@ export class MeshAgents implements Agents, AgentKeeper {
       }
     };
     using late = new Deadline(clock, timeoutMs, () => this.#late(id, timeoutMs));
-    const unsubscribe = entries.onKey(this.#supervisor.specs.keyOf(id), look);
+    const subscriptions = [entries.onKey(this.#supervisor.specs.keyOf(id), look), resumption.onCurrent(look)];
     const watching = (async () => {
       for await (const _ of registry.watch({ id }, { signal: over.signal })) look();
     })().then(() => done.reject(stopped()), done.reject);
     try {
       await untilAborted(done.promise, firstOf(late.signal, signal));
     } finally {
-      unsubscribe();
+      for (const unsubscribe of subscriptions) unsubscribe();
       over.abort();
       await watching;
     }
@@ -446,6 +466,8 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   #whyLate(id: AgentId, spec: Spec | undefined): string {
     const { kind = '', host, error } = spec ?? {};
+    const { obstacle } = this.#parts.resumption;
+    if (obstacle !== undefined) return obstacle.replace(/^T/, 't');
     if (this.#isEnding(id)) return 'its last run has not ended yet.';
     const more = 'See agents.list() for its state.';
     if (this.#supervisor.specs.hosts.of(kind).length === 0) {

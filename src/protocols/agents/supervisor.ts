@@ -13,7 +13,9 @@ import type { AgentId } from '../../value.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { decide, keeperOf, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
+import { isKindKey } from './kind-hosts.ts';
 import type { HostedKind } from './kind-options.ts';
+import type { Resumption } from './resumption.ts';
 import { Runs, type RunsParts } from './runs.ts';
 import { isPlaced, type Spec, type WrittenSpec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
@@ -32,6 +34,7 @@ export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'loo
   readonly isUnclear: () => boolean;
   /** Returns the feeds that this node had on disk when it started. */
   readonly former: () => readonly FormerFeed[];
+  readonly resumption: Resumption;
 }
 
 /** Interval between checks of all agents, which catch changes without an event (freed resources). Milliseconds. */
@@ -83,7 +86,7 @@ export class Supervisor {
 
   constructor(parts: SupervisorParts) {
     this.#parts = parts;
-    const { entries, specs, clock, kinds } = parts;
+    const { entries, specs, clock, kinds, resumption } = parts;
     this.#kinds = kinds;
     this.#self = entries.self;
     this.specs = specs;
@@ -102,7 +105,7 @@ export class Supervisor {
       end: (id) => this.specs.end(id, 'unwanted'),
       lookAgain: () => this.lookAtAll(),
     });
-    const former = specs.former(parts.former());
+    const former = specs.former([...parts.former(), ...resumption.feedsBeside]);
     for (const [id, written] of former) this.#guard(id, () => specs.restore(id, written));
     const restored = [...former.keys()];
     const awaitNoMore = (isHostedOnly: boolean): void => {
@@ -119,7 +122,11 @@ export class Supervisor {
       entries.onAnyKey((key) => this.#onKey(key)),
       entries.onNodes(() => this.lookAtAll()),
       every(clock, roundMs, () => this.lookAtAll()),
+      resumption.onCurrent(() => this.lookAtAll()),
     ];
+    resumption.begin(() => {
+      for (const id of restored) this.#publish(id);
+    });
   }
 
   stop(): void {
@@ -133,14 +140,17 @@ export class Supervisor {
     for (const id of ids) {
       const spec = this.specs.newest(id)?.spec;
       if (spec === undefined || spec.ending !== undefined || spec.isPinned) continue;
-      if (spec.host !== undefined && this.#parts.entries.standing(spec.host) === 'live') continue;
-      // The copy would replace a state that this node saved during a partition.
-      if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) continue;
-      const isKnown = this.specs
-        .of(id)
-        .some((written) => written.spec.at === spec.at && written.spec.term === spec.term);
-      if (!isKnown) this.#guard(id, () => this.specs.adopt(id, spec));
+      if (spec.host === undefined || this.#parts.entries.standing(spec.host) !== 'live') this.#publish(id);
     }
+  }
+
+  /** Publishes the current spec of an agent, unless a live node does. */
+  #publish(id: AgentId): void {
+    const spec = this.specs.newest(id)?.spec;
+    if (spec === undefined || (spec.ending !== undefined && this.#isOld(spec) && !isAskedFor(spec))) return;
+    // The copy would replace a state that this node saved during a partition.
+    if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) return;
+    if (this.specs.publishersOf(id, spec).length === 0) this.#guard(id, () => this.specs.adopt(id, spec));
   }
 
   // Kinds.
@@ -196,6 +206,7 @@ export class Supervisor {
   #lookAtAll(): void {
     this.#round?.cancel();
     this.#round = undefined;
+    if (!this.#parts.resumption.isCurrent) return;
     this.#lookedAt = this.#parts.clock.now();
     this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
     for (const id of this.specs.ids()) this.#dirty.add(id);
@@ -208,7 +219,7 @@ export class Supervisor {
 
   #onKey(key: string): void {
     const id = this.specs.agentOf(key);
-    if (this.specs.hosts.isKind(key)) {
+    if (isKindKey(key)) {
       this.#homelessSince.clear(); // Restarts the turns of keepers on all nodes.
       this.lookAtAll();
     }
@@ -223,7 +234,7 @@ export class Supervisor {
 
   /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */
   #look(): void {
-    if (this.#isLooking || this.#hasStopped) return;
+    if (this.#isLooking || this.#hasStopped || !this.#parts.resumption.isCurrent) return;
     this.#isLooking = true;
     const { clock } = this.#parts;
     if (clock.now() >= this.#turnsSince + paceMs) {
@@ -370,14 +381,27 @@ export class Supervisor {
     return newest.author !== host || this.specs.isWritten(id, newest);
   }
 
-  #isKeeper(id: AgentId, { host, kind }: Spec): boolean {
+  #isKeeper(id: AgentId, spec: Spec): boolean {
+    const { host, kind } = spec;
     const { clock, entries } = this.#parts;
     const now = clock.now();
     const since = this.#homelessSince.get(id) ?? now;
     this.#homelessSince.set(id, since);
     const turn = Math.floor((now - since) / turnMs);
     const hosts = this.specs.hosts.of(kind).map(({ node }) => node);
-    return keeperOf(id, { hosts, live: entries.nodes(), lost: host, turn }) === this.#self;
+    const holder = this.#holderOf(id, spec, hosts);
+    return keeperOf(id, { hosts, live: entries.nodes(), lost: host, holder, turn }) === this.#self;
+  }
+
+  /** Returns a live node that publishes the spec, and can choose the next host of an agent that has run. */
+  #holderOf(id: AgentId, spec: Spec, hosts: readonly NodeId[]): NodeId | undefined {
+    const { resumption } = this.#parts;
+    // Several callers can ask for a start or a move at the same moment.
+    if (!spec.hasWorked || spec.next !== undefined || spec.ending !== undefined) return undefined;
+    // Earlier versions know no holders.
+    if (hosts.some((node) => resumption.phaseOf(node) === undefined)) return undefined;
+    const stays = (node: NodeId): boolean => ![undefined, 'stopping', 'stopped'].includes(resumption.phaseOf(node));
+    return this.specs.publishersOf(id, spec).filter(stays).sort()[0];
   }
 
   /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
@@ -421,7 +445,7 @@ export class Supervisor {
       // The suspects may become unreachable too, and turn out to be the larger side of a partition.
       if (lost !== undefined && this.#parts.entries.standing(lost) === 'silent' && this.#parts.isUnclear()) return [];
       // A node that has just defined the kind may be placing the same agent.
-      if (!isPlaced(newest) && !this.#declarations.isSettled(kind)) return [];
+      if (lost === undefined && !this.#declarations.isSettled(kind)) return [];
       return [{ id, kind, zone, avoid, newest }];
     });
     const hosts = this.#parts.place(wanted);

@@ -125,6 +125,11 @@ export class WrittenSpecs {
     return this.#specs(id, this.#entries.of(agentPrefix + id));
   }
 
+  /** Returns the live nodes that have written this spec, or a copy of it. */
+  publishersOf(id: AgentId, { at, term }: Spec): NodeId[] {
+    return this.of(id).flatMap(({ author, spec }) => (spec.at === at && spec.term === term ? [author] : []));
+  }
+
   /** Returns the current spec, selected from those of live and lost nodes. */
   newest(id: AgentId): Remembered | undefined {
     // No entry changes when the clock is set, or catches up with an ignored spec.

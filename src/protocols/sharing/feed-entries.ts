@@ -61,6 +61,11 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     return this.#living.pace.deferred;
   }
 
+  /** Resolves when the view shows all entries that have arrived. */
+  async caughtUp(): Promise<void> {
+    await Promise.all(Array.from(this.#feeds.authors(this.#store), (author) => this.#living.pace.caughtUp(author)));
+  }
+
   set(key: string, value: Value): void {
     this.#feeds.set(this.#store, key, value);
   }
