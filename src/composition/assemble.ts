@@ -205,6 +205,7 @@ export async function assemble<Custom>(
     membership,
     coordination: coordination.coordination,
     agents: supervised,
+    agentsHeld: () => platform.resumption?.complaint,
     workflows,
     outbox,
     variables: variables.variables,

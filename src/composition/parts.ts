@@ -104,6 +104,8 @@ export interface MeshParts<Custom> {
   readonly membership: Membership;
   readonly coordination: Coordination;
   readonly agents: Agents & { drain(): Promise<void> };
+  /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
+  readonly agentsHeld: () => string | undefined;
   readonly workflows: Workflows;
   readonly outbox: Outbox;
   readonly variables: Variables;

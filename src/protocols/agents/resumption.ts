@@ -26,6 +26,8 @@ import { parseOnce } from './parse-once.ts';
 export interface Resumption {
   /** Why this node runs no agents yet, and what to do. Undefined once it has the latest states. */
   readonly obstacle: string | undefined;
+  /** The obstacle, if the mesh has kinds of agents, so that it matters. */
+  readonly complaint: string | undefined;
   readonly isCurrent: boolean;
   /** What the disks of stopped nodes on this machine hold. */
   readonly feedsBeside: readonly FormerFeed[];
@@ -43,6 +45,7 @@ export interface Resumption {
 /** A mesh of one process waits for nobody. */
 export const noResumption: Resumption = {
   obstacle: undefined,
+  complaint: undefined,
   isCurrent: true,
   feedsBeside: [],
   begin: () => undefined,
@@ -118,6 +121,10 @@ export class MeshResumption implements Resumption {
       : 'This node is fetching the saved states of agents from other nodes.';
   }
 
+  get complaint(): string | undefined {
+    return !this.isCurrent && Iterator.from(this.#parts.entries.keys()).some(isKindKey) ? this.obstacle : undefined;
+  }
+
   get feedsBeside(): readonly FormerFeed[] {
     return this.#beside.flatMap(({ feeds }) => feeds.filter(({ author }) => author !== this.#parts.entries.self));
   }
@@ -142,9 +149,10 @@ export class MeshResumption implements Resumption {
       entries.onKey(reportKey, () => this.#look()),
       every(clock, lookMs, () => {
         this.#look();
-        if (this.isCurrent || this.#hasWarned || clock.now() < warnAt || !this.#knowsKinds()) return;
+        const complaint = this.#hasWarned || clock.now() < warnAt ? undefined : this.complaint;
+        if (complaint === undefined) return;
         this.#hasWarned = true;
-        warn(this.obstacle as string);
+        warn(complaint);
       }),
     ];
     this.#look();
@@ -292,10 +300,6 @@ export class MeshResumption implements Resumption {
   #hostsKinds(node: NodeId): boolean {
     const { entries } = this.#parts;
     return Iterator.from(entries.keys()).some((key) => isKindKey(key) && entries.of(key).has(node));
-  }
-
-  #knowsKinds(): boolean {
-    return Iterator.from(this.#parts.entries.keys()).some(isKindKey);
   }
 
   /** Returns the last report of a live or lost node. */
