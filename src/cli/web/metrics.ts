@@ -3,7 +3,6 @@ import * as api from '@opentelemetry/api';
 import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import {
   AggregationTemporality,
-  DataPointType,
   InstrumentType,
   MeterProvider,
   type MetricData,
@@ -44,10 +43,7 @@ export function measured(): Measured {
     const { resourceMetrics } = await reader.collect();
     const scopeMetrics = resourceMetrics.scopeMetrics.map((scope) => ({
       ...scope,
-      metrics: scope.metrics
-        .flatMap(withoutGone)
-        .map(named)
-        .toSorted((a, b) => Number(isOfLibp2p(a)) - Number(isOfLibp2p(b))),
+      metrics: scope.metrics.map(named).toSorted((a, b) => Number(isOfLibp2p(a)) - Number(isOfLibp2p(b))),
     }));
     return new TextEncoder().encode(`${serializer.serialize({ ...resourceMetrics, scopeMetrics })}\n`);
   };
@@ -66,13 +62,6 @@ const unitNames: Readonly<Record<string, string>> = { s: '_seconds', By: '_bytes
 
 /** The libp2p metrics are listed last, because fewer users need them. */
 const isOfLibp2p = ({ descriptor }: MetricData): boolean => descriptor.name.startsWith('libp2p');
-
-/** Leaves out the series that have ended. The mesh marks them with NaN. */
-function withoutGone(metric: MetricData): MetricData[] {
-  if (metric.dataPointType !== DataPointType.GAUGE) return [metric];
-  const dataPoints = metric.dataPoints.filter(({ value }) => !Number.isNaN(value));
-  return dataPoints.length === 0 ? [] : [{ ...metric, dataPoints }];
-}
 
 /** Appends the unit to the metric name, as is the convention in Prometheus. */
 function named(metric: MetricData): MetricData {

@@ -15,8 +15,8 @@ export interface Figure {
   readonly description: string;
   /** Reads a counter or gauge from the results of `status()` and `health()`. */
   readonly read?: (now: Now) => Iterable<Reading>;
-  /** The value of a series that `read` no longer returns, if it has one. */
-  readonly whenGone?: number;
+  /** Set if 0 is the true value of a series that has ended. Any other gauge is then no longer observed. */
+  readonly endsAtZero?: true;
 }
 
 export interface Now extends MeshStatus {
@@ -54,6 +54,7 @@ const read =
   });
 const gauge = read('gauge');
 const counter = read('counter');
+const endingAtZero = (figure: Figure): Figure => ({ ...figure, endsAtZero: true });
 
 const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =>
   items.reduce((total, item) => total + of(item), 0);
@@ -68,18 +69,20 @@ export const figures: readonly Figure[] = [
   histogram('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
   histogram('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
 
-  gauge('quorate.ready', '{node}', '1 while this node is ready for work, else 0', ({ health }) => Number(health.ready)),
-  {
-    ...gauge(
+  endingAtZero(
+    gauge('quorate.ready', '{node}', '1 while this node is ready for work, else 0', ({ health }) =>
+      Number(health.ready),
+    ),
+  ),
+  endingAtZero(
+    gauge(
       'quorate.findings',
       '{finding}',
       'Health problems of this node; `quorate doctor` gives details',
       ({ health }) =>
         health.findings.map(({ check, level }): Reading => [1, { 'quorate.check': check, 'quorate.level': level }]),
     ),
-    // A problem that is over occurs 0 times.
-    whenGone: 0,
-  },
+  ),
   gauge('quorate.members', '{node}', 'Nodes of the mesh by state, as this one sees them', ({ members }) =>
     Object.entries(members).map(([state, count]): Reading => [count, { 'quorate.state': state }]),
   ),

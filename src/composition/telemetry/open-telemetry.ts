@@ -74,16 +74,16 @@ class OpenTelemetry implements NodeTelemetry {
   observe(look: () => Now): () => void {
     const { meter } = this;
     if (meter === undefined) return () => undefined;
-    const observed = figures.flatMap(({ name, kind, unit, description, read, whenGone = Number.NaN }) => {
+    const observed = figures.flatMap(({ name, kind, unit, description, read, endsAtZero }) => {
       if (read === undefined) return [];
       const make = kind === 'counter' ? meter.createObservableCounter : meter.createObservableGauge;
       const instrument = make.call(meter, name, { unit, description });
-      return [{ read, isGauge: kind === 'gauge', whenGone, instrument, last: new Map<string, Facts>() }];
+      return [{ read, endsAtZero, instrument, last: new Map<string, Facts>() }];
     });
     let current: typeof look | undefined = look;
     const collect: BatchObservableCallback = (result) => {
       const now = current?.();
-      for (const { read, isGauge, whenGone, instrument, last } of observed) {
+      for (const { read, endsAtZero, instrument, last } of observed) {
         const gone = new Map(last);
         last.clear();
         for (const [value, own] of now === undefined ? [] : read(now)) {
@@ -94,14 +94,14 @@ class OpenTelemetry implements NodeTelemetry {
           last.set(key, labels);
           gone.delete(key);
         }
-        // The SDK repeats the last value for ever, and has no way to end a series. NaN says that there is no value.
-        if (isGauge) for (const labels of gone.values()) result.observe(instrument, whenGone, labels);
+        // An SDK may repeat the last value for ever. NaN cannot end a series: as JSON, it spoils the whole export.
+        if (endsAtZero) for (const labels of gone.values()) result.observe(instrument, 0, labels);
       }
       if (now === undefined) meter.removeBatchObservableCallback(collect, instruments);
     };
     const instruments = observed.map(({ instrument }) => instrument);
     meter.addBatchObservableCallback(collect, instruments);
-    // One more collection ends the gauges. Otherwise a node that has stopped would be reported as ready.
+    // There is one more collection. Otherwise a node that has stopped would go on being reported as ready.
     return () => {
       current = undefined;
     };
