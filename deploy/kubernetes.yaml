@@ -5,7 +5,7 @@ metadata:
   name: quorate
   labels: { app: quorate }
 spec:
-  # Headless: each pod has a name (quorate-0.quorate), and the service name resolves to all of them.
+  # Headless: each pod has a name of its own, such as quorate-0.quorate.
   clusterIP: None
   # Nodes must find each other before they can become ready.
   publishNotReadyAddresses: true
@@ -51,7 +51,7 @@ spec:
       containers:
         - name: node
           image: quorate # Replace with the name of the image in your registry.
-          # The first pod founds the mesh; the others join through it or through any other pod.
+          # Two of these three pods found the mesh together. Further pods join through any of them.
           args:
             - up
             - --name=$(POD)
@@ -59,7 +59,8 @@ spec:
             - --metrics=0.0.0.0:9464 # Also serves /livez and /readyz.
             - --bootstrap
             - quorate-0.quorate:4700
-            - quorate:4700
+            - quorate-1.quorate:4700
+            - quorate-2.quorate:4700
           env:
             - name: POD
               valueFrom:

@@ -4,6 +4,7 @@
  */
 export { backupDataDir, type RestoredNode, type RestoreOptions, restoreDataDir } from './composition/backup.ts';
 export { ensureNodeKey } from './composition/node-key.ts';
+export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './composition/recover.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './composition/status.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export type { Finding, NodeHealth } from './finding.ts';
@@ -11,8 +12,14 @@ export type { AgentState, AgentStatus, RebalanceOptions } from './protocols/agen
 export type { Placement, Rebalancing } from './protocols/agents/placement/placement.ts';
 export type { AuctionSummary } from './protocols/coordination/auctions/auctions.ts';
 export type { BarrierStatus } from './protocols/coordination/barrier/barrier.ts';
-export type { CoordinationStatus, OrderingStatus, ReplicaHealth } from './protocols/coordination/coordination.ts';
+export type {
+  CoordinationStatus,
+  OrderingStatus,
+  ReplicaHealth,
+  RivalGroup,
+} from './protocols/coordination/coordination.ts';
 export type { GrantHolder, GrantInspection, GrantSort, GrantWaiter } from './protocols/coordination/grants/grants.ts';
+export type { FoundingStatus } from './protocols/coordination/group/founding.ts';
 export type { TaskQuestion, TaskQueueStatus } from './protocols/coordination/tasks/tasks.ts';
 export type {
   ValidatorChange,

@@ -397,6 +397,7 @@ class Node<Custom> implements Mesh<Custom> {
         isDrained: this.#isDrained,
         mode: this.#options.mode,
         coordination: coordination.status(),
+        isPinned: this.#options.coordination.group !== undefined,
         failing: this.#supervisor.failing(),
         solitude: this.#options.bootstrap.length === 0 ? undefined : solitude(),
         nameOf: (node) => membership.nameOf(node),

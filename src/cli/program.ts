@@ -5,7 +5,7 @@ import { groups, operationsByHeading } from '../control/operations.ts';
 import { version } from '../version.ts';
 import { asking } from './asking.ts';
 import { addCommand, type CliCommand } from './command.ts';
-import { backup, restore } from './commands/backup.ts';
+import { backup, recover, restore } from './commands/backup.ts';
 import { claim } from './commands/claim.ts';
 import { demo } from './commands/demo.ts';
 import { doctor } from './commands/doctor.ts';
@@ -32,7 +32,7 @@ function commandsOf(operation: Operation): readonly CliCommand[] {
 
 /** All commands, under the headings of the help. */
 const sections: readonly (readonly [heading: string, commands: readonly CliCommand[]])[] = [
-  ['A node:', [up, keygen, backup, restore, demo]],
+  ['A node:', [up, keygen, backup, restore, recover, demo]],
   ...Object.entries(operationsByHeading).map(([heading, all]) => [heading, all.flatMap(commandsOf)] as const),
   ['Agreement:', [verify]],
   ['Its mesh:', [mcp, repo]],

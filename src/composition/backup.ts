@@ -65,16 +65,7 @@ const readAgainMs = 20;
  * await backupDataDir('./node-1', '/mnt/backup/node-1');
  */
 export async function backupDataDir(dataDir: string, file: string): Promise<void> {
-  const files: Record<string, Uint8Array> = {};
-  try {
-    for (const name of await namesInDataDir(dataDir)) {
-      const path = join(dataDir, name);
-      if (isKept(name)) files[name] = name.endsWith(logName) ? await readValidatorLog(path) : await readFile(path);
-    }
-    if (files[keyName] === undefined) throw new Error('no node has run there. Choose the directory of a node');
-  } catch (error) {
-    throw unusable(dataDir, error);
-  }
+  const files = await readDataDir(dataDir);
   const content = await promisify(gzip)(encodeValue({ quorate: 'backup', layout, files }));
   const isNew = await createWhole(file, content).catch((error: unknown) => {
     const isDisk = whyOfDisk(error) !== undefined;
@@ -87,6 +78,24 @@ export async function backupDataDir(dataDir: string, file: string): Promise<void
   });
   if (!isNew)
     throw new QuorateError('INVALID_ARGUMENT', `The file ${file} already exists. Choose another name.`, { file });
+}
+
+/** The files that a backup holds, by their names in the data directory. */
+export type NodeFiles = Readonly<Record<string, Uint8Array>>;
+
+/** Throws `DATA_DIR_UNUSABLE`. */
+export async function readDataDir(dataDir: string): Promise<NodeFiles> {
+  const files: Record<string, Uint8Array> = {};
+  try {
+    for (const name of await namesInDataDir(dataDir)) {
+      const path = join(dataDir, name);
+      if (isKept(name)) files[name] = name.endsWith(logName) ? await readValidatorLog(path) : await readFile(path);
+    }
+    if (files[keyName] === undefined) throw new Error('no node has run there. Choose the directory of a node');
+  } catch (error) {
+    throw unusable(dataDir, error);
+  }
+  return files;
 }
 
 async function readValidatorLog(path: string): Promise<Uint8Array> {
@@ -157,11 +166,12 @@ export async function restoreDataDir(
   } finally {
     await lock.release();
   }
-  const [mesh, zone] = groupNamed(files, memoryFile)?.split('/') ?? [];
+  const [mesh, zone] = groupInFiles(files, memoryFile)?.name.split('/') ?? [];
   return { id: await ensureNodeKey(dataDir), mesh, zone };
 }
 
-async function readBackup(file: string): Promise<Readonly<Record<string, Uint8Array>>> {
+/** Throws `INVALID_ARGUMENT`. */
+export async function readBackup(file: string): Promise<NodeFiles> {
   const wrong = (why: string, cause?: unknown): QuorateError =>
     new QuorateError('INVALID_ARGUMENT', `${file} cannot be restored: ${why}.`, { file }, { cause });
   const packed = await readFile(file).catch((error: unknown) => {
@@ -181,21 +191,21 @@ async function readBackup(file: string): Promise<Readonly<Record<string, Uint8Ar
 }
 
 /** Returns, for each group that this node validated (by its file name), whether it was the only validator. */
-function decidedAlone(files: Readonly<Record<string, Uint8Array>>): ReadonlyMap<string, boolean> {
+function decidedAlone(files: NodeFiles): ReadonlyMap<string, boolean> {
   const { id } = identityIn(Buffer.from(files[keyName] ?? []).toString(), keyName);
   const alone = new Map<string, boolean>();
   for (const [name, log] of Object.entries(files)) {
     if (!name.endsWith(logName)) continue;
     const group = name.startsWith('mesh/') ? `mesh/${memoryFile}` : memoryFile;
-    const founded = defineGroup(groupNamed(files, group) ?? '', [id], 0);
+    const founded = defineGroup(groupInFiles(files, group)?.name ?? '', [id], 0);
     alone.set(group, isOnlyValidator(log, founded) && alone.get(group) !== false);
   }
   return alone;
 }
 
-/** Returns the name of the group in `file`. A zone's group is named `<mesh>/<zone>`. */
-function groupNamed(files: Readonly<Record<string, Uint8Array>>, file: string): string | undefined {
-  return decodeDefinition(Buffer.from(Buffer.from(files[file] ?? []).toString('latin1'), 'hex'))?.name;
+/** Returns the group in `file`. A zone's group is named `<mesh>/<zone>`. */
+export function groupInFiles(files: NodeFiles, file: string): GroupDefinition | undefined {
+  return decodeDefinition(Buffer.from(Buffer.from(files[file] ?? []).toString('latin1'), 'hex'));
 }
 
 /** Reports whether this node was the only validator, from the last checkpoint, or else from the group's id. */
@@ -214,10 +224,11 @@ function checkValidator(alone: readonly boolean[], validator: RestoreOptions['va
   const wasAlone = alone.every(Boolean);
   if (validator === 'alone' ? wasAlone : validator === 'new' && !(wasAlone && alone.length > 0)) return;
   const forgotten = 'This node was a validator, and has lost the votes that it cast since the backup';
+  const allLost = "If too many validators are lost, use 'quorate recover' (recoverDataDir) instead.";
   const texts = {
-    alone: `${forgotten}: there were others. Restore it with validator: 'new'.`,
+    alone: `${forgotten}: there were others. Restore it with validator: 'new'. ${allLost}`,
     new: "This node was the only validator, and nothing could be decided without it. Restore it with validator: 'alone'. If others have become validators since the backup, start a new node instead.",
-    unsaid: `${forgotten}: say whether there are others. validator: 'alone' when it was the only one: it continues from the state in the backup. validator: 'new' when there are others: it comes back with a new identity.`,
+    unsaid: `${forgotten}: say whether there are others. validator: 'alone' when it was the only one: it continues from the state in the backup. validator: 'new' when there are others: it comes back with a new identity. ${allLost}`,
   };
   throw new QuorateError('INVALID_ARGUMENT', texts[validator ?? 'unsaid']);
 }

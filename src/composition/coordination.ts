@@ -6,6 +6,8 @@ import { witnessHomes } from '../protocols/coordination/barrier/witness.ts';
 import { verifyCertificate } from '../protocols/coordination/certificates/verify.ts';
 import type { OrderingStatus } from '../protocols/coordination/coordination.ts';
 import { idOf } from '../protocols/coordination/group/definition.ts';
+import type { ListedAddress } from '../protocols/coordination/group/founding.ts';
+import type { FoundingRole } from '../protocols/coordination/group/founding-driver.ts';
 import { GroupOrdering } from '../protocols/coordination/group/group-ordering.ts';
 import { GroupValidators } from '../protocols/coordination/group/group-validators.ts';
 import { Offers } from '../protocols/coordination/group/offers.ts';
@@ -20,6 +22,7 @@ import { maxFaulty, quorum } from '../protocols/pbft/quorum.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
 import type { PlatformCoordination } from './assemble.ts';
 import { declare, type Locate, stateMachines, toolsFor, verifyWith } from './coordination-tools.ts';
+import { migratingMachine } from './format-1/load.ts';
 import { tellOfGroup } from './group-news.ts';
 import type { Host } from './host.ts';
 import { tellOfLostNodes, tellOfLostProcess } from './lost-nodes.ts';
@@ -28,10 +31,9 @@ import { giveUpSeat, promote, validatorRole } from './seats.ts';
 import { noDirectory, type ValidatorFiles } from './validator-files.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
+  readonly ordering: GroupOrdering;
   /** Starts coordination. Call it after joining the mesh. */
   start(): Promise<void>;
-  /** Founds a group with this node as its only validator, unless a group has been found by now. */
-  found(): Promise<void>;
   /** Returns the number of rejected remote messages, by reason. */
   refused(): Iterable<readonly [reason: string, times: number]>;
   /** Returns the peers whose connections must be kept: the validators, and on a validator also its clients. */
@@ -39,7 +41,7 @@ export interface ClusterCoordination extends PlatformCoordination {
 }
 
 export interface ClusterCoordinationParts {
-  readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined'>;
+  readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined' | 'diagnostics'>;
   /** Returns the epoch of a node's latest known process. */
   readonly epochOf: (node: NodeId) => number | undefined;
   readonly locate: Locate;
@@ -62,6 +64,10 @@ export function clusterCoordination<Custom>(
     ...parts,
     name: mesh,
     files: host.files,
+    founding: {
+      founder: assembly.founding?.founder,
+      list: () => listOf(options.bootstrap, host.identity.id, parts.membership),
+    },
   });
   const checkZone = (other: string): void => {
     // No member's entry can affect this node's own zone, which always uses the mesh-wide validators.
@@ -74,6 +80,19 @@ export function clusterCoordination<Custom>(
     coordination: scoped({ zone, ofCluster: coordination, rng, checkZone }),
     registryNames: scopedNames(zone, registryNames, { checkZone }),
   };
+}
+
+/** Returns the bootstrap list, with the node that answered last at each address. */
+function listOf(
+  bootstrap: readonly string[],
+  self: NodeId,
+  membership: ClusterCoordinationParts['membership'],
+): ListedAddress[] {
+  const listed = membership.diagnostics().bootstrap.filter(({ address }) => bootstrap.includes(address));
+  return listed.map(({ address, peer, error }) => {
+    if (error === undefined) return { address, peer };
+    return { address, peer: error.data['self'] === true ? self : undefined };
+  });
 }
 
 /** Returns the entries that the nodes of a zone use to find its validators. */
@@ -95,6 +114,9 @@ export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
   readonly files: ValidatorFiles;
   readonly entries: GroupEntries;
   readonly protocolSuffix?: string;
+  readonly founding?: FoundingRole;
+  /** The group of this node's zone, if it has its own. */
+  readonly ofZone?: GroupOrdering;
   /** Whether this node also works without the group. Commands then fail fast if too few validators are reachable. */
   readonly isOptional?: boolean;
 }
@@ -118,6 +140,7 @@ export function followGroup<Custom>(
     identity,
     meshName: name,
     protocolSuffix,
+    founding: parts.founding,
     network,
     clock,
     verifier,
@@ -125,6 +148,7 @@ export function followGroup<Custom>(
     nameOf,
     ensureConnected,
     makeMachine: () => createMachine(verify, machines),
+    makeMigratingMachine: () => migratingMachine({ verify, machines, tools, signal: stopping.signal }),
     openLog: (definition) => files.openLog(definition),
     memory: files.memory,
     validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
@@ -135,6 +159,7 @@ export function followGroup<Custom>(
       pinned: options.coordination.group,
       timeoutMs: options.coordination.timeoutMs,
       trustChanges: options.coordination.changes === 'trust',
+      trustsMembers: (options.coordination.promoteUpTo ?? 0) > 1,
     },
     onMisbehaviour,
     onListenerError: onError,
@@ -148,7 +173,7 @@ export function followGroup<Custom>(
       if (isValidator() && (event.kind === 'validating' || event.kind === 'group')) {
         void declare(tools, machines, stopping.signal);
         stopWitnessing ??= witnessHomes(tools);
-      } else if (event.kind === 'group') {
+      } else if (event.kind === 'group' || event.kind === 'switched') {
         stopWitnessing?.();
         stopWitnessing = undefined;
       }
@@ -173,8 +198,8 @@ export function followGroup<Custom>(
         check: (certificate) => verifyCertificate(certificate, trustOf(ordering)),
       },
     }),
-    validators: new GroupValidators(ordering, nameOf),
-    status: () => statusOf(ordering),
+    validators: new GroupValidators(ordering, nameOf, parts.ofZone),
+    status: () => statusOf(ordering, assembly.founding !== undefined || options.coordination.group !== undefined),
   });
   // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
   membership.on('change', ({ member }) => {
@@ -201,7 +226,7 @@ export function followGroup<Custom>(
   return {
     ...coordination,
     start: () => ordering.start(),
-    found: () => ordering.found(),
+    ordering,
     refused: () => ordering.refused,
     neededPeers: () => ordering.neededPeers(),
     tools,
@@ -252,11 +277,18 @@ function trustOf({ definition }: GroupOrdering): Parameters<typeof verifyCertifi
   return { mesh: name, validators: first.validators, f: first.f, parameters };
 }
 
-function statusOf(ordering: GroupOrdering): OrderingStatus {
+function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
   const { definition, group, pending, waitingMs, present, validator, failure, rivalry } = ordering;
   const replica = validator?.replica.status();
   return {
-    rival: rivalry && { group: rivalry.other.group, validators: rivalry.other.validators, stands: rivalry.givesWay },
+    rival: rivalry && {
+      group: rivalry.other.group,
+      validators: rivalry.other.validators,
+      stands: rivalry.givesWay,
+      isBlank: rivalry.other.isBlank,
+    },
+    founding: ordering.founding,
+    lacksValidators: definition === undefined && (needsValidators || ordering.isWanted),
     group: definition === undefined ? undefined : idOf(definition),
     validators: group?.validators ?? [],
     present,

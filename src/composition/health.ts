@@ -10,6 +10,7 @@ import type { Emitter } from '../emitter.ts';
 import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../finding.ts';
 import type { DiskRoom } from '../p2p/disk-room.ts';
 import type { CoordinationStatus, OrderingStatus } from '../protocols/coordination/coordination.ts';
+import { describeFounding } from '../protocols/coordination/group/founding.ts';
 import type { FailingPart } from '../supervisor.ts';
 import type { MeshEvents } from './parts.ts';
 import type { MeshStatus } from './status.ts';
@@ -20,6 +21,8 @@ export interface HealthFacts {
   readonly isDrained: boolean;
   readonly mode: MeshStatus['mode'];
   readonly coordination: CoordinationStatus;
+  /** True if the options pin the group of validators. No other group then makes this node unready. */
+  readonly isPinned?: boolean;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
   readonly solitude: string | undefined;
@@ -69,7 +72,8 @@ export function* symptoms(
   }
   // A hybrid node depends only on the validators of its zone.
   const group = mode === 'hybrid' ? coordination.zone : coordination;
-  const lost = group && ofAgreement(group, open('agreement'), facts.nameOf);
+  const lost =
+    group && (ofGroups(group, facts.isPinned === true) ?? ofAgreement(group, open('agreement'), facts.nameOf));
   if (lost !== undefined) yield lost;
   if (group !== undefined) yield* ofValidator(group, open('validator'));
   for (const part of facts.failing) yield ofPart(part);
@@ -111,22 +115,41 @@ function* ofDisk({ freeBytes, problem }: DiskRoom, open: Finding | undefined): G
   else if (fallsBelow(freeBytes, littleRoomBytes, open)) yield warn('disk', found, advice);
 }
 
+/** Checks that there is exactly one group of validators. */
+function ofGroups({ group, rival, founding, lacksValidators }: OrderingStatus, isPinned: boolean): Finding | undefined {
+  if (lacksValidators === true) {
+    const found = 'this node knows no validators';
+    if (founding === undefined) {
+      return unready('agreement', found, "Start the nodes that decide, or correct this node's bootstrap addresses.");
+    }
+    const advice =
+      "Start those hosts, with the same list. To found a new mesh without them, start this node once with --found now (coordination.found: 'now').";
+    return unready('agreement', `${found}: ${describeFounding(founding)}`, advice);
+  }
+  if (rival === undefined || group === undefined) return undefined;
+  const [own, other] = [group.slice(0, 8), rival.group.slice(0, 8)];
+  const [kept, lost] = rival.stands ? [other, own] : [own, other];
+  const advice = `To continue with ${kept}, and give up the locks, tasks and shared data of ${lost}, run: quorate validators follow ${kept}`;
+  if (rival.stands) {
+    const found = `nothing can be decided: the validators that this node follows, ${own}, give way to another group, ${other}`;
+    return unready('agreement', found, `If the validators of ${own} are only down, start them. ${advice}`);
+  }
+  if (isPinned || rival.isBlank === true) return undefined;
+  return unready('agreement', `there are two groups of validators, ${own} and ${other}, and both hold data`, advice);
+}
+
 function ofAgreement(
-  { validators, present, quorum, pending, waitingMs, rival }: OrderingStatus,
+  { validators, present, quorum, pending, waitingMs }: OrderingStatus,
   open: Finding | undefined,
   nameOf: HealthFacts['nameOf'],
 ): Finding | undefined {
-  if (rival?.stands === true) {
-    const found = `nothing can be decided: the validators that this node follows give way to another group, ${rival.group.slice(0, 8)}`;
-    return unready('agreement', found, 'Start this node again without --validators, and it follows the other.');
-  }
   if (present.length < quorum) {
     const missing = validators
       .filter((id) => !present.includes(id))
       .map(nameOf)
       .sort();
     const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${needed(quorum)}`;
-    const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}.`;
+    const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}. If their disks are lost, use 'quorate recover'.`;
     return unready('agreement', found, advice);
   }
   if (!exceeds(waitingMs, longWaitMs, open)) return undefined;

@@ -69,7 +69,7 @@ export function hybridCoordination<Custom>(
       },
     },
     together,
-    { ...parts, name: mesh, files: host.meshFiles ?? host.files, isOptional: true },
+    { ...parts, name: mesh, files: host.meshFiles ?? host.files, isOptional: true, ofZone: ofZone.ordering },
   );
   const stopping = new AbortController();
   const silence = untilSearchEnds(host.identity.id, assembly);
@@ -82,7 +82,7 @@ export function hybridCoordination<Custom>(
     if (!isTold) await parts.membership.whenJoined().catch(() => undefined); // Rejects only on stop.
     if (isTold || nodes().length > 1) await silence;
     for (let turn = 0; !stopping.signal.aborted && ofZone.coordination.status().group === undefined; turn++) {
-      if (ownerOf(zoneGroup(options), nodes(), turn) === self) await ofZone.found();
+      if (ownerOf(zoneGroup(options), nodes(), turn) === self) await ofZone.ordering.found();
       else await pause(clock, lookMs, stopping.signal).catch(() => undefined); // Rejects only on stop.
     }
   };

@@ -1,9 +1,11 @@
 /** Builds a member that automatically finds the other nodes on this machine, and their validator. */
 
+import { wrongOptions } from '../arguments.ts';
 import { isQuorateError, QuorateError } from '../errors.ts';
+import type { NodeId } from '../node-id.ts';
 import { validatorNameAt } from '../node-name.ts';
 import type { ResolvedOptions } from '../options.ts';
-import { isHere, isOfThisMachine } from '../p2p/own-address.ts';
+import { isOfThisMachine } from '../p2p/own-address.ts';
 import { defineGroup, encodeDefinition } from '../protocols/coordination/group/definition.ts';
 import { directOnes } from '../relayed-address.ts';
 import { siteIn, stateDirectory } from '../state-directory.ts';
@@ -15,7 +17,7 @@ import type { Assembly, MeshParts } from './parts.ts';
 import { realHost } from './real-host.ts';
 import { type KeptNode, SeatKeeper } from './seat-keeper.ts';
 import { validatorRole } from './seats.ts';
-import { openSite, type Site, type SiteOptions } from './site.ts';
+import { holdsIdentity, openSite, type Site, type SiteOptions } from './site.ts';
 import { groupMemory } from './validator-files.ts';
 
 const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> =>
@@ -26,51 +28,36 @@ export async function assembleOnSite<Custom>(
   assembly: Assembly<Custom>,
   startNode: (options: ResolvedOptions) => Promise<KeptNode>,
 ): Promise<MeshParts<Custom>> {
-  const { options, lifecycle, clock, onError } = assembly;
+  const { options, lifecycle } = assembly;
   const state = stateDirectory(options.dataDir);
   // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
   const isForgetful = !options.coordination.durable && options.dataDir === undefined;
-  if (!options.discover || state === undefined || isForgetful) return assembleCluster(assembly);
+  const hasSite = options.discover && state !== undefined && !isForgetful;
   // A hybrid node shares a site with its zone. Its bootstrap addresses imply nothing about the zone's validators.
   const isHybrid = options.mode === 'hybrid';
-  const { validators, group, zoneValidators } = options.coordination;
+  const { validators, group, zoneValidators, found } = options.coordination;
   const isTold = isHybrid
     ? zoneValidators !== undefined
     : validators !== undefined || group !== undefined || options.allow !== undefined;
-  // If all nodes list each other, the first in the list founds the mesh.
-  const [first] = options.bootstrap;
-  const isFirst = first === undefined || (await untilAborted(isHere(first, options.listen), options.signal));
-  const isGuest = !isHybrid && !isFirst && !(await untilAborted(isOfThisMachine(first), options.signal));
-  let site: Site;
-  try {
-    const { dataDir, signal, logger } = options;
-    const zone = isHybrid ? options.zone : undefined;
-    const machines = options.coordination.machines.map(({ name }) => name);
-    site = await openUsableSite(state, {
-      ...{ mesh: options.mesh, zone, dataDir, isGuest, mayDecide: !isTold, machines, signal, logger },
-    });
-  } catch (error) {
-    if (!isQuorateError(error, 'DATA_DIR_UNUSABLE') || options.dataDir !== undefined) throw error;
-    // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
-    if (options.bootstrap.length === 0 && !isTold) throw nowhereToKeep(error);
-    options.logger.warn(
-      `${error.message} Until that directory can be used, this node keeps nothing, finds no others on this machine, and decides nothing: locks, votes and shared data need validators elsewhere.`,
-    );
-    // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
-    return assembleCluster(assembly);
-  }
+  if (found === 'now' && (!hasSite || isHybrid || isTold)) throw cannotFound();
+  if (!hasSite) return assembleCluster(assembly);
+  const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
+  const isGuest = (await untilAborted(local, options.signal)).includes(false);
+  const site = await openUsableSite(state, options, { isGuest, mayDecide: !isTold });
+  // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
+  if (site === undefined) return assembleCluster(assembly);
   // Closed last, so that other nodes can find this one until it has stopped.
   lifecycle.add('site', () => site.close());
   const decides = !isTold && site.seat === site.dataDir;
   if (decides) await site.declareMachines();
-  const isFounded = site.isJoined || site.isDecidedBeside;
-  if (isFirst && !isHybrid && !isTold && !isFounded && site.seat !== undefined) await found(options.mesh, site.seat);
+  const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(site, options, isGuest) };
   const assembled = await assembleCluster<Custom>({
     ...assembly,
     onListening: (addresses) => site.listening(addresses),
     neighbours: [...site.neighbours, ...site.beside],
     isDataDirLocked: true,
     mayDecide: decides,
+    founding,
     options: {
       ...options,
       dataDir: site.dataDir,
@@ -84,7 +71,17 @@ export async function assembleOnSite<Custom>(
     });
   }
   const { seat } = site;
-  if (isTold || decides || seat === undefined) return parts;
+  return isTold || decides || seat === undefined ? parts : keepSeat(assembly, parts, { ...site, seat }, startNode);
+}
+
+/** Runs this machine's validator as a second node, whenever no other process runs it. */
+function keepSeat<Custom>(
+  { options, lifecycle, clock, onError }: Assembly<Custom>,
+  parts: MeshParts<Custom>,
+  site: Site & { readonly seat: string },
+  startNode: (options: ResolvedOptions) => Promise<KeptNode>,
+): MeshParts<Custom> {
+  const { seat } = site;
   const keeper = new SeatKeeper({
     seat,
     clock,
@@ -109,19 +106,43 @@ export async function assembleOnSite<Custom>(
   return { ...parts, coordination: { ...coordination, status } };
 }
 
-/** Opens the site. If the state directory is unusable, as in many containers, a `dataDir` becomes its own site. */
-async function openUsableSite(state: string, options: SiteOptions): Promise<Site> {
+/**
+ * Opens the site. If the state directory is unusable, as in many containers, a `dataDir` becomes its own site. Without
+ * one, returns undefined for a node that can run without a directory, and has no identity there.
+ */
+async function openUsableSite<Custom>(
+  state: string,
+  { mesh, mode, zone, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
+  role: Pick<SiteOptions, 'isGuest' | 'mayDecide'>,
+): Promise<Site | undefined> {
+  const machines = coordination.machines.map(({ name }) => name);
+  const options = { ...role, mesh, zone: mode === 'hybrid' ? zone : undefined, dataDir, machines, signal, logger };
   try {
     return await openSite(state, options);
   } catch (error) {
-    const { dataDir, logger } = options;
-    const isOfState = isQuorateError(error, 'DATA_DIR_UNUSABLE') && String(error.data['path']).startsWith(state);
-    if (!isOfState || dataDir === undefined) throw error;
+    if (!isQuorateError(error, 'DATA_DIR_UNUSABLE')) throw error;
+    if (dataDir !== undefined) {
+      if (!String(error.data['path']).startsWith(state)) throw error;
+      logger.warn(
+        `${error.message} This node keeps everything in ${dataDir} instead, and does not find other nodes of this machine by itself. QUORATE_STATE_DIR can name another directory for that.`,
+      );
+      return openSite(siteIn(dataDir), options);
+    }
+    if (await holdsIdentity(state, options)) throw error;
+    // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
+    if ((bootstrap.length === 0 && role.mayDecide) || coordination.found === 'now') throw nowhereToKeep(error);
     logger.warn(
-      `${error.message} This node keeps everything in ${dataDir} instead, and does not find other nodes of this machine by itself. QUORATE_STATE_DIR can name another directory for that.`,
+      `${error.message} Until it starts with a directory that it can use, this node keeps nothing, finds no others on this machine, and decides nothing: locks, votes and shared data need validators elsewhere.`,
     );
-    return openSite(siteIn(dataDir), options);
+    return undefined;
   }
+}
+
+function cannotFound(): QuorateError {
+  return wrongOptions({
+    'coordination.found':
+      "can be 'now' only where validators are chosen automatically: with mode: 'cluster' and a state directory, and without validators, group, allow or discover: false",
+  });
 }
 
 function nowhereToKeep(error: QuorateError): QuorateError {
@@ -142,14 +163,28 @@ function lacking(names: readonly string[]): QuorateError {
 const seats = 4;
 
 /**
- * Founds a group with this machine's validator as its only member, unless the seat already has a group. The validator
- * may be running in an earlier process that is still waiting for a group (`GroupFinder`).
+ * Founds a group with this machine's validator as its only member, if the machine knows none and has nobody to ask.
+ * The validator may be running in an earlier process that is still waiting for a group (`GroupFinder`).
+ * If there is a bootstrap list, returns the validator for which this node may found one later (`founding.ts`).
  */
-async function found(mesh: string, seat: string): Promise<void> {
-  const memory = groupMemory(seat);
-  if ((await memory.load()) === undefined) {
-    await memory.save(encodeDefinition(defineGroup(mesh, [await ensureNodeKey(seat)], 0)));
-  }
+async function prepareFounding<Custom>(
+  { seat, dataDir, hasGuest, isDecidedBeside }: Site,
+  { mesh, bootstrap, coordination }: ResolvedOptions<Custom>,
+  isGuest: boolean,
+): Promise<NodeId | undefined> {
+  if (seat === undefined) return undefined;
+  const [ofSeat, own] = [groupMemory(seat), groupMemory(dataDir)];
+  const [known, remembered] = [await ofSeat.load(), await own.load()];
+  // What one node of a machine knows, all know. Otherwise a new one could confirm that there is no group.
+  if (known !== undefined && remembered === undefined) await own.save(known);
+  if (known === undefined && remembered !== undefined) await ofSeat.save(remembered);
+  if (known !== undefined || remembered !== undefined) return undefined;
+  const isNow = coordination.found === 'now';
+  if (!isNow && (isDecidedBeside || (hasGuest && !isGuest))) return undefined;
+  const founder = await ensureNodeKey(seat);
+  if (!isNow && bootstrap.length > 0) return founder;
+  await ofSeat.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
+  return undefined;
 }
 
 type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
@@ -178,7 +213,7 @@ function seatOptions<Custom>(
     announce: [],
     bootstrap: directOnes(addresses()),
     discover: false,
-    coordination: options.mode === 'hybrid' ? options.coordination : deciding(options).coordination,
+    coordination: { ...(options.mode === 'hybrid' ? options : deciding(options)).coordination, found: 'majority' },
     roles: [validatorRole],
     capacity: {},
     telemetry: false,

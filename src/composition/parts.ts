@@ -141,6 +141,8 @@ export interface Assembly<Custom> {
   readonly supervisor: Supervisor;
   /** In `hybrid` mode: whether this node, rather than another on this machine, may validate its zone. Default true. */
   readonly mayDecide?: boolean;
+  /** Set if validators are chosen automatically. `founder` is this machine's, if this node may found the mesh for it. */
+  readonly founding?: { readonly founder: NodeId | undefined } | undefined;
   /** Whether the caller holds the data directory's lock, and releases it after the mesh stops. Default false. */
   readonly isDataDirLocked?: boolean;
   /** Reads the disks of stopped nodes that take turns with this one on its machine. Default: there are none. */

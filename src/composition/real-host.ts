@@ -7,6 +7,7 @@ import { loadOrCreateIdentity, nextEpoch } from '../p2p/key-file.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../p2p/libp2p/network.ts';
 import { openLogFiles } from '../p2p/log-files.ts';
 import { FeedJournal, type FeedJournalParts } from '../protocols/replication/feed-journal.ts';
+import { migrateFiles } from './format-1/load.ts';
 import type { Host } from './host.ts';
 import { type Assembly, partOf } from './parts.ts';
 import { ofWholeMesh, validatorFiles } from './validator-files.ts';
@@ -62,6 +63,7 @@ async function openIdentity<Custom>(
     const lock = await lockDataDir(dataDir);
     assembly.lifecycle.add('data directory', () => lock.release());
   }
+  await migrateFiles(dataDir, assembly.options.mesh);
   await checkLayout(dataDir);
   return { identity: await loadOrCreateIdentity(dataDir), epoch: await nextEpoch(dataDir) };
 }

@@ -13,21 +13,22 @@
  * - `machines`: the state machines that a process must define to run the validator.
  * - `kept/`: locked by a process that runs the validator for a node that has ended.
  * - `wanted/`: locked by a starting node that wants the seat back.
- * - `joined/`: the same layout for nodes that join a mesh founded on another machine. It is separate because this
- * machine may have founded a mesh of the same name.
+ * - `joined/`: the same layout, from earlier releases (`site-root.ts`).
  * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
  * other nodes of the mesh.
  * - `starting/`: locked while a node starts, so that only one of several concurrent starts founds the mesh.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { pause, realClock } from '../clock.ts';
 import { isQuorateError, QuorateError } from '../errors.ts';
 import type { Logger } from '../log.ts';
 import { type DataDirLock, hasOwner, lockDataDir } from '../p2p/data-dir.ts';
 import { ifThere, replaceWhole, unusable } from '../p2p/whole-file.ts';
-import { groupMemory, ofWholeMesh } from './validator-files.ts';
+import { idOf } from '../protocols/coordination/group/definition.ts';
+import { chooseRoot, groupIdIn, groupIn, hasIdentity, joinedIn, nodesIn, seatIn } from './site-root.ts';
+import { groupMemory, ofWholeMesh, validatorFiles } from './validator-files.ts';
 
 const lockRetryMs = 20;
 /** A start takes less time than this, even on a busy machine, unless its process is suspended. */
@@ -46,8 +47,8 @@ export interface Site {
   readonly isDecidedBeside: boolean;
   /** The data directory of this machine's validator. */
   readonly seat: string | undefined;
-  /** Whether the mesh was founded on another machine. */
-  readonly isJoined: boolean;
+  /** Whether a node that runs on this machine has the addresses of other machines. */
+  readonly hasGuest: boolean;
   /** Reports whether no other node of the mesh runs on this machine. */
   isLast(): Promise<boolean>;
   /** Marks the seat as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
@@ -70,7 +71,7 @@ export interface SiteOptions {
   readonly zone?: string | undefined;
   /** If undefined, a free directory of the site is used. */
   readonly dataDir: string | undefined;
-  /** Whether this node's bootstrap address is on another machine. */
+  /** Whether this node's bootstrap list names another machine. */
   readonly isGuest: boolean;
   /** Whether this node may run the validator of this machine: its options name no validators. */
   readonly mayDecide: boolean;
@@ -80,30 +81,37 @@ export interface SiteOptions {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
+const homeOf = (state: string, { mesh, zone }: Pick<SiteOptions, 'mesh' | 'zone'>): string =>
+  zone === undefined ? join(state, mesh) : join(state, mesh, zonesName, zone);
+
+/** Reports whether the site holds the identity of a node. Throws `DATA_DIR_UNUSABLE` if that cannot be read. */
+export async function holdsIdentity(state: string, options: Pick<SiteOptions, 'mesh' | 'zone'>): Promise<boolean> {
+  const home = homeOf(state, options);
+  return (await nodesIn(home)).length + (await nodesIn(joinedIn(home))).length > 0;
+}
+
 /** Throws `DATA_DIR_UNUSABLE` and `DATA_DIR_LOCKED`, and rejects with the reason of the signal. */
 export async function openSite(
   state: string,
   { mesh, zone, dataDir, isGuest, mayDecide, machines, signal, logger }: SiteOptions,
 ): Promise<Site> {
-  const founded = zone === undefined ? join(state, mesh) : join(state, mesh, zonesName, zone);
-  const starting = await lockWhenFree(join(founded, 'starting'), signal, (holder) =>
+  const home = homeOf(state, { mesh, zone });
+  const starting = await lockWhenFree(join(home, 'starting'), signal, (holder) =>
     logger.warn(
       `Waiting for ${holder}: it is starting a node of mesh '${mesh}'. If it is suspended, resume it, or end it.`,
     ),
   );
   let lock: DataDirLock | undefined;
   try {
-    const joined = join(founded, 'joined');
-    const isElsewhere = isGuest || ((await isIdle(founded)) && !(await isIdle(joined)));
-    // The owner of the joined seat must stay in `joined`, the only place where it can reclaim its directory.
-    const hasSeatThere = dataDir !== undefined && resolve(dataDir) === (await seatIn(joined));
-    const isJoined = mayDecide && isElsewhere && (hasSeatThere || !(await haveOneGroup(founded, joined)));
-    const root = isJoined ? joined : founded;
+    const given = dataDir === undefined ? undefined : resolve(dataDir);
+    const root = await chooseRoot(home, given);
     const running = join(root, 'running');
     await mkdir(running, { recursive: true, mode: 0o700 });
-    const neighbours = (await neighboursIn(running)).map(({ address }) => address);
-    // Local nodes may belong to a different mesh than the one that a guest is joining.
-    const beside = isGuest ? [] : await neighboursBeside(join(state, mesh), founded);
+    const neighbours = await neighboursIn(running);
+    // A guest that names its validators may be of another mesh than the local nodes.
+    const isApart = isGuest && !mayDecide;
+    const beside = isApart ? [] : await neighboursBeside(join(state, mesh), home);
+    if (mayDecide && given !== undefined) await seatRecovery(root, given);
     let seat = await readSeat(root);
     const needed = join(root, 'machines');
     const missingMachines = async (): Promise<readonly string[]> => {
@@ -112,24 +120,21 @@ export async function openSite(
     };
     const maySit = seat !== undefined && (await missingMachines()).length === 0;
     const own =
-      dataDir === undefined
-        ? await takeDirectory(root, seat, maySit, signal)
-        : await takeBack(root, resolve(dataDir), seat, signal);
+      given === undefined ? await takeDirectory(root, seat, maySit, signal) : await takeBack(root, given, seat, signal);
     lock = own.lock;
     if (seat === undefined && mayDecide && neighbours.length === 0) {
       await rm(needed, { force: true });
       await replaceWhole(join(root, 'seat'), own.path);
       seat = own.path;
     }
-    const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}`);
+    const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${isGuest ? guestMark : ''}`);
     return {
       dataDir: own.path,
-      // A guest that names its own validators does not use `joined`, so the local nodes may be of another mesh.
-      neighbours: isGuest && !isJoined ? [] : neighbours,
+      neighbours: isApart ? [] : neighbours.map(({ address }) => address),
       beside: beside.map(({ address }) => address),
       isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
       seat,
-      isJoined,
+      hasGuest: neighbours.some((one) => one.isGuest || root !== home),
       isLast: async () => (await neighboursIn(running, own.path)).length === 0,
       keep: () => lockDataDir(join(root, keptName)),
       isWanted: () => isLocked(join(root, wantedName)),
@@ -283,28 +288,14 @@ async function readSeat(root: string): Promise<string | undefined> {
   );
 }
 
-/** Reports whether the mesh joined through another machine is the one that this machine founded. */
-async function haveOneGroup(founded: string, joined: string): Promise<boolean> {
-  const [own, other] = await Promise.all([groupIn(founded), groupIn(joined)]);
-  return own !== undefined && other !== undefined && Buffer.compare(own, other) === 0;
-}
-
-const seatIn = (root: string): Promise<string | undefined> =>
-  readFile(join(root, 'seat'), 'utf8').catch(() => undefined);
-
-async function groupIn(root: string): Promise<Uint8Array | undefined> {
-  const seat = await seatIn(root);
-  return seat === undefined ? undefined : groupMemory(seat).load();
-}
-
-async function hasIdentity(dataDir: string): Promise<boolean> {
-  const key = await stat(join(dataDir, 'node.key')).catch(() => undefined);
-  return key !== undefined;
-}
-
-/** Reports whether no node runs under `root`. */
-async function isIdle(root: string): Promise<boolean> {
-  return (await neighboursIn(join(root, 'running'))).length === 0;
+/** Makes a recovered directory the seat, in place of the validator that it was recovered for. */
+async function seatRecovery(root: string, dataDir: string): Promise<void> {
+  const group = await groupIn(dataDir);
+  if (group === undefined || group.recovers.length === 0) return;
+  const isValidator = (await validatorFiles(dataDir, true).beganAt(group)) !== undefined;
+  if (isValidator && (await groupIdIn(await seatIn(root))) !== idOf(group)) {
+    await replaceWhole(join(root, 'seat'), dataDir);
+  }
 }
 
 const zonesName = 'zones';
@@ -314,7 +305,7 @@ async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]
   const zones = (await ifThere(readdir(join(whole, zonesName)))) ?? [];
   const parts = [whole, ...zones.map((zone) => join(whole, zonesName, zone))].filter((part) => part !== own);
   const found: Neighbour[] = [];
-  for (const root of parts.flatMap((part) => [part, join(part, 'joined')])) {
+  for (const root of parts.flatMap((part) => [part, joinedIn(part)])) {
     if (found.length < maxNeighbours) found.push(...(await neighboursIn(join(root, 'running'))));
   }
   return found;
@@ -326,7 +317,12 @@ const knowsMeshGroup = async (dataDir: string): Promise<boolean> =>
 interface Neighbour {
   readonly address: string;
   readonly dataDir: string;
+  readonly isGuest: boolean;
 }
+
+/** Ends the name of a node's file in `running`, if its bootstrap list names another machine. */
+const guestMark = '-guest';
+const guestsFirst = (a: string, b: string): number => Number(b.endsWith(guestMark)) - Number(a.endsWith(guestMark));
 
 /** Returns a few running nodes, except the one in the directory `except`. Removes the files of killed nodes. */
 async function neighboursIn(running: string, except?: string): Promise<Neighbour[]> {
@@ -334,7 +330,7 @@ async function neighboursIn(running: string, except?: string): Promise<Neighbour
   const names = await ifThere(readdir(running)).catch((error: unknown) => {
     throw unusable(running, error);
   });
-  for (const name of names ?? []) {
+  for (const name of names?.sort(guestsFirst) ?? []) {
     if (found.length === maxNeighbours) break;
     const file = join(running, name);
     const text = await readFile(file, 'utf8').catch(() => '');
@@ -343,7 +339,7 @@ async function neighboursIn(running: string, except?: string): Promise<Neighbour
     if (dataDir === except) continue;
     // A crash may have truncated the file.
     const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
-    if (isRunning) found.push({ address: text.slice(0, end), dataDir });
+    if (isRunning) found.push({ address: text.slice(0, end), dataDir, isGuest: name.endsWith(guestMark) });
     else await rm(file, { force: true });
   }
   return found;

@@ -39,6 +39,10 @@ export async function loadOrCreateIdentity(dataDir: string): Promise<Identity> {
   }
 }
 
+/** Gives the directory another identity. The caller must hold its lock. */
+export const replaceIdentity = (dataDir: string, { seed }: Identity): Promise<void> =>
+  replaceWhole(join(dataDir, keyName), toPem(seed));
+
 async function readKey(file: string): Promise<Identity | undefined> {
   const handle = await ifThere(open(file, 'r'));
   if (handle === undefined) return undefined;

@@ -8,12 +8,6 @@ import { multiaddr } from '@multiformats/multiaddr';
 /** Resolves a name to all of its addresses. */
 type Resolve = (host: string, options: { readonly all: true }) => Promise<LookupAddress[]>;
 
-/** Returns whether `address` reaches a node here that listens on `listen`. False if the name does not resolve. */
-export async function isHere(address: string, listen: readonly string[], resolve?: Resolve): Promise<boolean> {
-  const ports = listen.map((one) => hostAndPort(one)?.port);
-  return ports.includes(hostAndPort(address)?.port) && (await isOfThisMachine(address, resolve));
-}
-
 /** Returns whether `address` refers to this machine, on any port. False if the name does not resolve. */
 export async function isOfThisMachine(address: string, resolve: Resolve = lookup): Promise<boolean> {
   const target = hostAndPort(address);

@@ -20,7 +20,7 @@ export async function createWhole(file: string, content: string | Uint8Array): P
 }
 
 /** Replaces a file's content atomically and durably. A crash leaves either the old content or the new. */
-export async function replaceWhole(file: string, content: string): Promise<void> {
+export async function replaceWhole(file: string, content: string | Uint8Array): Promise<void> {
   const temporary = await writeTemporary(file, content);
   try {
     await rename(temporary, file);

@@ -55,6 +55,13 @@ describe('a node', () => {
       deciding({ pending: 2, waitingMs: 6_000 }),
     ],
     ['agreement', 'give way to another group, cdcdcdcd', deciding({ rival: { group: 'cd'.repeat(32), stands: true } })],
+    ['agreement', 'abababab and cdcdcdcd, and both hold data', deciding({ rival: { group: 'cd'.repeat(32) } })],
+    ['agreement', 'knows no validators', deciding({ lacksValidators: true })],
+    [
+      'agreement',
+      'when 2 of its 3 hosts have confirmed that they know no validators, and this node waits for x, y',
+      deciding({ lacksValidators: true, founding: { hosts: 3, needed: 2, waitingFor: ['x', 'y'] } }),
+    ],
     ['validator', '65 batches behind', deciding({ replica })],
   ])('is not ready: %s, %s', (check, found, changes) => {
     const said = expect.stringContaining(found);
@@ -66,13 +73,16 @@ describe('a node', () => {
   });
 
   it('names the validators that are missing', () => {
-    expect(look(deciding({ present: ['a', 'c'] }))[0]?.advice).toMatch(/^Start 1 of these again.*: node b, node d\.$/);
+    expect(look(deciding({ present: ['a', 'c'] }))[0]?.advice).toMatch(
+      /^Start 1 of these again.*: node b, node d\. If their disks are lost, use 'quorate recover'\.$/,
+    );
   });
 
-  it('is ready with little room, with a failed validator, and with a rival that gives way', () => {
+  it('is ready with little room, with a failed validator, and with a rival that is blank or cannot displace its group', () => {
     expect(look({ disk: { freeBytes: 50 << 20 } })).toMatchObject([{ check: 'disk', level: 'warn' }]);
     expect(look(deciding({ failure: 'Its log is damaged.' }))).toMatchObject([{ check: 'validator', level: 'fail' }]);
-    expect(look(deciding({ rival: { group: 'cd', stands: false } }))).toEqual([]);
+    expect(look(deciding({ rival: { group: 'cd', stands: false, isBlank: true } }))).toEqual([]);
+    expect(look({ isPinned: true, ...deciding({ rival: { group: 'cd', stands: false } }) })).toEqual([]);
   });
 
   it('that is alone is ready when it decides, or may work alone', () => {
@@ -175,7 +185,9 @@ it('a mesh that loses its quorum is not ready on any node until it is back', asy
   for (const node of [c, last]) {
     const [finding] = node.health().findings;
     expect(finding).toMatchObject({ check: 'agreement', unready: true });
-    expect(finding?.advice).toBe('Start 1 of these again, or repair the network to them: node-1, node-2.');
+    expect(finding?.advice).toBe(
+      "Start 1 of these again, or repair the network to them: node-1, node-2. If their disks are lost, use 'quorate recover'.",
+    );
   }
   await mesh.restart(a);
   await mesh.advance(30_000);

@@ -1,11 +1,13 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ensureNodeKey } from '../../src/composition/node-key.ts';
 import { openSite, type Site } from '../../src/composition/site.ts';
 import { groupMemory, ofWholeMesh } from '../../src/composition/validator-files.ts';
+import type { NodeId } from '../../src/node-id.ts';
 import { lockDataDir } from '../../src/p2p/data-dir.ts';
+import { defineGroup, encodeDefinition } from '../../src/protocols/coordination/group/definition.ts';
 import { siteIn, stateDirectory } from '../../src/state-directory.ts';
 
 let state: string;
@@ -84,19 +86,46 @@ it('leaves the seat to a process that defines its state machines', async () => {
   expect((await start('app', undefined, ['sum', 'more'])).dataDir).toBe(first.dataDir);
 });
 
-it('keeps a mesh of another machine apart, unless this machine founded it', async () => {
-  const group = async (site: Site, id: string) => groupMemory(site.dataDir).save(Buffer.from(id));
+it('gives a node the same directory, whichever machines its bootstrap list names', async () => {
   const first = await start('app');
-  const guest = await start('app', undefined, [], true);
-  expect([guest.isJoined, guest.neighbours]).toEqual([true, []]);
-  await group(first, 'ours');
-  await group(guest, 'theirs');
   await first.close();
-  const plain = await start('app');
-  expect(plain.seat).toBe(guest.dataDir);
-  await group(guest, 'ours');
-  const last = await start('app', undefined, [], true);
-  expect([last.isJoined, last.dataDir]).toEqual([false, first.dataDir]);
+  const guest = await start('app', undefined, [], true);
+  expect(guest).toMatchObject({ dataDir: first.dataDir, seat: first.dataDir, hasGuest: false });
+  expect((await start('app')).hasGuest).toBe(true);
+});
+
+describe('the directory `joined` of earlier releases', () => {
+  /** Leaves a validator's directory as such a release did. */
+  async function leave(root: string, founder?: NodeId): Promise<string> {
+    const dataDir = join(state, root, 'node-1');
+    const id = await ensureNodeKey(dataDir);
+    await groupMemory(dataDir).save(encodeDefinition(defineGroup('app', [founder ?? id], 0)));
+    await writeFile(join(state, root, 'seat'), dataDir);
+    return dataDir;
+  }
+
+  it.each([true, false])('is used where it is (guest: %s)', async (isGuest) => {
+    const dataDir = await leave('app/joined');
+    expect(await start('app', undefined, [], isGuest)).toMatchObject({ dataDir, seat: dataDir });
+  });
+
+  it('is not chosen over another set of data, unless the user says so', async () => {
+    const [own, joined] = [await leave('app'), await leave('app/joined')];
+    await expect(start('app')).rejects.toMatchObject({
+      code: 'DATA_DIR_UNUSABLE',
+      data: { reason: 'two-directories', directories: [own, joined] },
+    });
+    for (const dataDir of [own, joined]) expect((await start('app', dataDir)).seat).toBe(dataDir);
+    for (const site of open) await site.close();
+    await rename(own, join(state, 'away'));
+    expect((await start('app')).dataDir).toBe(joined);
+  });
+
+  it('needs no choice if both sets follow one group', async () => {
+    const own = await leave('app');
+    await leave('app/joined', await ensureNodeKey(own));
+    expect((await start('app')).dataDir).toBe(own);
+  });
 });
 
 it('founds nothing anew where the disk of the seat is missing', async () => {
@@ -134,16 +163,19 @@ it('leads to the nodes of other zones, and tells whether these know who decides 
   expect(await start('other')).toMatchObject({ neighbours: [], beside: [], isDecidedBeside: false });
 });
 
-it('gives a kept seat back to a guest whose mesh turned out to be founded here', async () => {
-  const startGuest = (name: string) => start('app', join(state, name), [], true);
-  const [founder, first, second] = [await start('app'), await startGuest('first'), await startGuest('second')];
-  for (const { dataDir } of [founder, first]) await groupMemory(dataDir).save(Buffer.from('ours'));
-  await first.close();
+it('gives a kept seat in `joined` back to its node', async () => {
+  const [founder, first] = [await start('app'), join(state, 'first')];
+  await ensureNodeKey(first);
+  await mkdir(join(state, 'app', 'joined'));
+  await writeFile(join(state, 'app', 'joined', 'seat'), first);
+  const group = encodeDefinition(defineGroup('app', [await ensureNodeKey(founder.dataDir)], 0));
+  for (const dataDir of [founder.dataDir, first]) await groupMemory(dataDir).save(group);
+  const second = await start('app', join(state, 'app', 'joined', 'node-1'), [], true);
   const kept = await second.keep();
-  const validator = await lockDataDir(first.dataDir);
-  const again = startGuest('first');
+  const validator = await lockDataDir(first);
+  const again = start('app', first, [], true);
   while (!(await Promise.race([again, second.isWanted()])));
   await validator.release();
   await kept.release();
-  expect(await again).toMatchObject({ dataDir: first.dataDir, seat: first.dataDir });
+  expect(await again).toMatchObject({ dataDir: first, seat: first });
 });

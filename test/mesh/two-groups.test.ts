@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { beside, directory, eventsOf, failure, node, quiet } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 
-test('everybody is told, one group grants nothing more, and its node joins the other by a restart', async () => {
+test('everybody is told, one group grants nothing more, and its node joins the other when asked', async () => {
   const alone = { mesh: 'laptops', coordination: { validators: ['self' as const] } };
   const first = await node({ ...alone, dataDir: await directory() });
   await first.coordination.counter('builds').add(1);
@@ -21,11 +21,22 @@ test('everybody is told, one group grants nothing more, and its node joins the o
   expect(await second.coordination.counter('builds').get()).toBe(10);
   expect(await friend.coordination.counter('builds').add(1)).toBe(2);
 
+  const { group } = first.coordination.validators.list();
+  for (const mesh of [first, second]) {
+    const advice = expect.stringContaining(`quorate validators follow ${group.slice(0, 8)}`);
+    expect(mesh.health()).toMatchObject({ ready: false, findings: [{ check: 'agreement', advice }] });
+  }
+  await failure(second.coordination.validators.follow(group), 'NOT_PERMITTED');
+
   await second.stop();
   const warnings: string[] = [];
   const logger = { ...quiet, warn: (message: string) => void warnings.push(message) };
   const joined = await beside([first], { mesh: 'laptops', dataDir, logger });
+  await pollUntil(() => joined.status().coordination.rival?.stands === true);
+  await failure(joined.coordination.validators.follow('0'.repeat(8)), 'INVALID_ARGUMENT');
+  expect(await joined.coordination.validators.follow(group.slice(0, 8))).toBe(group);
   expect(await joined.coordination.counter('builds').add(1)).toBe(3);
+  await pollUntil(() => first.health().ready && joined.health().ready);
   expect(warnings.filter((message) => message.includes('follows another group of validators'))).toHaveLength(1);
   // Also as a validator, although it has the log of its former group.
   await first.coordination.validators.add(joined.id);
@@ -34,7 +45,7 @@ test('everybody is told, one group grants nothing more, and its node joins the o
   expect(await joined.coordination.counter('builds').add(1)).toBe(4);
 });
 
-test('a node that remembers a group whose validators are gone follows the one that took its place', async () => {
+test('a node that remembers a group whose validators are gone follows another one only when asked, at any member', async () => {
   const founder = { mesh: 'laptops', coordination: { validators: ['self' as const] } };
   const dataDir = await directory();
   const former = await node({ ...founder, dataDir: await directory() });
@@ -45,6 +56,9 @@ test('a node that remembers a group whose validators are gone follows the one th
 
   const present = await node({ ...founder, dataDir: await directory() });
   const again = await beside([present], { mesh: 'laptops', dataDir });
+  await failure(again.coordination.counter('builds').add(10), 'REJECTED');
+  await present.coordination.validators.follow(present.coordination.validators.list().group);
+  await pollUntil(() => again.status().coordination.rival === undefined);
   expect(await again.coordination.counter('builds').add(10)).toBe(10);
 });
 
@@ -72,10 +86,29 @@ test('a node that has followed another group gets its own data back when it foun
   await own.stop();
   const other = await node({ ...founder, dataDir: await directory() });
   const following = await beside([other], { mesh: 'laptops', dataDir });
+  await pollUntil(() => following.status().coordination.rival !== undefined);
+  await following.coordination.validators.follow(other.coordination.validators.list().group);
+  await pollUntil(() => other.status().coordination.rival === undefined);
   expect(await following.coordination.counter('builds').add(1)).toBe(1);
   await following.stop();
   await other.stop();
 
   const again = await node({ ...founder, dataDir });
   expect(await again.coordination.counter('builds').get()).toBe(10);
+});
+
+test('a group that has decided nothing gives way, although it is the older one', async () => {
+  const founder = { mesh: 'laptops', coordination: { validators: ['self' as const] } };
+  const dataDir = await directory();
+  const blank = await node({ ...founder, dataDir });
+  const client = await beside([blank], { mesh: 'laptops' });
+  expect(await client.coordination.counter('builds').get()).toBe(0);
+  await blank.stop();
+  const used = await node({ ...founder, dataDir: await directory() });
+  await used.coordination.counter('builds').add(98);
+
+  const again = await beside([used, client], { mesh: 'laptops', dataDir });
+  expect(await again.coordination.counter('builds').get()).toBe(98);
+  await pollUntil(() => client.status().coordination.group === used.status().coordination.group);
+  expect(await client.coordination.counter('builds').add(1)).toBe(99);
 });

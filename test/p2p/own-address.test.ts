@@ -1,24 +1,12 @@
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { expect, test } from 'vitest';
-import { isHere, isOfThisMachine, lookupOthersBy } from '../../src/p2p/own-address.ts';
+import { isOfThisMachine, lookupOthersBy } from '../../src/p2p/own-address.ts';
 
 const all = ['127.0.0.1', '203.0.113.7', '203.0.113.8'].map((address) => ({ address, family: 4 }));
 /** `quorate` is the name of a service: it leads to all nodes of a mesh. */
 const resolve = async (host: string, options: { readonly all: true }): Promise<LookupAddress[]> =>
   host === 'quorate' ? all : lookup(host, options);
-
-const listen = ['/ip4/0.0.0.0/tcp/4700'];
-
-test.each([
-  ['/ip4/127.0.0.1/tcp/4700', true],
-  ['/dns4/localhost/tcp/4700/p2p/12D3KooWDBp7m4561ckLGsT7a9t8fiYxjVUxTTvPyupYNE4LyB3j', true],
-  ['/ip4/127.0.0.1/tcp/4701', false],
-  ['/ip4/203.0.113.7/tcp/4700', false],
-  ['/ip4/127.0.0.1/udp/4700', false],
-])('%s is an address of this node: %s', async (address, expected) => {
-  expect(await isHere(address, listen)).toBe(expected);
-});
 
 test.each([
   ['/ip4/127.0.0.1/tcp/1', true],
@@ -29,12 +17,8 @@ test.each([
   expect(await isOfThisMachine(address)).toBe(expected);
 });
 
-test('a node that listens on a free port has no address that others could have been given', async () => {
-  expect(await isHere('/ip4/127.0.0.1/tcp/0', ['/ip4/127.0.0.1/tcp/0'])).toBe(false);
-});
-
 test('the name of all machines of a mesh is not that of this one', async () => {
-  expect(await isHere('/dns4/quorate/tcp/4700', listen, resolve)).toBe(false);
+  expect(await isOfThisMachine('/dns4/quorate/tcp/4700', resolve)).toBe(false);
 });
 
 test('of the machines behind a name, this one is dialled last', async () => {

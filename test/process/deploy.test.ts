@@ -124,21 +124,23 @@ test('Compose starts three nodes that are one mesh, and those that it starts aga
   expect(await Promise.all((await startAll()).map(idOf))).toEqual(ids);
 });
 
-test('Kubernetes starts a node that answers its probes', async () => {
+test('Kubernetes starts nodes that answer their probes, and are ready once a majority runs', async () => {
   const objects = parseAllDocuments(read('deploy/kubernetes.yaml')).map((document) => document.toJS());
   const { spec } = objects.find(({ kind }) => kind === 'StatefulSet');
   const [{ args, startupProbe, livenessProbe, readinessProbe, ports: open }] = spec.template.spec.containers;
   const ports = new Ports();
-  const name = 'quorate-0.quorate';
-  // Both names lead to the only pod.
-  const told = args.map((arg: string) => arg.replace('$(POD)', 'quorate-0').replace(/^quorate:/, `${name}:`));
-  const node = await start(ports, { name, args: told });
-  expect(await node.json({ event: 'ready' })).toMatchObject({ name: 'quorate-0' });
+  const startPod = (pod: string): Promise<QuorateProcess> =>
+    start(ports, { name: `${pod}.quorate`, args: args.map((arg: string) => arg.replace('$(POD)', pod)) });
+  const first = await startPod('quorate-0');
+  expect(await first.json({ event: 'ready' })).toMatchObject({ name: 'quorate-0' });
+  const alone = await fetch(`http://127.0.0.1:${await ports.of('quorate-0.quorate:9464')}/readyz?verbose`);
+  expect([alone.status, await alone.text()]).toEqual([503, expect.stringContaining('when 2 of its 3 hosts')]);
+  const second = await startPod('quorate-1');
   for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
     const { containerPort } = open.find((port: { readonly name: string }) => port.name === httpGet.port);
-    await isWell(ports, `${name}:${containerPort}`, httpGet.path);
+    await isWell(ports, `quorate-0.quorate:${containerPort}`, httpGet.path);
   }
-  await stop(node);
+  await Promise.all([first, second].map(stop));
 });
 
 test('Kubernetes leaves the mode of the key alone when it mounts a volume again', () => {

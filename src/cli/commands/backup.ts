@@ -1,12 +1,16 @@
-/** `quorate backup` copies a node's data directory into a file. `quorate restore` creates a data directory from it. */
+/**
+ * `quorate backup` copies a node's data directory into a file. `quorate restore` creates a data directory from it, and
+ * `quorate recover` continues a mesh that has lost its validators.
+ */
 import { resolve } from 'node:path';
-import { argument, oneOf, option, requiredOption, text } from '../../control/field.ts';
+import { argument, oneOf, option, requiredOption, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given } from '../../control/operation.ts';
 import { QuorateError } from '../../errors.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { quote, upWords } from '../join-line.ts';
+import { load } from '../load.ts';
 import { chooseNode } from '../running-node.ts';
 
 export const backup = command({
@@ -54,11 +58,40 @@ export const restore = command({
   async run({ file, dataDir, validator }, { terminal, json }) {
     const { restoreDataDir } = await import('../../admin.ts');
     const { id, mesh, zone } = await restoreDataDir(file, dataDir, given({ validator }));
-    const known = { mesh: mesh ?? 'default', zone, hybrid: zone !== undefined };
-    const start = [...upWords(known), '--data-dir', quote(dataDir)].join(' ');
+    const start = startLine(dataDir, mesh, zone);
     const elsewhere = mesh === undefined ? ' Add --mesh if it was in a mesh other than the default one.' : '';
     const text = `${dataDir} is node ${id} now. Start it: ${start}${elsewhere}\nA program uses it with dataDir: ${JSON.stringify(resolve(dataDir))}.`;
     terminal.out(json ? `${toJson({ node: id, dataDir, mesh, zone })}\n` : `${text}\n`);
     return exitCodes.ok;
   },
 });
+
+export const recover = command({
+  name: 'recover',
+  summary: 'continue a mesh that has lost too many validators, from the disk or backup of one',
+  input: {
+    dataDir: requiredOption('--data-dir <dir>', "a stopped validator's directory, or with --backup a new one", text),
+    backup: option('--backup <file>', "a file from 'quorate backup'", text),
+    load: option('--load <module...>', "a module that exports the mesh's state machines as 'machines'", words),
+  },
+  isOffline: true,
+  async run({ dataDir, backup: file, load: paths = [] }, { terminal, json }) {
+    const { recoverDataDir } = await import('../../admin.ts');
+    const machines = (await Promise.all(paths.map(load))).flatMap((module) => module.machines ?? []);
+    const { id, mesh, zone, group, asOf } = await recoverDataDir(dataDir, { machines, ...given({ backup: file }) });
+    const state =
+      asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
+    const lines = [
+      `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
+      `Start it as usual, or with: ${startLine(dataDir, mesh, zone)}`,
+      'Then start the other hosts, with empty disks or those that they have. Do not recover them too.',
+    ];
+    terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf }) : lines.join('\n')}\n`);
+    return exitCodes.ok;
+  },
+});
+
+function startLine(dataDir: string, mesh: string | undefined, zone: string | undefined): string {
+  const known = { mesh: mesh ?? 'default', zone, hybrid: zone !== undefined };
+  return [...upWords(known), '--data-dir', quote(dataDir)].join(' ');
+}

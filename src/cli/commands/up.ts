@@ -1,7 +1,5 @@
 /** `quorate up`: one node in the foreground, until Ctrl-C. */
-import { existsSync } from 'node:fs';
-import { join, resolve as resolvePath } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { join } from 'node:path';
 import * as v from 'valibot';
 import { flag, flagOrText, type Kind, names, oneOf, option, text, wholeFrom, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
@@ -16,6 +14,7 @@ import { addresses } from '../addresses.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 import { invocation, isLoopback, joinLine } from '../join-line.ts';
+import { type Loaded, load } from '../load.ts';
 import type { Own, ToolServer } from '../mcp/serve.ts';
 import { networkKeyVariable, readNetworkKey } from '../network-key.ts';
 import type { Terminal } from '../output.ts';
@@ -63,6 +62,11 @@ const input = {
     wholeFrom(0),
   ),
   group: option('--group <id>', "accept only this group of validators ('quorate validators' shows its id)", text),
+  found: option(
+    '--found <when>',
+    "found the mesh when a 'majority' of --bootstrap agrees (default), or 'now': for one start only",
+    oneOf('majority', 'now'),
+  ),
   trustChanges: option(
     '--trust-changes',
     'vote for every change of the validators that another validator votes for',
@@ -128,11 +132,12 @@ function reporter(terminal: Terminal, json: boolean): Report {
 /** Converts the flags to mesh options. Does not validate them, because `createMesh` does. */
 function meshOptions(options: Options, logger: Logger): MeshOptions {
   const { mesh, name, zone, replicate, dataDir, listen, announce: announced, relay, bootstrap, allow } = options;
-  const { validators, f, group, durable, trustChanges } = options;
+  const { validators, f, group, found, durable, trustChanges } = options;
   const coordination = {
     validators,
     f,
     group,
+    found,
     durable: durable === false || (options.ephemeral && dataDir === undefined) ? false : undefined,
     changes: trustChanges ? 'trust' : undefined,
   };
@@ -274,27 +279,6 @@ async function registerAgents(mesh: Mesh, options: Options, modules: readonly Lo
     }
   }
   for (const { default: register } of modules) await register?.(mesh);
-}
-
-/** A module given with `--load`. */
-interface Loaded {
-  readonly default?: (mesh: Mesh) => unknown;
-  /** The application's state machines. They are needed because this process may run the validator of its host. */
-  readonly machines?: NonNullable<MeshOptions['coordination']>['machines'];
-}
-
-async function load(path: string): Promise<Loaded> {
-  const file = resolvePath(path);
-  if (!existsSync(file)) throw new QuorateError('INVALID_ARGUMENT', `--load: there is no file ${file}.`, { path });
-  const loaded = (await import(pathToFileURL(file).href)) as Loaded;
-  if (typeof loaded.default === 'function' || (loaded.default === undefined && loaded.machines !== undefined)) {
-    return loaded;
-  }
-  throw new QuorateError(
-    'INVALID_ARGUMENT',
-    `${path} registers nothing. It needs: export default async (mesh) => { await mesh.registry.register(…) }, or: export const machines = [defineStateMachine(…)]`,
-    { path },
-  );
 }
 
 function announce(

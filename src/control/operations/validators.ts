@@ -89,6 +89,19 @@ export const validators: readonly Operation[] = [
     { by: argument('<by>', 'the name or id of its replacement', text) },
     (all, node, options, by) => all.replace(node, by(), options),
   ),
+  operation({
+    name: 'validators follow',
+    summary: 'choose between two groups of validators; the data of the other one is not carried over',
+    input: {
+      group: argument('<group>', "the group's id, or its first 8 digits ('quorate doctor' shows them)", text),
+      timeoutMs: timeout(),
+    },
+    run: async ({ coordination }, { group, ...options }, { signal }) => ({
+      group: await coordination.validators.follow(group, { ...options, signal }),
+    }),
+    text: ({ group }) =>
+      `This node follows group ${group}.\nOther members do so within seconds. Repeat this command on any that 'quorate doctor' still shows as not ready.\n`,
+  }),
 ];
 
 export function describeValidators({ self, set, health, zone }: ValidatorsAnswer, reader: Reader): string {

@@ -12,6 +12,7 @@ import type { Auctions } from './auctions/auctions.ts';
 import type { BarrierCounters, Barriers } from './barrier/barrier.ts';
 import type { Claims } from './claims/claims.ts';
 import type { Grants } from './grants/grants.ts';
+import type { FoundingStatus } from './group/founding.ts';
 import type { Proposals } from './proposals/proposals.ts';
 import type { StateMachines } from './state-machines/state-machines.ts';
 import type { TaskQueues } from './tasks/tasks.ts';
@@ -56,9 +57,19 @@ export interface OrderingStatus {
    * Another group of validators in this mesh, founded separately. If `stands` is true, that group takes precedence,
    * and the group that this node follows orders no more commands.
    */
-  readonly rival:
-    | { readonly group: string; readonly validators: readonly NodeId[]; readonly stands: boolean }
-    | undefined;
+  readonly rival: RivalGroup | undefined;
+  /** What this node waits for, while it knows no validators and may found the mesh. */
+  readonly founding?: FoundingStatus | undefined;
+  /** True if this node needs validators and knows none. It needs them if it has asked for them, or may become one. */
+  readonly lacksValidators?: boolean;
+}
+
+export interface RivalGroup {
+  readonly group: string;
+  readonly validators: readonly NodeId[];
+  readonly stands: boolean;
+  /** True if that group has decided nothing. Its nodes then leave it by themselves. */
+  readonly isBlank?: boolean;
 }
 
 export interface ReplicaHealth extends Progress {

@@ -64,6 +64,14 @@ export interface Validators {
   add(node: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   remove(node: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
   replace(node: NodeId, by: NodeId, options?: ValidatorChangeOptions): Promise<ValidatorChange>;
+  /**
+   * Chooses between two groups of validators in one mesh. This node follows `group` from now on, and so do the other
+   * members, unless their options name validators. The data of the other group is not carried over.
+   *
+   * `group` is a group's id, or at least its first 8 digits. Resolves with the whole id. Rejects with `INVALID_ARGUMENT`
+   * if no such group is present, and with `NOT_PERMITTED` if the options of this node name another one.
+   */
+  follow(group: string, options?: OrderingOptions): Promise<string>;
 }
 
 /** The validators of a single-process mesh: only the process itself. */
@@ -89,9 +97,10 @@ export class LocalValidators implements Validators {
   readonly add = refuseChange;
   readonly remove = refuseChange;
   readonly replace = refuseChange;
+  readonly follow = refuseChange;
 }
 
-async function refuseChange(): Promise<ValidatorChange> {
+async function refuseChange(): Promise<never> {
   throw new QuorateError('NOT_PERMITTED', "A single-process mesh has no validators to change. Use mode: 'cluster'.", {
     reason: 'local',
   });

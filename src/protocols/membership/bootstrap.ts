@@ -113,6 +113,14 @@ export class Bootstrap {
     }
   }
 
+  /** Dials the addresses that did not answer, because a node that connects may be one of them that has just started. */
+  onConnected(peer: NodeId): void {
+    const isExplained = this.#targets.some((target) => target.peer === peer && target.error === undefined);
+    // In a mesh larger than the list, most connections come from other nodes.
+    if (isExplained || this.#network.peers().length > this.#targets.length) return;
+    for (const target of this.#targets) if (target.error?.code === 'PEER_UNREACHABLE') void this.#attempt(target);
+  }
+
   /** Stops dialling the neighbours. They are not needed once this node has joined. */
   forgetNeighbours(): void {
     for (const target of this.#targets) if (target.isNeighbour) this.#drop(target);

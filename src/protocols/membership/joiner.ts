@@ -132,6 +132,7 @@ export class Joiner {
   onConnected(peer: NodeId): void {
     const addresses = this.bootstrap.status();
     if (addresses.length > 0 && addresses.every(({ error }) => error !== undefined)) this.#joinThrough(peer);
+    this.bootstrap.onConnected(peer);
   }
 
   /** Completes the join if there is no `synced` option and the new member is a bootstrap peer. */

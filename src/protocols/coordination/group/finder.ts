@@ -9,6 +9,7 @@ import type { Timer } from '../../../clock.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { Network } from '../../../p2p/network.ts';
 import {
+  continues,
   decodeDefinition,
   defineGroup,
   encodeDefinition,
@@ -26,7 +27,8 @@ const fewPeers = 2;
 const askAllGapMs = 2_000;
 /** How long to wait for a contradiction before accepting a single answer, in milliseconds. */
 const settleMs = 300;
-const maxAnswers = 64;
+/** The most peers whose answers, or open questions, are kept. */
+const maxAnswers = 256;
 
 export interface GroupMemory {
   load(): Promise<Uint8Array | undefined>;
@@ -46,11 +48,11 @@ export interface FinderParts {
   readonly network: Pick<Network, 'peers' | 'on'>;
   /** Returns the encoded succession from the founders to the latest validators known here. */
   readonly succession: () => Uint8Array | undefined;
+  /** Returns true if this node knows the peer as a validator of its group. */
+  readonly isValidator: (peer: NodeId) => boolean;
   readonly onSuccession: (from: NodeId, succession: Uint8Array) => void;
   /** `from` lists the peers that the group was learnt from, if any. */
   readonly onFound: (definition: GroupDefinition, from: readonly NodeId[]) => void;
-  /** Called when this node follows another group than the one that an earlier run saved. */
-  readonly onReplaced: (former: GroupDefinition, definition: GroupDefinition) => void;
   /** Called when a rival group appears or disappears, or when precedence changes. */
   readonly onRivalry: (rivalry: Rivalry | undefined) => void;
   readonly onConflict: (message: string) => void;
@@ -67,8 +69,10 @@ export class GroupFinder {
   #hasStarted = false;
   #isStopped = false;
   #definition: GroupDefinition | undefined;
-  /** The group that an earlier run saved, if another one has taken precedence. */
-  #former: GroupDefinition | undefined;
+  /** The hexadecimal id of the group that the options name, if they do. */
+  readonly #named: string | undefined;
+  /** The peers that asked before this node knew a group. They are told once it does. */
+  readonly #unanswered = new Set<NodeId>();
   /** The group that enough peers have named. It is kept in case this node has not started yet. */
   #heard: { readonly definition: GroupDefinition; readonly from: readonly NodeId[] } | undefined;
   /** The peers that were asked. Once a caller waits for the group, all peers are asked. */
@@ -79,15 +83,18 @@ export class GroupFinder {
 
   constructor(parts: FinderParts) {
     this.#parts = parts;
-    const { tools, pinned, entries, onRivalry } = parts;
+    const { tools, meshName, founders, pinned, entries, isValidator, onRivalry } = parts;
+    this.#named = founders === undefined ? pinned : idOf(defineGroup(meshName, founders.validators, founders.f));
     this.rivals = new Rivals({
       entries,
       clock: tools.clock,
       pinned: pinned !== undefined,
       own: () => this.#definition && idOf(this.#definition),
       onEntries: (authors) => {
-        if (this.#definition === undefined)
-          for (const author of authors) this.#parts.tools.traffic.tell(author, { type: 'which' });
+        const own = this.#definition && idOf(this.#definition);
+        // A validator that this node does not know shows that the validators have changed.
+        const isNews = (author: NodeId): boolean => this.rivals.groupOf(author) === own && !isValidator(author);
+        this.ask([...authors].filter((author) => own === undefined || isNews(author)));
       },
       onChange: onRivalry,
     });
@@ -105,12 +112,28 @@ export class GroupFinder {
     return [...this.#asked];
   }
 
+  /** True if the options name the group, by its founders or its id. */
+  get isNamed(): boolean {
+    return this.#named !== undefined;
+  }
+
+  /** Returns the hexadecimal id of the group that a peer last said it follows. */
+  groupOf(peer: NodeId): string | undefined {
+    const said = this.#said.get(peer);
+    return said && idOf(said);
+  }
+
+  /** Returns the definition of a group that a peer has named, if this node may follow it. */
+  definitionOf(group: string): GroupDefinition | undefined {
+    return this.#said.values().find((said) => idOf(said) === group);
+  }
+
   /** Resolves with the group, or with undefined when it is still to be learnt. */
   async start(): Promise<GroupDefinition | undefined> {
     const { founders, meshName, network } = this.#parts;
     // The operator's configuration and the saved group take precedence over what peers report.
-    const own =
-      founders === undefined ? await this.#remembered() : defineGroup(meshName, founders.validators, founders.f);
+    const saved = await this.#remembered();
+    const own = saved ?? (founders && defineGroup(meshName, founders.validators, founders.f));
     this.#hasStarted = true;
     this.#unsubscribe.push(
       network.on('peer:connected', ({ peer }) => {
@@ -124,16 +147,30 @@ export class GroupFinder {
     const definition = own ?? this.#heard?.definition;
     if (definition !== undefined) this.#follow(definition, own === undefined ? (this.#heard?.from ?? []) : []);
     for (const peer of network.peers()) this.#ask(peer);
-    if (definition !== undefined && (founders !== undefined || own === undefined)) await this.#remember(definition);
+    if (definition !== undefined && saved === undefined) await this.#remember(definition);
     return definition;
   }
 
-  /** Founds the group with this node as its only validator, unless one is known by now. */
-  async found(): Promise<void> {
-    if (this.#definition !== undefined || this.#isStopped) return;
-    const definition = defineGroup(this.#parts.meshName, [this.#parts.tools.identity.id], 0);
-    await this.#remember(definition);
+  /** Founds the group with one validator, unless a group is known by now. Rejects if it cannot be saved. */
+  async found(founder: NodeId): Promise<void> {
+    const definition = defineGroup(this.#parts.meshName, [founder], 0);
+    const saving = this.#remembering.then(async () => {
+      if (this.#definition !== undefined || this.#isStopped) return;
+      await this.#parts.memory.save(encodeDefinition(definition));
+      this.#follow(definition, []);
+      // The founder may be another node of the candidate's machine.
+      if (founder !== this.#parts.tools.identity.id) this.onWhich(founder);
+    });
+    this.#remembering = saving.catch(() => undefined); // The caller gets the error.
+    await saving;
+  }
+
+  /** Leaves the group that this node follows for another one. */
+  switchTo(definition: GroupDefinition): void {
+    this.#definition = undefined;
+    void this.#remember(definition);
     this.#follow(definition, []);
+    this.ask(this.#supporters(definition));
   }
 
   async stop(): Promise<void> {
@@ -155,7 +192,14 @@ export class GroupFinder {
     for (const peer of this.#parts.network.peers()) this.#ask(peer);
   }
 
+  /** Asks these peers which group they follow. */
+  ask(peers: readonly NodeId[]): void {
+    const { traffic, identity } = this.#parts.tools;
+    for (const peer of peers) if (peer !== identity.id) traffic.tell(peer, { type: 'which' });
+  }
+
   onWhich(peer: NodeId): void {
+    if (this.#definition === undefined && this.#unanswered.size < maxAnswers) this.#unanswered.add(peer);
     const succession = this.#parts.succession();
     // A longer succession is fetched by the agreement protocol, once the group is known.
     const catchUp =
@@ -171,35 +215,41 @@ export class GroupFinder {
   }
 
   onGroup(from: NodeId, { definition, catchUp }: Extract<GroupFrame, { type: 'group' }>): void {
-    if (definition !== undefined && this.#definition === undefined) {
-      if (!this.#hear(from, definition)) this.#parts.tools.traffic.count('coordination: another group');
+    const { traffic } = this.#parts.tools;
+    const said = definition && this.#acceptable(definition);
+    this.#said.delete(from);
+    if (said === undefined) {
+      if (definition !== undefined && this.#definition === undefined) traffic.count('coordination: another group');
+      return;
     }
-    if (catchUp !== undefined && this.#isOurs(definition)) this.#parts.onSuccession(from, catchUp);
+    const [oldest] = this.#said.keys();
+    if (oldest !== undefined && this.#said.size >= maxAnswers) this.#said.delete(oldest);
+    this.#said.set(from, said);
+    if (this.#definition === undefined) this.#hear(said);
+    // Another group's succession would not verify, even from an honest peer.
+    const isOurs = this.#definition !== undefined && idOf(this.#definition) === idOf(said);
+    if (catchUp !== undefined && isOurs) this.#parts.onSuccession(from, catchUp);
   }
 
   /**
-   * Records a peer's answer. Accepts the group that a quorum announces in its own feeds (`rivals.ts`). Otherwise
-   * accepts a group that two peers name, or that one names uncontradicted. Returns false for a group of another mesh.
+   * Accepts the group that a quorum announces in its own feeds (`rivals.ts`). Otherwise accepts a group that two peers
+   * name, or that one names uncontradicted. Any peer can claim a recovery, so a named group must match exactly.
    */
-  #hear(from: NodeId, bytes: Uint8Array): boolean {
-    const { pinned, tools } = this.#parts;
-    const definition = this.#acceptable(bytes);
-    if (definition === undefined) return false;
-    if (this.#isStopped || this.#heard !== undefined || (this.#said.size >= maxAnswers && !this.#said.has(from)))
-      return true;
-    this.#said.set(from, definition);
-    const standing = pinned ?? this.rivals.standing?.group;
+  #hear(definition: GroupDefinition): void {
+    if (this.#isStopped || this.#heard !== undefined) return;
+    const standing = this.#named ?? this.rivals.present[0]?.group;
     const isSettled = standing === undefined ? this.#supporters(definition).length >= 2 : standing === idOf(definition);
     if (isSettled) this.#learn(definition);
-    else this.#settling ??= tools.clock.after(settleMs, () => this.#settle());
-    return true;
+    else if (this.#named === undefined)
+      this.#settling ??= this.#parts.tools.clock.after(settleMs, () => this.#settle());
   }
 
   #settle(): void {
     this.#settling = undefined;
     const groups = new Set([...this.#said.values()].map(idOf)).size;
     const [definition] = this.#said.values();
-    if (definition !== undefined && groups === 1) this.#learn(definition);
+    if (this.#definition !== undefined || definition === undefined) return;
+    if (groups === 1) this.#learn(definition);
     else {
       this.#parts.onConflict(
         `Peers name ${groups} different groups of validators for this mesh, one each: a peer is malicious, or two meshes have the same name. Set coordination.group to the correct id.`,
@@ -220,32 +270,26 @@ export class GroupFinder {
     return [...this.#said].filter(([, other]) => idOf(other) === idOf(definition)).map(([peer]) => peer);
   }
 
-  /** Decodes a definition, and returns it if it matches this mesh's name and the pinned id. */
+  /** Decodes a definition, and returns it if it matches this mesh's name and the group that the options name. */
   #acceptable(bytes: Uint8Array): GroupDefinition | undefined {
-    const { meshName, pinned } = this.#parts;
     const definition = decodeDefinition(bytes);
-    if (definition?.name !== meshName) return undefined;
-    return pinned === undefined || idOf(definition) === pinned ? definition : undefined;
+    if (definition?.name !== this.#parts.meshName) return undefined;
+    return this.#named === undefined || continues(definition, this.#named) ? definition : undefined;
   }
 
   #follow(definition: GroupDefinition, from: readonly NodeId[]): void {
     if (this.#definition !== undefined || this.#isStopped) return;
     this.#definition = definition;
-    const former = this.#former;
-    if (former !== undefined && idOf(former) !== idOf(definition)) this.#parts.onReplaced(former, definition);
     this.#parts.onFound(definition, from);
     this.rivals.judge();
     this.#found.resolve();
+    for (const peer of this.#unanswered) this.onWhich(peer);
+    this.#unanswered.clear();
   }
 
-  /** Returns the group that an earlier run saved, unless another group now takes precedence. */
+  /** Returns the group that an earlier run saved. */
   async #remembered(): Promise<GroupDefinition | undefined> {
-    const { memory, pinned } = this.#parts;
-    const definition = this.#acceptable((await memory.load()) ?? new Uint8Array(0));
-    const standing = this.rivals.standing?.group;
-    const isReplaced = pinned === undefined && standing !== undefined && definition && standing !== idOf(definition);
-    if (isReplaced) this.#former = definition;
-    return isReplaced ? undefined : definition;
+    return this.#acceptable((await this.#parts.memory.load()) ?? new Uint8Array(0));
   }
 
   async #recall(): Promise<void> {
@@ -269,11 +313,5 @@ export class GroupFinder {
     if (this.#asked.has(peer) || (this.#asked.size >= fewPeers && !this.#askEverybody)) return;
     this.#asked.add(peer);
     this.#parts.tools.traffic.tell(peer, { type: 'which' });
-  }
-
-  /** Returns false for another group's definition. Its succession would not verify, even from an honest peer. */
-  #isOurs(definition: Uint8Array | undefined): boolean {
-    if (this.#definition === undefined || definition === undefined) return true;
-    return Buffer.compare(encodeDefinition(this.#definition), definition) === 0;
   }
 }

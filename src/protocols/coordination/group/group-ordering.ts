@@ -1,13 +1,13 @@
 /**
  * Orders commands through the validators of the mesh. Every node is their client (`session.ts`), and a validator also
- * runs a replica (`validator-seat.ts`). Commands and queries wait until the group is found (`finder.ts`).
+ * runs a replica (`validator-seat.ts`). Commands and queries wait until the group is found (`finder.ts`) or
+ * founded (`founding.ts`). When the node switches to another group (`switching.ts`), both are replaced.
  */
 
-import { duration } from '../../../duration.ts';
-import { isQuorateError, QuorateError, stopped } from '../../../errors.ts';
+import { isQuorateError, type QuorateError, stopped } from '../../../errors.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { Network } from '../../../p2p/network.ts';
-import { Deadline, firstOf, untilAborted } from '../../../waiting.ts';
+import { Deadline, firstOf, untilAborted, within } from '../../../waiting.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { decodeMessage, encodeMessage } from '../../pbft/encoding.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
@@ -16,9 +16,13 @@ import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../ordering.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import { type FinderParts, GroupFinder } from './finder.ts';
+import type { FoundingStatus } from './founding.ts';
+import { FoundingDriver, type FoundingRole } from './founding-driver.ts';
 import type { GroupFrame } from './frames.ts';
+import { noValidators, switched, twoGroups } from './group-errors.ts';
 import type { Rivalry } from './rivals.ts';
 import { GroupSession, type Health } from './session.ts';
+import { absentAfterMs, Switching, type SwitchReason } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
 import { isFullDisk, type SeatEvent, type SeatParts, ValidatorSeat } from './validator-seat.ts';
@@ -26,14 +30,18 @@ import { isFullDisk, type SeatEvent, type SeatParts, ValidatorSeat } from './val
 export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, Pick<SeatParts, 'trustChanges'> {
   /** The default timeout, in milliseconds. */
   readonly timeoutMs: number;
+  /** True if any member may become a validator. Default false. */
+  readonly trustsMembers?: boolean;
 }
 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
-    Pick<SeatParts, 'makeMachine' | 'openLog' | 'validatorSince'>,
+    Pick<SeatParts, 'makeMachine' | 'makeMigratingMachine' | 'openLog' | 'validatorSince'>,
     Pick<GroupTools, 'identity' | 'clock' | 'nameOf'> {
   readonly network: Network;
   readonly protocolSuffix?: string;
+  /** Omitted if this node takes no part in founding the group. */
+  readonly founding?: FoundingRole | undefined;
   readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
   /** Returns true if this node was a validator of the group. Its log then shows whether it still is. */
   readonly validatedBefore: (definition: GroupDefinition) => Promise<boolean>;
@@ -51,17 +59,38 @@ export type GroupEvent =
   | { readonly kind: 'learned'; readonly definition: GroupDefinition }
   | { readonly kind: 'group'; readonly group: Group }
   | SeatEvent
+  /** This node leaves its group for another one. `learned` follows. */
+  | { readonly kind: 'switched'; readonly former: string; readonly group: string; readonly reason: SwitchReason }
   /** A rival group of validators has appeared in this mesh, or has disappeared. */
   | { readonly kind: 'rivalry'; readonly rivalry: Rivalry | undefined };
+
+/** How long commands wait for this node to leave a group that has begun to give way, in milliseconds. */
+const switchMs = absentAfterMs + 2_000;
+
+interface Subscription {
+  readonly topic: string;
+  readonly subscriber: Subscriber;
+  remove: (() => void) | undefined;
+}
 
 export class GroupOrdering implements Ordering {
   readonly #parts: GroupOrderingParts;
   readonly #tools: GroupTools;
   readonly #traffic: GroupTraffic;
   readonly #finder: GroupFinder;
-  readonly #seat: ValidatorSeat;
+  readonly #founding: FoundingDriver | undefined;
+  readonly #switching: Switching;
+  readonly #subscriptions = new Set<Subscription>();
   readonly #stopping = new AbortController();
   #session: GroupSession | undefined;
+  #seat: ValidatorSeat;
+  /** The hexadecimal id of the session's group. */
+  #group: string | undefined;
+  /** Resolves when the seats of former groups have closed their logs. */
+  #vacated: Promise<unknown> = Promise.resolve();
+  /** When this node's group began to give way. */
+  #yieldedAt = 0;
+  #isWanted = false;
 
   constructor(parts: GroupOrderingParts) {
     this.#parts = parts;
@@ -91,6 +120,18 @@ export class GroupOrdering implements Ordering {
     };
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
+    this.#switching = this.#makeSwitching();
+    this.#founding =
+      parts.founding &&
+      new FoundingDriver({
+        ...parts.founding,
+        network,
+        clock,
+        ensureConnected,
+        finder: this.#finder,
+        onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
+        onError: parts.onListenerError,
+      });
   }
 
   get self(): NodeId {
@@ -99,17 +140,28 @@ export class GroupOrdering implements Ordering {
 
   /** Founds or loads the group, without waiting for peers. Rejects if this node must be a validator and cannot. */
   async start(): Promise<void> {
-    const definition = await this.#finder.start();
-    if (definition === undefined) return;
-    const validates = isValidator(definition.founders, this.self) || (await this.#parts.validatedBefore(definition));
-    if (validates) await this.#seat.take(definition);
+    await this.#finder.start();
+    await this.#founding?.start();
+    if (this.definition !== undefined) await this.#resume(this.definition);
     // With a full disk the node still starts. It reports the failure, and validates once there is space.
     if (this.failure !== undefined && !isFullDisk(this.failure)) throw this.failure;
   }
 
   /** Makes this node the only validator, unless it has found a group by now. */
   found(): Promise<void> {
-    return this.#finder.found();
+    return this.#finder.found(this.self);
+  }
+
+  /** Returns the groups that a quorum announces, and this node's own, whose hexadecimal ids start with `prefix`. */
+  groupsLike(prefix: string): string[] {
+    const own = this.#group === undefined ? [] : [this.#group];
+    const all = new Set([...own, ...this.#finder.rivals.present.map(({ group }) => group)]);
+    return [...all].filter((group) => group.startsWith(prefix));
+  }
+
+  /** Follows one of `groupsLike`, and asks the other members to do the same. */
+  follow(group: string, { signal, timeoutMs = this.#parts.options.timeoutMs }: OrderingOptions = {}): Promise<void> {
+    return this.#switching.follow(group, timeoutMs, firstOf(this.#stopping.signal, signal));
   }
 
   /** Resolves when the validators are known. Rejects with `NO_VALIDATORS` on timeout, or the errors of any command. */
@@ -120,29 +172,30 @@ export class GroupOrdering implements Ordering {
   async submit(command: Uint8Array, options: OrderingOptions = {}): Promise<Uint8Array> {
     const { session, within } = await this.#ready(options);
     this.#requireStanding();
-    return this.#answered(session.client.submit(command, within));
+    try {
+      return await this.#answered(session.client.submit(command, within));
+    } catch (error) {
+      throw this.#isCutShort(error) ? switched(error) : error;
+    }
   }
 
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
     const { session, within } = await this.#ready(options);
     const local = options.consistency === 'local';
     if (local && this.validator !== undefined) return this.validator.query(query);
-    // A group that yields to a rival orders nothing, not even reads. But its state is frozen, so no read is stale.
-    const mayOrder = !local && this.rivalry?.givesWay !== true;
-    return this.#answered(session.query(query, mayOrder, within));
+    try {
+      return await this.#answered(session.query(query, !local, within));
+    } catch (error) {
+      if (this.#isCutShort(error)) return this.query(query, options);
+      throw error;
+    }
   }
 
   subscribe(topic: string, subscriber: Subscriber): () => void {
-    if (this.#session !== undefined) return this.#session.events.subscribe(topic, subscriber);
-    // No group is known yet; the subscription is made when one is.
-    let remove: (() => void) | undefined;
-    let wanted = true;
-    void this.#finder.whenFound.then(() => {
-      if (wanted) remove = this.#session?.events.subscribe(topic, subscriber);
-    });
+    const one: Subscription = { topic, subscriber, remove: this.#session?.events.subscribe(topic, subscriber) };
+    this.#subscriptions.add(one);
     return () => {
-      wanted = false;
-      remove?.();
+      if (this.#subscriptions.delete(one)) one.remove?.();
     };
   }
 
@@ -188,6 +241,16 @@ export class GroupOrdering implements Ordering {
     return this.#finder.rivals.rivalry;
   }
 
+  /** What this node waits for, while it knows no group and may found one. */
+  get founding(): FoundingStatus | undefined {
+    return this.#founding?.status;
+  }
+
+  /** True once a caller has had to wait for the group to be found. */
+  get isWanted(): boolean {
+    return this.#isWanted;
+  }
+
   get refused(): ReadonlyMap<string, number> {
     return this.#traffic.refused;
   }
@@ -206,18 +269,17 @@ export class GroupOrdering implements Ordering {
 
   /** The validators that are alive and announce that they validate for this group. */
   get present(): readonly NodeId[] {
-    const { definition, group } = this;
-    if (definition === undefined || group === undefined) return [];
-    const speakers = this.#finder.rivals.speakersOf(idOf(definition));
-    return group.validators.filter((id) => speakers.has(id));
+    return this.group?.validators.filter((id) => this.#finder.rivals.groupOf(id) === this.#group) ?? [];
   }
 
   async stop(): Promise<void> {
     if (this.#stopping.signal.aborted) return;
     this.#stopping.abort(stopped());
     const found = this.#finder.stop();
+    this.#founding?.stop();
+    this.#switching.stop();
     this.#session?.stop();
-    await this.#seat.stop();
+    await Promise.all([this.#seat.stop(), this.#vacated]);
     this.#traffic.stop();
     await found;
   }
@@ -229,6 +291,7 @@ export class GroupOrdering implements Ordering {
       founders: options.founders,
       pinned: options.pinned,
       succession: () => this.validator?.catchUp() ?? this.#session?.succession,
+      isValidator: (peer) => this.#isValidator(peer),
       onSuccession: (from, succession) => this.#session?.client.receive(from, succession),
       onFound: (definition, from) => {
         if (from.length > 0) {
@@ -237,11 +300,11 @@ export class GroupOrdering implements Ordering {
         }
         this.#open(definition);
       },
-      onReplaced: (former, definition) => {
-        const message = `From now on this node follows another group of validators for '${meshName}' than at its last start. The locks, tasks and shared data of the former group are not carried over. To go back, see "Two groups of validators" in docs/operations.md.`;
-        log('warn', message, { former: idOf(former), group: idOf(definition) });
+      onRivalry: (rivalry) => {
+        this.#yieldedAt = this.#parts.clock.now();
+        this.#switching.onRivalry();
+        onEvent({ kind: 'rivalry', rivalry });
       },
-      onRivalry: (rivalry) => onEvent({ kind: 'rivalry', rivalry }),
       onConflict: (message) => log('error', message),
     });
   }
@@ -249,7 +312,10 @@ export class GroupOrdering implements Ordering {
   #makeSeat(): ValidatorSeat {
     const { makeMachine, openLog, validatorSince, options, onEvent } = this.#parts;
     return new ValidatorSeat({
-      ...{ tools: this.#tools, makeMachine, openLog, validatorSince, onEvent },
+      ...{ tools: this.#tools, makeMachine, validatorSince, onEvent },
+      openLog: (definition) => this.#vacated.then(() => openLog(definition)),
+      isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
+      makeMigratingMachine: this.#parts.makeMigratingMachine,
       trustChanges: options.trustChanges,
       rivals: this.#finder.rivals,
       submit: (command) => this.submit(command),
@@ -258,8 +324,44 @@ export class GroupOrdering implements Ordering {
     });
   }
 
+  #makeSwitching(): Switching {
+    const { entries, options, onEvent, onListenerError } = this.#parts;
+    return new Switching({
+      tools: this.#tools,
+      finder: this.#finder,
+      entries,
+      trustsMembers: options.trustsMembers === true,
+      group: () => this.group,
+      held: () => {
+        // The replica may know of a change that the client does not, and the other way round.
+        const groups = [this.group, this.validator?.group];
+        const isRemoved = this.validator !== undefined && groups.every((one) => one && !isValidator(one, this.self));
+        return isRemoved ? undefined : this.#seat.holdings;
+      },
+      onSwitched: (former, definition, reason) => {
+        this.#session?.stop();
+        this.#vacated = Promise.all([this.#vacated, this.#seat.stop()]);
+        this.#seat = this.#makeSeat();
+        this.#finder.rivals.withdraw();
+        onEvent({ kind: 'switched', former: idOf(former), group: idOf(definition), reason });
+        this.#resume(definition).catch((error: unknown) =>
+          onListenerError(error, 'looking for the log of a validator'),
+        );
+      },
+    });
+  }
+
+  /** Starts the validator if this node is a founder, or has a log of the group. */
+  async #resume(definition: GroupDefinition): Promise<void> {
+    const seat = this.#seat;
+    const validates = isValidator(definition.founders, this.self) || (await this.#parts.validatedBefore(definition));
+    if (validates) await seat.take(definition);
+  }
+
   #open(definition: GroupDefinition): void {
     const { defer, makeMachine, onEvent } = this.#parts;
+    const isSwitch = this.#group !== undefined;
+    this.#group = idOf(definition);
     this.#session = new GroupSession({
       ...{ tools: this.#tools, definition, defer },
       machine: makeMachine(),
@@ -268,6 +370,8 @@ export class GroupOrdering implements Ordering {
         if (isValidator(group, this.self)) void this.#seat.take(definition);
       },
     });
+    for (const one of this.#subscriptions) one.remove = this.#session.events.subscribe(one.topic, one.subscriber);
+    if (isSwitch) this.#session.events.useGroup(definition.founders); // Tells the subscribers to read again.
     onEvent({ kind: 'learned', definition });
     if (isValidator(definition.founders, this.self)) void this.#seat.take(definition);
   }
@@ -279,13 +383,21 @@ export class GroupOrdering implements Ordering {
     this.#stopping.signal.throwIfAborted();
     const began = clock.now();
     if (this.#session === undefined) await this.#untilFound(timeoutMs, signal);
-    const within = { signal, timeoutMs: Math.max(1, timeoutMs - (clock.now() - began)) };
-    return { session: this.#session as GroupSession, within };
+    // A group that this node is about to leave must not answer: a blank one would say that nothing is there.
+    while (this.rivalry?.givesWay === true && !this.#finder.isNamed) {
+      const waitMs = Math.min(began + timeoutMs, this.#yieldedAt + switchMs) - clock.now();
+      if (waitMs < 1) break;
+      await untilAborted(within(clock, waitMs, this.#switching.next), firstOf(this.#stopping.signal, signal));
+    }
+    const left = { signal, timeoutMs: Math.max(1, timeoutMs - (clock.now() - began)) };
+    return { session: this.#session as GroupSession, within: left };
   }
 
   async #untilFound(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    this.#isWanted = true;
     this.#finder.askAll();
-    using late = new Deadline(this.#parts.clock, timeoutMs, () => noValidators(this.#finder.asked, timeoutMs));
+    const why = (): QuorateError => noValidators(this.#finder.asked, timeoutMs, this.founding);
+    using late = new Deadline(this.#parts.clock, timeoutMs, why);
     await untilAborted(this.#finder.whenFound, firstOf(late.signal, this.#stopping.signal, signal));
   }
 
@@ -299,11 +411,15 @@ export class GroupOrdering implements Ordering {
     }
   }
 
+  /** Returns true for the error of a request whose session ended because this node switched to another group. */
+  #isCutShort(error: unknown): boolean {
+    return isQuorateError(error, 'STOPPED') && !this.#stopping.signal.aborted;
+  }
+
   #requireStanding(): void {
     const { rivalry, definition } = this;
     if (rivalry?.givesWay !== true || definition === undefined) return;
-    const { founders } = this.#parts.options;
-    throw twoGroups(definition, rivalry, founders !== undefined);
+    throw twoGroups(definition.name, rivalry, this.#finder.isNamed);
   }
 
   #isValidator(peer: NodeId): boolean {
@@ -311,6 +427,12 @@ export class GroupOrdering implements Ordering {
   }
 
   #onMessage(from: NodeId, bytes: Uint8Array, number: number): void {
+    // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
+    const theirs = this.#finder.rivals.groupOf(from);
+    if (theirs !== undefined && theirs !== this.#group) {
+      this.#traffic.count('coordination: another group');
+      return;
+    }
     if (number === messageNumbers.request && this.rivalry?.givesWay === true) {
       this.#traffic.count('agreement: this group gives way to another');
       return;
@@ -348,27 +470,3 @@ const forClients: ReadonlySet<number> = new Set([
 ]);
 /** The frames that validators send to clients. */
 const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);
-
-function twoGroups(definition: GroupDefinition, { other }: Rivalry, isNamed: boolean): QuorateError {
-  const own = idOf(definition);
-  const cure = isNamed
-    ? 'Restart this node without `coordination.validators`'
-    : 'Stop this node, delete the file `validators` in its data directory, and start it while the others can be reached';
-  return new QuorateError(
-    'REJECTED',
-    `There are two groups of validators for '${definition.name}', which were founded separately. The one that this node follows, ${own.slice(0, 8)}, gives way to ${other.group.slice(0, 8)} and orders nothing more; what it holds can be read. ${cure}: then it follows the other.`,
-    { reason: 'two-groups', group: own, other: other.group, validators: other.validators },
-  );
-}
-
-function noValidators(asked: readonly NodeId[], afterMs: number): QuorateError {
-  const why =
-    asked.length === 0
-      ? "This node has reached no other member. 'quorate doctor' says which addresses it tried."
-      : `It asked ${asked.length === 1 ? '1 member' : `${asked.length} members`}. The mesh gets validators from the first node with mode: 'cluster' that starts without a bootstrap address: start it, or correct the address that the others were given. Nodes with mode: 'hybrid' decide only for their zones (scope: 'zone').`;
-  return new QuorateError(
-    'NO_VALIDATORS',
-    `This node found no validators of its mesh within ${duration(afterMs)}. ${why} A node with discover: false (--ephemeral) decides only if you name it: coordination.validators: ['self'] (--validators self).`,
-    { asked, afterMs },
-  );
-}

@@ -17,13 +17,17 @@ import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
 
 const healthTimeoutMs = 1_000;
+const groupPrefix = v.pipe(v.string(), v.regex(/^[0-9a-f]{8,64}$/i));
 const changeArguments = v.object({ f: v.optional(wholeFrom(0, Number.MAX_SAFE_INTEGER)), ...orderingOptions });
 
 export class GroupValidators implements Validators {
   readonly #ordering: GroupOrdering;
   readonly #nameOf: (node: string) => string;
+  readonly #ofZone: GroupOrdering | undefined;
 
-  constructor(ordering: GroupOrdering, nameOf: (node: string) => string) {
+  /** `ofZone` is the other group that a hybrid node follows. */
+  constructor(ordering: GroupOrdering, nameOf: (node: string) => string, ofZone?: GroupOrdering) {
+    this.#ofZone = ofZone;
     this.#ordering = ordering;
     this.#nameOf = nameOf;
   }
@@ -76,6 +80,20 @@ export class GroupValidators implements Validators {
       if (validators.includes(by)) throw invalid(`${this.#nameOf(by)} is a validator already.`);
       return validators.map((id) => (id === node ? by : id));
     });
+  }
+
+  async follow(group: string, options: OrderingOptions = {}): Promise<string> {
+    checkCall('follow', orderingArguments, options);
+    if (!v.is(groupPrefix, group)) throw invalid("A group's id has 64 hex digits. Give at least the first 8.");
+    const orderings = this.#ofZone === undefined ? [this.#ordering] : [this.#ordering, this.#ofZone];
+    const [match, second] = orderings.flatMap((one) => one.groupsLike(group.toLowerCase()).map((id) => ({ one, id })));
+    if (second !== undefined) throw invalid(`The ids of several groups start with ${group}. Give the whole id.`);
+    if (match === undefined) {
+      const present = orderings.flatMap((one) => one.groupsLike('')).map((id) => id.slice(0, 8));
+      throw invalid(`No group ${group} is present. This node knows of: ${present.join(', ') || 'none'}.`);
+    }
+    await match.one.follow(match.id, options);
+    return match.id;
   }
 
   async #change(

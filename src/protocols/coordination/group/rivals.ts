@@ -3,8 +3,9 @@
  * holders. So one group gives way: it stops ordering commands, and all nodes are notified.
  *
  * Each validator announces its group in its own signed feed. A group counts if a quorum of its validators are alive and
- * announce it. The group with the largest quorum wins, so an attacker must add that many members to displace it.
- * Ties go to the older group, then to the lower id. A group never gives way on nodes that pin its id.
+ * announce it. A group that has decided nothing comes last. Otherwise the largest quorum wins, so an attacker must add
+ * that many members to displace a group. Ties go to the older group, then to the lower id. A group never gives way on
+ * nodes that pin its id. `switching.ts` decides when a node leaves a group that gives way.
  */
 import * as v from 'valibot';
 import type { Clock, Timer } from '../../../clock.ts';
@@ -21,17 +22,21 @@ export interface PresentGroup {
   readonly f: number;
   /** When a quorum of the validators had started validating, by their own clocks, in milliseconds since 1970. */
   readonly since: number;
+  /** True if all of those validators announce that the group has decided nothing. */
+  readonly isBlank: boolean;
 }
 
 /** Describes a group in the mesh other than the one that this node follows. */
 export interface Rivalry {
+  /** Hexadecimal id of the group that this node follows. */
+  readonly own: string;
   readonly other: PresentGroup;
   /** True if this node's group gives way to the other; false if the other gives way. */
   readonly givesWay: boolean;
 }
 
 const entriesKey = 'validators';
-/** A rival counts for this long after it was last seen, so that a flapping link does not let both groups order. */
+/** A group gives way for this long after its rival was last seen, so that a flapping link does not let both groups order. */
 const holdMs = 60_000;
 
 const claimSchema = v.object({
@@ -39,33 +44,35 @@ const claimSchema = v.object({
   v: v.pipe(v.array(v.custom<NodeId>(isNodeId)), v.maxLength(maxValidators)),
   f: integer,
   s: integer,
+  b: v.optional(v.boolean(), false),
 });
+
+type Claim = v.InferOutput<typeof claimSchema>;
 
 /** Returns the groups that a quorum announces, in order of precedence. */
 export function presentGroups(entries: ReadonlyMap<NodeId, Value>): PresentGroup[] {
-  const claims = new Map<string, { readonly claim: v.InferOutput<typeof claimSchema>; readonly since: number[] }>();
+  const claims = new Map<string, [Claim, ...Claim[]]>();
   for (const [author, entry] of entries) {
     const parsed = v.safeParse(claimSchema, entry);
     if (!parsed.success || !parsed.output.v.includes(author)) continue;
     const claim = parsed.output;
     const key = `${Buffer.from(claim.g).toString('hex')}/${claim.f}/${claim.v.join()}`;
-    const alike = claims.get(key) ?? { claim, since: [] };
-    alike.since.push(claim.s);
-    claims.set(key, alike);
+    claims.set(key, [claim, ...(claims.get(key) ?? [])]);
   }
   const present: PresentGroup[] = [];
-  for (const { claim, since } of claims.values()) {
-    const { g, v: validators, f } = claim;
+  for (const alike of claims.values()) {
+    const [{ g, v: validators, f }] = alike;
     if (new Set(validators).size < validators.length || resilienceProblem(validators.length, f) !== undefined) continue;
-    const began = since.sort((a, b) => a - b)[quorum(validators.length, f) - 1];
-    if (began !== undefined) present.push({ group: Buffer.from(g).toString('hex'), validators, f, since: began });
+    const since = alike.map(({ s }) => s).sort((a, b) => a - b)[quorum(validators.length, f) - 1];
+    const isBlank = alike.every(({ b }) => b);
+    if (since !== undefined) present.push({ group: Buffer.from(g).toString('hex'), validators, f, since, isBlank });
   }
   return present.sort(inOrder);
 }
 
 function inOrder(a: PresentGroup, b: PresentGroup): number {
   const larger = quorum(b.validators.length, b.f) - quorum(a.validators.length, a.f);
-  return larger || a.since - b.since || (a.group < b.group ? -1 : 1);
+  return Number(a.isBlank) - Number(b.isBlank) || larger || a.since - b.since || (a.group < b.group ? -1 : 1);
 }
 
 /** The shared entries in which validators and candidates announce themselves. */
@@ -88,10 +95,13 @@ export class Rivals {
   readonly #unsubscribe: () => void;
   #rivalry: Rivalry | undefined;
   #holding: Timer | undefined;
+  /** The group that each live validator announces. Undefined until it is needed after a change. */
+  #announced: ReadonlyMap<NodeId, string> | undefined;
 
   constructor(parts: RivalsParts) {
     this.#parts = parts;
     this.#unsubscribe = parts.entries.onKey(entriesKey, () => {
+      this.#announced = undefined;
       this.judge();
       parts.onEntries(parts.entries.of(entriesKey).keys());
     });
@@ -101,21 +111,25 @@ export class Rivals {
     return this.#rivalry;
   }
 
-  get standing(): PresentGroup | undefined {
-    return presentGroups(this.#parts.entries.of(entriesKey))[0];
+  /** The groups that a quorum announces, in order of precedence. */
+  get present(): PresentGroup[] {
+    return presentGroups(this.#parts.entries.of(entriesKey));
   }
 
-  /** Returns the live nodes that announce themselves as validators of a group. */
-  speakersOf(group: string): ReadonlySet<NodeId> {
-    const claims = [...this.#parts.entries.of(entriesKey)].filter(([, entry]) => {
-      const { success, output } = v.safeParse(claimSchema, entry);
-      return success && Buffer.from(output.g).toString('hex') === group;
-    });
-    return new Set(claims.map(([author]) => author));
+  /** Returns the group for which a live node announces that it validates, if it does. */
+  groupOf(node: NodeId): string | undefined {
+    this.#announced ??= new Map(
+      [...this.#parts.entries.of(entriesKey)].flatMap(([author, entry]) => {
+        const { success, output } = v.safeParse(claimSchema, entry);
+        return success ? [[author, Buffer.from(output.g).toString('hex')] as const] : [];
+      }),
+    );
+    return this.#announced.get(node);
   }
 
-  claim({ group, validators, f, since }: PresentGroup): void {
-    this.#parts.entries.set(entriesKey, { g: new Uint8Array(Buffer.from(group, 'hex')), v: validators, f, s: since });
+  claim({ group, validators, f, since, isBlank }: PresentGroup): void {
+    const g = new Uint8Array(Buffer.from(group, 'hex'));
+    this.#parts.entries.set(entriesKey, { g, v: validators, f, s: since, b: isBlank });
   }
 
   withdraw(): void {
@@ -123,16 +137,26 @@ export class Rivals {
   }
 
   judge(): void {
-    const { entries, own: ownGroup, pinned, clock } = this.#parts;
+    const { own: ownGroup, pinned, clock } = this.#parts;
     const own = ownGroup();
     if (own === undefined) return;
-    const present = presentGroups(entries.of(entriesKey));
+    const { present } = this;
     const other = present.find(({ group }) => group !== own);
-    if (other !== undefined) {
-      this.#holding?.cancel();
-      this.#holding = undefined;
-      this.#change({ other, givesWay: !pinned && present[0]?.group !== own });
-    } else if (this.#rivalry !== undefined) this.#holding ??= clock.after(holdMs, () => this.#change(undefined));
+    const isHeld = other === undefined && this.#rivalry?.givesWay === true && this.#rivalry.own === own;
+    if (isHeld) {
+      this.#holding ??= clock.after(holdMs, () => this.release());
+      return;
+    }
+    this.#holding?.cancel();
+    this.#holding = undefined;
+    this.#change(other && { own, other, givesWay: !pinned && present[0]?.group !== own });
+  }
+
+  /** Stops giving way to a rival that is no longer present. */
+  release(): void {
+    this.#holding?.cancel();
+    this.#holding = undefined;
+    this.#change(undefined);
   }
 
   stop(): void {

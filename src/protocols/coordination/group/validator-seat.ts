@@ -13,9 +13,10 @@ import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { isValidator } from '../../pbft/group.ts';
 import { decodeOutcome } from '../../pbft/outcome.ts';
-import type { CoordinationMachine } from '../machine/machine.ts';
+import { type CoordinationMachine, Format1Error } from '../machine/machine.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { Rivals } from './rivals.ts';
+import type { Holdings } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
 import { Validator } from './validator.ts';
 
@@ -28,12 +29,16 @@ export type SeatEvent =
 export interface SeatParts {
   readonly tools: GroupTools;
   readonly makeMachine: () => CoordinationMachine;
+  /** Replaces `makeMachine` once the validator has met a state in format 1. */
+  readonly makeMigratingMachine?: (() => Promise<CoordinationMachine>) | undefined;
   /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
   readonly openLog: (definition: GroupDefinition) => Promise<WriteAheadLog>;
   /** Returns when this node first became a validator of the group, on the wall clock, in milliseconds since 1970. */
   readonly validatorSince: (definition: GroupDefinition) => Promise<number>;
   /** Second every change of validators that another validator has voted for. */
   readonly trustChanges: boolean;
+  /** True if the group keeps its precedence while it has decided nothing, because members may be malicious. */
+  readonly isGuarded?: boolean;
   readonly rivals: Pick<Rivals, 'claim' | 'withdraw'>;
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly reconfigure: (validators: readonly NodeId[], f: number) => Promise<unknown>;
@@ -55,10 +60,13 @@ export class ValidatorSeat {
   readonly #parts: SeatParts;
   #validator: Validator | undefined;
   #log: WriteAheadLog | undefined;
+  /** The machine, for as long as it is blank. */
+  #blank: CoordinationMachine | undefined;
   #starting: Promise<void> | undefined;
   #failure: QuorateError | undefined;
   #retry: Timer | undefined;
   #isStopped = false;
+  #migrating: SeatParts['makeMigratingMachine'];
   /** The change that wins among the recent votes, and the monotonic time until which it prevails. */
   #leading: { readonly change: string; readonly until: number } | undefined;
   /** The last outranked vote. It is seconded later, unless its voter votes again or a change is decided. */
@@ -78,18 +86,26 @@ export class ValidatorSeat {
     return this.#failure;
   }
 
+  /** Undefined if this node has no log of the group. */
+  get holdings(): Holdings | undefined {
+    const state = this.#validator?.replica.state;
+    if (state === undefined) return this.#starting && { last: Number.POSITIVE_INFINITY, isBlank: false };
+    const last = Math.max(state.log.highest, state.replicated.executed);
+    return { last, isBlank: this.#blank?.isBlank() === true && last === state.replicated.executed };
+  }
+
   /** Starts the validator, unless it was started before. Resolves when it is running or has failed. */
   take(definition: GroupDefinition): Promise<void> {
-    this.#starting ??= this.#start(definition);
-    return this.#starting;
+    if (!this.#isStopped) this.#starting ??= this.#start(definition);
+    return this.#starting ?? Promise.resolve();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#retry?.cancel();
     this.#outranked?.timer.cancel();
-    await this.#starting;
     this.#validator?.stop();
+    await this.#starting;
     await this.#log?.close();
   }
 
@@ -98,24 +114,33 @@ export class ValidatorSeat {
       await this.#log?.close();
       await this.#run(definition);
     } catch (error) {
-      this.#fail(asFailure(error), definition);
+      if (this.#beginsMigration(error)) await this.#start(definition);
+      else this.#fail(asFailure(error), definition);
     }
   }
 
   async #run(definition: GroupDefinition): Promise<void> {
     const { tools, makeMachine, openLog, submit, onEvent } = this.#parts;
-    const machine = makeMachine();
+    const machine = this.#migrating === undefined ? makeMachine() : await this.#migrating();
     const log = await openLog(definition);
     this.#log = log;
+    this.#blank = machine;
     if (this.#isStopped) return;
     const validator = new Validator({
       ...{ tools, definition, machine, log, submit },
       onEvent: (event) => {
         if (event.kind === 'epoch') this.#onValidators(definition);
         if (event.kind === 'executed') this.#onExecuted(event);
+        if (this.#blank?.isBlank() === false) {
+          this.#blank = undefined;
+          void this.#claim(definition);
+        }
         onEvent({ kind: 'replica', event });
       },
-      onFailed: (error) => this.#fail(error, definition),
+      onFailed: (error) => {
+        if (this.#beginsMigration(error.cause)) this.#starting = this.#start(definition);
+        else this.#fail(error, definition);
+      },
     });
     this.#validator = validator;
     validator.start();
@@ -129,14 +154,24 @@ export class ValidatorSeat {
     onEvent({ kind: 'validating' });
   }
 
+  /** Returns true if the validator must start again, with a machine that reads the state which caused this error. */
+  #beginsMigration(error: unknown): boolean {
+    if (!(error instanceof Format1Error) || this.#migrating !== undefined) return false;
+    this.#migrating = this.#parts.makeMigratingMachine;
+    this.#validator?.stop();
+    this.#validator = undefined;
+    return this.#migrating !== undefined;
+  }
+
   #fail(error: QuorateError, definition: GroupDefinition): void {
     const isNews = this.#failure === undefined;
     this.#failure = error;
     this.#validator?.stop();
     this.#validator = undefined;
+    if (this.#isStopped) return;
     this.#parts.rivals.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
-    if (this.#isStopped || !hasCode(error, shortages)) return;
+    if (!hasCode(error, shortages)) return;
     this.#retry = this.#parts.tools.clock.after(retryMs, () => {
       this.#starting = this.#start(definition);
     });
@@ -160,7 +195,8 @@ export class ValidatorSeat {
     const group = this.#validator?.group;
     if (this.#isStopped || group === undefined) return;
     const { validators, f } = group;
-    if (isValidator(group, tools.identity.id)) rivals.claim({ group: idOf(definition), validators, f, since });
+    const isBlank = this.#parts.isGuarded !== true && this.#blank?.isBlank() === true;
+    if (isValidator(group, tools.identity.id)) rivals.claim({ group: idOf(definition), validators, f, since, isBlank });
     else rivals.withdraw();
   }
 

@@ -50,7 +50,7 @@ export class GroupWorld {
   readonly founders: readonly NodeId[];
   readonly #options: GroupWorldOptions;
   readonly #identities: Identity[];
-  readonly #said = new Map<NodeId, Value>();
+  readonly #said = new Map<string, Map<NodeId, Value>>();
   readonly #listeners = new Set<(key: string) => void>();
 
   constructor(options: GroupWorldOptions) {
@@ -82,7 +82,7 @@ export class GroupWorld {
 
   /** Membership holds it for dead: what it said of itself counts no more. */
   silence({ id }: GroupNode): void {
-    this.#entriesOf(id).delete('');
+    for (const key of this.#said.keys()) this.#entriesOf(id).delete(key);
   }
 
   /** Starts a node, with what an earlier process of it had on disk. */
@@ -155,13 +155,13 @@ export class GroupWorld {
   /** What nodes say of themselves is heard by all at once. */
   #entriesOf(self: NodeId): GroupOrderingParts['entries'] {
     const change = (key: string, act: (said: Map<NodeId, Value>) => void): void => {
-      act(this.#said);
+      act(this.#said.set(key, this.#said.get(key) ?? new Map()).get(key) as Map<NodeId, Value>);
       for (const listener of [...this.#listeners]) listener(key);
     };
     return {
       set: (key, value) => change(key, (said) => said.set(self, value)),
       delete: (key) => change(key, (said) => said.delete(self)),
-      of: () => this.#said,
+      of: (key) => this.#said.get(key) ?? new Map(),
       onKey: (_key, listener) => {
         this.#listeners.add(listener);
         return () => void this.#listeners.delete(listener);

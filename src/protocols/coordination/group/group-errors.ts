@@ -1,0 +1,42 @@
+/** The errors of commands that have no group to go to. */
+import { duration } from '../../../duration.ts';
+import { QuorateError } from '../../../errors.ts';
+import type { NodeId } from '../../../node-id.ts';
+import { describeFounding, type FoundingStatus } from './founding.ts';
+import type { Rivalry } from './rivals.ts';
+
+export function twoGroups(name: string, { own, other }: Rivalry, isNamed: boolean): QuorateError {
+  const first = isNamed ? 'start this node again without coordination.validators (--validators), and ' : '';
+  return new QuorateError(
+    'REJECTED',
+    `There are two groups of validators for '${name}'. The one that this node follows, ${own.slice(0, 8)}, gives way to ${other.group.slice(0, 8)} and orders nothing more; what it holds can be read. To give that up, ${first}run: quorate validators follow ${other.group.slice(0, 8)}`,
+    { reason: 'two-groups', group: own, other: other.group, validators: other.validators },
+  );
+}
+
+export function switched(cause: unknown): QuorateError {
+  const message =
+    'This node has switched to another group of validators. The command may have run in the former group; it has not run in the new one.';
+  return new QuorateError('UNKNOWN_OUTCOME', message, { reason: 'switched' }, { cause });
+}
+
+export function noValidators(
+  asked: readonly NodeId[],
+  afterMs: number,
+  founding: FoundingStatus | undefined,
+): QuorateError {
+  const found = `This node found no validators of its mesh within ${duration(afterMs)}`;
+  if (founding !== undefined) {
+    const message = `${found}: ${describeFounding(founding)}. Start those hosts. To found a new mesh without them, start this node once with coordination.found: 'now' (--found now).`;
+    return new QuorateError('NO_VALIDATORS', message, { asked, afterMs, waitingFor: founding.waitingFor });
+  }
+  const why =
+    asked.length === 0
+      ? "This node has reached no other member. 'quorate doctor' says which addresses it tried."
+      : `It asked ${asked.length === 1 ? '1 member' : `${asked.length} members`}. The mesh gets validators from the first node with mode: 'cluster' that starts without a bootstrap address: start it, or correct the address that the others were given. Nodes with mode: 'hybrid' decide only for their zones (scope: 'zone').`;
+  return new QuorateError(
+    'NO_VALIDATORS',
+    `${found}. ${why} A node with discover: false (--ephemeral) decides only if you name it: coordination.validators: ['self'] (--validators self).`,
+    { asked, afterMs },
+  );
+}

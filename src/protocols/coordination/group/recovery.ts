@@ -1,0 +1,75 @@
+/**
+ * Starts a new group from what one validator's log holds, when too many validators are lost for good. Pure.
+ *
+ * The new group has a new key as its only founder, and so a new id. No vote of the former group counts in it, and none
+ * can be contradicted. Its log begins with a checkpoint, which later validators fetch like any other.
+ */
+import type { Identity } from '../../../identity.ts';
+import type { LogRecord } from '../../pbft/effects.ts';
+import { encodeStable, headDigest } from '../../pbft/encoding.ts';
+import type { Slot } from '../../pbft/log.ts';
+import { type Batch, checkpointBytes, nullBatch } from '../../pbft/messages.ts';
+import { restore } from '../../pbft/recovery.ts';
+import { createReplicated, executeBatch, type Replicated, takeSnapshot } from '../../pbft/replicated.ts';
+import type { CoordinationMachine } from '../machine/machine.ts';
+import { defineGroup, type GroupDefinition, idOf, maxRecoveries } from './definition.ts';
+
+/** Tokens jump to this many per millisecond since 1970. No group issues them that fast, so they keep rising. */
+const tokensPerMs = 1_000;
+
+export interface RecoveryParts {
+  readonly former: GroupDefinition;
+  readonly records: readonly LogRecord[];
+  /** In its founding state. */
+  readonly machine: CoordinationMachine;
+  readonly founder: Identity;
+  /** The wall clock, in milliseconds since 1970. */
+  readonly wallMs: number;
+}
+
+export interface Recovery {
+  readonly definition: GroupDefinition;
+  /** The only record of the new group's log. */
+  readonly checkpoint: LogRecord;
+  /** The agreed time of the last batch that was carried over, in milliseconds since 1970. */
+  readonly time: number;
+}
+
+/** Throws `DATA_DIR_UNUSABLE` for a record that cannot be read, and what the machine throws. */
+export function recoverGroup({ former, records, machine, founder, wallMs }: RecoveryParts): Recovery {
+  const { executed: seq, time } = replay(former, records, machine, founder);
+  machine.skipTo(Math.floor(Math.max(wallMs, time)) * tokensPerMs);
+  const recovers = [{ group: idOf(former), seq }, ...former.recovers];
+  // Keep the first group of all: options may name it.
+  if (recovers.length > maxRecoveries) recovers.splice(-2, 1);
+  const definition = { ...defineGroup(former.name, [founder.id], 0), recovers };
+  const { founders, parameters, id } = definition;
+  const state = { ...createReplicated(machine, founders), executed: parameters.checkpointInterval, time };
+  const { head, bytes } = takeSnapshot(state, parameters);
+  const signature = founder.sign(checkpointBytes(id, 0, head.seq, headDigest(head)));
+  const proof = { epoch: 0, head, votes: [{ replica: founder.id, signature }] };
+  const stable = encodeStable({ proof, epochs: [], state: bytes });
+  return { definition, time, checkpoint: { kind: 'checkpoint', epoch: 0, seq: head.seq, view: 0, bytes: stable } };
+}
+
+/** Executes the whole log. It does not show which of the last batches were decided, so all of them count. */
+function replay(
+  { name, founders, parameters }: GroupDefinition,
+  records: readonly LogRecord[],
+  application: CoordinationMachine,
+  identity: Identity,
+): Replicated {
+  const sign = (bytes: Uint8Array): Uint8Array => identity.sign(bytes);
+  const { replicated, log } = restore({ self: identity.id, sign, name, founders, parameters, application }, records);
+  for (;;) {
+    const batch = batchOf(log.slots.get(replicated.executed + 1));
+    if (batch === undefined) return replicated;
+    executeBatch(replicated, batch, parameters);
+  }
+}
+
+/** Returns the batch of the latest view that this validator accepted. A new view keeps every decided batch. */
+function batchOf(slot: Slot | undefined): Batch | undefined {
+  const digest = (slot?.proposal ?? slot?.certificate)?.digest;
+  return digest === nullBatch.digest ? nullBatch : slot?.batches.get(digest ?? '');
+}
