@@ -398,6 +398,7 @@ class Node<Custom> implements Mesh<Custom> {
         mode: this.#options.mode,
         coordination: coordination.status(),
         isPinned: this.#options.coordination.group !== undefined,
+        agentsHeld: this.#running.agentsHeld(),
         failing: this.#supervisor.failing(),
         solitude: this.#options.bootstrap.length === 0 ? undefined : solitude(),
         nameOf: (node) => membership.nameOf(node),

@@ -27,7 +27,7 @@ import { tellOfGroup } from './group-news.ts';
 import type { Host } from './host.ts';
 import { tellOfLostNodes, tellOfLostProcess } from './lost-nodes.ts';
 import type { Assembly } from './parts.ts';
-import { giveUpSeat, promote, validatorRole } from './seats.ts';
+import { giveUpSeat, isListed, promote, validatorRole } from './seats.ts';
 import { noDirectory, type ValidatorFiles } from './validator-files.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
@@ -199,7 +199,7 @@ export function followGroup<Custom>(
       },
     }),
     validators: new GroupValidators(ordering, nameOf, parts.ofZone),
-    status: () => statusOf(ordering, assembly.founding !== undefined || options.coordination.group !== undefined),
+    status: () => statusOf(ordering, assembly),
   });
   // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
   membership.on('change', ({ member }) => {
@@ -216,7 +216,7 @@ export function followGroup<Custom>(
       tellOfLostProcess(tools, identity.id, epoch - 1, stopping.signal);
   };
   const isCandidate = options.roles.includes(validatorRole);
-  const offers = new Offers(entries, identity.id);
+  const offers = new Offers(entries, identity.id, isListed(options));
   const promotion = promote(assembly, ordering, membership, offers);
   const registryNames = new RegistryNames(coordination.names, () => {
     const { definition, group } = ordering;
@@ -277,7 +277,17 @@ function trustOf({ definition }: GroupOrdering): Parameters<typeof verifyCertifi
   return { mesh: name, validators: first.validators, f: first.f, parameters };
 }
 
-function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
+/** Reports whether this node is a validator without the state, or a listed host that will replace a missing one. */
+function awaitsSeat<Custom>({ self, group, present }: GroupOrdering, { options }: Assembly<Custom>): boolean {
+  if (group === undefined || isListed(options) !== true || !options.roles.includes(validatorRole)) return false;
+  const { validators, f } = group;
+  if (present.length < quorum(validators.length, f)) return false;
+  if (validators.includes(self)) return !present.includes(self);
+  return present.length < validators.length && validators.length < (options.coordination.promoteUpTo ?? 0);
+}
+
+function statusOf<Custom>(ordering: GroupOrdering, assembly: Assembly<Custom>): OrderingStatus {
+  const needsValidators = assembly.founding !== undefined || assembly.options.coordination.group !== undefined;
   const { definition, group, pending, waitingMs, present, validator, failure, rivalry } = ordering;
   const replica = validator?.replica.status();
   return {
@@ -288,6 +298,7 @@ function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingSt
       isBlank: rivalry.other.isBlank,
     },
     founding: ordering.founding,
+    awaitsSeat: awaitsSeat(ordering, assembly),
     lacksValidators: definition === undefined && (needsValidators || ordering.isWanted),
     group: definition === undefined ? undefined : idOf(definition),
     validators: group?.validators ?? [],

@@ -23,6 +23,8 @@ export interface HealthFacts {
   readonly coordination: CoordinationStatus;
   /** True if the options pin the group of validators. No other group then makes this node unready. */
   readonly isPinned?: boolean;
+  /** Why agents cannot run here yet. */
+  readonly agentsHeld?: string | undefined;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
   readonly solitude: string | undefined;
@@ -76,6 +78,9 @@ export function* symptoms(
     group && (ofGroups(group, facts.isPinned === true) ?? ofAgreement(group, open('agreement'), facts.nameOf));
   if (lost !== undefined) yield lost;
   if (group !== undefined) yield* ofValidator(group, open('validator'));
+  if (facts.agentsHeld !== undefined) {
+    yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
+  }
   for (const part of facts.failing) yield ofPart(part);
   if (solitude !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
@@ -161,12 +166,16 @@ function ofAgreement(
   );
 }
 
-function* ofValidator({ failure, replica }: OrderingStatus, open: Finding | undefined): Generator<Finding> {
+function* ofValidator({ failure, replica, awaitsSeat }: OrderingStatus, open: Finding | undefined): Generator<Finding> {
   const behind = replica?.behind ?? 0;
   if (failure !== undefined) {
     const advice =
       'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
     yield fail('validator', `the validator here does not run: ${failure}`, advice);
+  } else if (awaitsSeat === true) {
+    // A rolling update must not stop the next host before this one has the state.
+    const advice = "It gets the state within seconds, if the others can decide. See 'quorate validators'.";
+    yield unready('validator', 'this node is about to become a validator, and has no copy of the state yet', advice);
   } else if (exceeds(behind, manyBatches, open)) {
     const found = `the validator here is ${behind.toLocaleString('en-US')} batches behind the others`;
     yield unready(

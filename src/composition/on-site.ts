@@ -18,6 +18,7 @@ import { realHost } from './real-host.ts';
 import { type KeptNode, SeatKeeper } from './seat-keeper.ts';
 import { validatorRole } from './seats.ts';
 import { holdsIdentity, openSite, type Site, type SiteOptions } from './site.ts';
+import { stoppedBeside } from './stopped-beside.ts';
 import { groupMemory } from './validator-files.ts';
 
 const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> =>
@@ -56,6 +57,7 @@ export async function assembleOnSite<Custom>(
     onListening: (addresses) => site.listening(addresses),
     neighbours: [...site.neighbours, ...site.beside],
     isDataDirLocked: true,
+    stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(site.dataDir, options.mesh) : undefined,
     mayDecide: decides,
     founding,
     options: {

@@ -62,6 +62,8 @@ describe('a node', () => {
       'when 2 of its 3 hosts have confirmed that they know no validators, and this node waits for x, y',
       deciding({ lacksValidators: true, founding: { hosts: 3, needed: 2, waitingFor: ['x', 'y'] } }),
     ],
+    ['validator', 'has no copy of the state yet', deciding({ awaitsSeat: true })],
+    ['agents', 'saved states that this node may lack', { agentsHeld: 'Start b.' }],
     ['validator', '65 batches behind', deciding({ replica })],
   ])('is not ready: %s, %s', (check, found, changes) => {
     const said = expect.stringContaining(found);

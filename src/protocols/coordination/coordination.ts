@@ -62,6 +62,8 @@ export interface OrderingStatus {
   readonly founding?: FoundingStatus | undefined;
   /** True if this node needs validators and knows none. It needs them if it has asked for them, or may become one. */
   readonly lacksValidators?: boolean;
+  /** True if this node is a new validator that lacks the state, or is about to replace a missing one. */
+  readonly awaitsSeat?: boolean;
 }
 
 export interface RivalGroup {

@@ -182,7 +182,7 @@ export class GroupOrdering implements Ordering {
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
     const { session, within } = await this.#ready(options);
     const local = options.consistency === 'local';
-    if (local && this.validator !== undefined) return this.validator.query(query);
+    if (local && this.validator?.servesIn(session.client.group) === true) return this.validator.query(query);
     try {
       return await this.#answered(session.query(query, !local, within));
     } catch (error) {
