@@ -188,7 +188,7 @@ export function followGroup<Custom>(
       .members()
       .filter(({ id, zone, state }) => id !== identity.id && zone === options.zone && state === 'alive')
       .map(({ id }) => id);
-  const checkReach = parts.isOptional === true ? () => requireReach(ordering, membership) : undefined;
+  const checkReach = parts.isOptional === true ? () => requireReach(ordering, membership, network) : undefined;
   const tools = toolsFor(assembly, ordering, { identity, epoch }, nameOf, locate, checkReach);
   const coordination = coordinationOver(tools, {
     // Hierarchical barriers are for several zones.
@@ -253,12 +253,14 @@ function founders<Custom>(
 }
 
 /** Throws `NO_QUORUM` if too few validators are live. While none is known, one live member of another zone suffices. */
-function requireReach({ group, self }: GroupOrdering, membership: Membership): void {
+function requireReach({ group, self }: GroupOrdering, membership: Membership, network: Host['network']): void {
   const own = membership.get(self)?.zone;
   const others = membership.members().flatMap(({ id, zone }) => (zone === own ? [] : [id]));
   const { validators = others, f = 0 } = group ?? {};
   const needed = group === undefined ? 1 : quorum(validators.length, f);
-  const reached = validators.filter((id) => ['alive', 'suspect'].includes(membership.get(id)?.state ?? ''));
+  // After a link is back, commands succeed a moment before membership counts the validators as alive again.
+  const isLive = (id: NodeId): boolean => ['alive', 'suspect'].includes(membership.get(id)?.state ?? '');
+  const reached = validators.filter((id) => isLive(id) || network.isConnected(id));
   if (reached.length >= needed) return;
   const whom =
     group === undefined
