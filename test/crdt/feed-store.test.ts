@@ -605,7 +605,7 @@ describe('FeedStore limits', () => {
     expect(viewOf(bob)).toEqual(viewOf(alice));
   });
 
-  it('compacts: history stays within a factor of the state', () => {
+  it('compacts: history stays within a factor of the state', { tags: ['large'] }, () => {
     const alice = storeOf('alice');
     const bob = storeOf('bob');
     for (let i = 0; i < 3000; i++) {
@@ -848,7 +848,7 @@ describe('FeedStore against hostile authors', () => {
   });
 });
 
-it('reports every change of a snapshot that replaces all keys of a large feed', () => {
+it('reports every change of a snapshot that replaces all keys of a large feed', { tags: ['large'] }, () => {
   const liar = new HostileAuthor('liar');
   const store = storeOf('alice');
   const keys = 70_000;

@@ -5,6 +5,7 @@ import { type AgentRecord, completeFields, makeRecord } from '../../src/crdt/reg
 import { isQuorateError } from '../../src/errors.ts';
 import type { NodeId } from '../../src/node-id.ts';
 import type { Value } from '../../src/value.ts';
+import { runs } from '../simulation/seeds.ts';
 import { criteria, record } from './registry-arbitraries.ts';
 
 const sample = makeRecord(
@@ -62,7 +63,7 @@ describe('compileCriteria', () => {
           ).toBe(meant(tests, one));
         }
       }),
-      { numRuns: 500 },
+      { numRuns: runs(500) },
     );
   });
 
@@ -95,7 +96,7 @@ describe('compileCriteria', () => {
         }
         for (const test of tests) expect(typeof test.holds(one)).toBe('boolean');
       }),
-      { numRuns: 500 },
+      { numRuns: runs(500) },
     );
   });
 

@@ -4,6 +4,7 @@ import { compileCriteria } from '../../src/crdt/registry-criteria.ts';
 import { type AgentRecord, claimsBefore } from '../../src/crdt/registry-record.ts';
 import { type Claim, RegistryView, type ViewChange } from '../../src/crdt/registry-view.ts';
 import type { NodeId } from '../../src/node-id.ts';
+import { runs } from '../simulation/seeds.ts';
 import { agentId, agentIds, author, authors, criteria, record } from './registry-arbitraries.ts';
 
 const rethrow = (error: unknown): never => {
@@ -93,7 +94,7 @@ describe('RegistryView', () => {
             expect(view.claimCount(who)).toBe(model.claims().filter(({ node }) => node === who).length);
         },
       ),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 
@@ -116,7 +117,7 @@ describe('RegistryView', () => {
         for (const who of gone) together.hide(who);
         for (const view of views) expect(view.select([])).toEqual(together.select([]));
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 
@@ -142,7 +143,7 @@ describe('RegistryView', () => {
         for (const one of actions) perform(view, one);
         expect([...told.values()].sort((a, b) => (a.id < b.id ? -1 : 1))).toEqual(view.select([]));
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 

@@ -70,7 +70,7 @@ describe('a network key', () => {
     }
   });
 
-  it('lets many small frames follow a large one', async () => {
+  it('lets many small frames follow a large one', { tags: ['large'] }, async () => {
     const [a, b] = [await start(), await start()];
     await a.connect(b.addresses()[0] as string, { timeoutMs: 20_000 });
     const channel = await a.open(b.self, echo);

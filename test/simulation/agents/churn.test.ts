@@ -86,7 +86,7 @@ describe.each(seeds(2))('seed %i', (seed) => {
     for (const id of ids) expect(await mesh.nodes[0].call(id, 0, { method: 'add' }), id).toBe(size(4, 12));
   });
 
-  it('agents on many nodes, one of which shuts down each second', async () => {
+  it('agents on many nodes, one of which shuts down each second', { tags: ['large'] }, async () => {
     const agents = size(150, 1_000);
     await using mesh = await simulateMesh({ nodes: size(20, 100), seed });
     const runs = new Map<string, number>();

@@ -68,7 +68,9 @@ describe('validators with 300 ms between their zones', () => {
 });
 
 describe('a cut of 20 s', () => {
-  test('is not noticed by the majority, neither while it lasts nor when it is mended', async () => {
+  test('is not noticed by the majority, neither while it lasts nor when it is mended', {
+    tags: ['large'],
+  }, async () => {
     const { group, nodes } = await groupOf({ validators: 6, world: { partitionBreaksMs: 60_000 } });
     const { world } = group;
     const ids = [...group.founders].sort();
