@@ -1,6 +1,6 @@
 /** What operators do and what befalls them. Each action leaves all hosts started, and every fault repaired. */
-import { backupDataDir, type RestoreOptions, restoreDataDir } from '../../../src/admin.ts';
-import { isQuorateError, messageOf } from '../../../src/errors.ts';
+import * as admin from '../../../src/admin.ts';
+import { messageOf } from '../../../src/errors.ts';
 import { Stuck, untilRedundant, untilWhole, validatingHosts } from './calm.ts';
 import { type Deployment, type Ending, type Host, namesOf } from './deployment.ts';
 import type { File } from './machine/disk.ts';
@@ -134,36 +134,57 @@ export async function backUp(deployment: Deployment): Promise<Backup> {
   const dataDir = validator!.mesh!.status().dataDir!;
   const at = deployment.world.now;
   const file = `/backup-${Math.floor(at)}`;
-  await command(deployment, host, 'quorate backup', () => backupDataDir(dataDir, file));
+  await command(deployment, host, 'take a backup', () => admin.backupDataDir(dataDir, file));
   return { host, dataDir, at, content: (host.machine.disk.get(file) as File).content };
 }
 
-/** Puts a backup on the empty disk of its host, with the first of `ways` that this version of Quorate accepts. */
-export async function restore(deployment: Deployment, { host, dataDir, content }: Backup, ...ways: string[]) {
+/** Puts the file of a backup on the empty disk of its host. */
+function fetchBackup({ host, content }: Backup): string {
   const { disk } = host.machine;
   disk.write(disk.create('/backup', 0o600), content, 0, true);
-  await command(deployment, host, `quorate restore --validator ${ways.join(', or else ')}`, async () => {
-    for (const validator of ways) {
-      try {
-        return await restoreDataDir('/backup', dataDir, { validator } as RestoreOptions);
-      } catch (error) {
-        if (validator === ways.at(-1) || !isQuorateError(error, 'INVALID_ARGUMENT')) throw error;
-        deployment.record.say(`  '${validator}' is refused: ${error.message}`);
-      }
-    }
-    throw new Error('No way to restore was given.');
-  });
+  return '/backup';
 }
 
-/** All hosts lose power, and `wiped` their disks as well as the host of the backup. The mesh is recovered from it. */
-export async function recover(deployment: Deployment, backup: Backup, wiped: readonly Host[]): Promise<void> {
-  const { record } = deployment;
-  const others = deployment.hosts.filter((host) => host !== backup.host);
-  await endAll(deployment, deployment.hosts, 'power');
-  record.beginRisk('rollback', backup.at - 1_000);
+/** Replaces a lost disk while the other validators go on. */
+export function restore(deployment: Deployment, backup: Backup): Promise<void> {
+  const work = () => admin.restoreDataDir(fetchBackup(backup), backup.dataDir, { validator: 'new' });
+  return command(deployment, backup.host, 'restore the backup', work);
+}
+
+/** A version without `recoverDataDir` gets the nearest thing that it has. */
+function recoverDataDir(dataDir: string, backup: string | undefined): Promise<unknown> {
+  const recover = Reflect.get(admin, 'recoverDataDir');
+  if (recover !== undefined) return recover(dataDir, backup === undefined ? {} : { backup });
+  if (backup === undefined) return Promise.resolve();
+  const restoreAs = (validator: 'alone' | 'new') => admin.restoreDataDir(backup, dataDir, { validator });
+  return restoreAs('alone').catch(() => restoreAs('new'));
+}
+
+/**
+ * All hosts lose power, and all but `survivors` their disks. The mesh is recovered on the host of the backup: from its
+ * disk if that survives, and otherwise from the backup.
+ */
+export async function recover(deployment: Deployment, backup: Backup, survivors: readonly Host[]): Promise<void> {
+  const { record, hosts } = deployment;
+  const { host, dataDir, at } = backup;
+  const isInPlace = survivors.includes(host);
+  record.beginRisk('rollback', isInPlace ? undefined : at - 1_000);
+  await endAll(deployment, hosts, 'power');
   record.endRisks('rollback');
-  for (const host of new Set([backup.host, ...wiped])) deployment.wipe(host);
-  // Versions without 'recover' get the nearest thing that they have.
-  await restore(deployment, backup, 'recover', 'alone', 'new');
-  await startAll(deployment, [backup.host, ...others], 500);
+  for (const other of hosts) if (!survivors.includes(other)) deployment.wipe(other);
+  const work = () => recoverDataDir(dataDir, isInPlace ? undefined : fetchBackup(backup));
+  await command(deployment, host, `recover the mesh from ${isInPlace ? 'the disk' : 'the backup'}`, work);
+  await startAll(deployment, [host, ...hosts.filter((other) => other !== host)], 500);
+  if (survivors.some((other) => other !== host)) await followRecovered(deployment, host);
+}
+
+/** A surviving validator that knows more than the recovered one waits for the operator's word. */
+async function followRecovered(deployment: Deployment, host: Host): Promise<void> {
+  await deployment.sleep(10_000);
+  const { mesh, process } = host.programs[0]!;
+  const group = mesh?.coordination.status().group;
+  if (deployment.meshes.every((other) => other.coordination.status().group === group)) return;
+  deployment.does(`tell all nodes to follow the validators of ${host.name}`);
+  const { validators } = mesh!.coordination;
+  await process.run(async () => Reflect.get(validators, 'follow')?.call(validators, group));
 }

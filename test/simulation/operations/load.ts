@@ -18,25 +18,31 @@ import type { Client, Workload } from './workloads/workload.ts';
 export const workloads = { counter, register, locks, tasks, workflows, agents };
 export type WorkloadName = keyof typeof workloads;
 
+export interface Pace {
+  readonly busy: WorkloadName;
+  /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
+  readonly speed?: number;
+}
+
 const stirredMs = 600;
 /** How much longer a client pauses while nothing happens, and in a workload that is not the busy one. */
-const slower = { idle: 20, others: 6 };
+const slower = { idle: 20, others: 10 };
 
 export class Load {
   readonly #record: Record;
   readonly #rng: Rng;
-  readonly #busy: WorkloadName;
+  readonly #pace: Pace;
   readonly #workloads: [string, Workload][];
   readonly #sleepers = new Set<() => void>();
   #stirredUntil = 0;
   #isOver = false;
 
-  constructor(record: Record, rng: Rng, busy: WorkloadName) {
+  constructor(record: Record, rng: Rng, pace: Pace) {
     this.#record = record;
     this.#rng = rng;
-    this.#busy = busy;
+    this.#pace = pace;
     this.#workloads = Object.entries(workloads).map(([name, create]) => [name, create(record)]);
-    record.say(`The busiest workload is '${busy}'`);
+    record.say(`The busiest workload is '${pace.busy}'`);
   }
 
   stir(): void {
@@ -69,7 +75,8 @@ export class Load {
     const { name, process, signal } = program;
     const record = this.#record;
     const repeat = async (everyMs: number, operation: () => Promise<string>): Promise<void> => {
-      const pauseMs = everyMs * (workload === this.#busy ? 1 : slower.others);
+      const { busy, speed = 1 } = this.#pace;
+      const pauseMs = workload === busy ? everyMs / speed : (everyMs * slower.others) / Math.min(1, speed);
       await process.sleep(this.#rng.float() * pauseMs);
       while (!this.#isOver && !signal.aborted) {
         try {

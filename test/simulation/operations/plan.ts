@@ -116,7 +116,7 @@ const draws: Record<string, Draw> = {
       const backup = await act.backUp(d);
       await d.sleep(gap(d));
       await act.loseDisk(d, [backup.host], ending(d));
-      await act.restore(d, backup, 'new');
+      await act.restore(d, backup);
       d.start(backup.host);
     },
   },
@@ -126,7 +126,7 @@ const draws: Record<string, Draw> = {
     async run(d) {
       const backup = await act.backUp(d);
       await d.sleep(outage(d));
-      await act.recover(d, backup, anyOrder(d).slice(d.rng.below(2)));
+      await act.recover(d, backup, anyOrder(d).slice(0, d.rng.below(2)));
     },
   },
 };
@@ -152,5 +152,7 @@ export function drawScenario(rng: Rng): Scenario {
   const count = pick(rng, [2, 2, 3, 3, 3, 3, 3, 4, 5]);
   const crowded = rng.below(4) === 0 ? rng.below(count) : undefined;
   const hosts = Array.from({ length: count }, (_, index) => (index === crowded ? 2 : 1));
-  return { layout, hosts, busy: pick(rng, Object.keys(workloads) as WorkloadName[]), run: drawActions };
+  const busy = pick(rng, Object.keys(workloads) as WorkloadName[]);
+  // Each process adds load, and each validator adds to the cost of a command.
+  return { layout, hosts, busy, speed: 5 / count ** 2, run: drawActions };
 }

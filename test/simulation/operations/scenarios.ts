@@ -2,10 +2,9 @@
 import * as act from './actions.ts';
 import { untilRedundant, untilWhole } from './calm.ts';
 import type { Deployment, Host, Setup } from './deployment.ts';
-import type { WorkloadName } from './load.ts';
+import type { Pace } from './load.ts';
 
-export interface Scenario extends Setup {
-  readonly busy: WorkloadName;
+export interface Scenario extends Setup, Pace {
   /** Gets the hosts before their first start, and leaves all of them started. */
   run(deployment: Deployment, ...hosts: Host[]): Promise<void>;
 }
@@ -83,10 +82,11 @@ export const scenarios: Record<string, Scenario> = {
     },
   },
   'stale-read-after-restart': { ...two, run: restartFirstOfTwo },
-  'step-again-after-restart': { ...two, busy: 'workflows', run: restartFirstOfTwo },
+  'step-again-after-restart': { ...two, busy: 'workflows', speed: 10, run: restartFirstOfTwo },
   'saves-lost-on-redeploy': {
     ...three,
     busy: 'agents',
+    speed: 10,
     async run(d) {
       await found(d);
       for (let round = 0; round < 4; round++) {
@@ -114,7 +114,7 @@ export const scenarios: Record<string, Scenario> = {
       await act.startAll(d, d.hosts, 100);
       const backup = await act.backUp(d);
       await d.sleep(10_000);
-      await act.recover(d, backup, d.hosts);
+      await act.recover(d, backup, []);
     },
   },
 };

@@ -3,6 +3,7 @@ import { seededRng } from '../../../src/clock.ts';
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
 import { Load } from './load.ts';
+import { present } from './machine/running.ts';
 import { World } from './machine/world.ts';
 import { drawScenario } from './plan.ts';
 import { Record } from './record.ts';
@@ -27,8 +28,9 @@ export async function simulate({ seed, scenario: name, verbose = false }: Job): 
   const scenario = name === undefined ? drawScenario(rng) : scenarios[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
   const world = new World({ seed: ~seed, delay: { minMs: 0.2, maxMs: [1, 4, 15][rng.below(3)]! } });
+  present.world = world;
   const record = new Record(world, verbose);
-  const load = new Load(record, world.rng, scenario.busy);
+  const load = new Load(record, world.rng, scenario);
   const crashed = (error: unknown): void => {
     if (!(error instanceof Stuck)) record.violated('crash', (error as Error).stack ?? String(error));
   };

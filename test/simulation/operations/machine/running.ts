@@ -1,16 +1,13 @@
-/**
- * Which simulated process is running. Each event belongs to one process, and all promises settle before the next event,
- * so one variable is enough.
- */
-import type { OsProcess } from './world.ts';
+/** Which simulated process is running. The operator's own code runs in none, and may only read the time. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { OsProcess, World } from './world.ts';
 
-let running: OsProcess | undefined;
-
-export function enter(process: OsProcess | undefined): void {
-  running = process;
-}
+export const running = new AsyncLocalStorage<OsProcess | undefined>();
+/** The world of the present run. */
+export const present: { world?: World } = {};
 
 export function current(): OsProcess {
-  if (running === undefined) throw new Error('Only a simulated process may use its machine.');
-  return running;
+  const process = running.getStore();
+  if (process === undefined) throw new Error('Only a simulated process may use its machine.');
+  return process;
 }

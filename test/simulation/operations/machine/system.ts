@@ -4,7 +4,7 @@ import * as realDns from 'node:dns/promises';
 import * as realOs from 'node:os';
 import * as realZlib from 'node:zlib';
 import { inPlaceOf } from './files.ts';
-import { current } from './running.ts';
+import { current, present } from './running.ts';
 
 const randomBytes = (length: number): Buffer => Buffer.from(current().machine.world.rng.bytes(length));
 
@@ -80,8 +80,8 @@ export function replaceGlobals(): void {
     clearTimeout: cancel,
     clearInterval: cancel,
   });
-  performance.now = () => current().machine.world.now;
-  Date.now = () => Math.floor(current().machine.world.clock.wallNow());
+  performance.now = () => present.world!.now;
+  Date.now = () => Math.floor(present.world!.clock.wallNow());
   Math.random = () => current().machine.world.rng.float();
   Object.defineProperty(process, 'pid', { get: () => current().pid });
 }

@@ -5,7 +5,7 @@ import type { SimulatedProcess } from '../../../../src/p2p/simulated/medium.ts';
 import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
 import { Disk, type File } from './disk.ts';
-import { enter } from './running.ts';
+import { running } from './running.ts';
 
 /** The network of one node. Its `host` is `IP:PORT`. */
 export type Socket = SimulatedNetwork & { readonly machine: Machine };
@@ -46,10 +46,7 @@ export class World extends SimulatedWorld {
   }
 
   override runAt(process: SimulatedProcess, fire: () => void): void {
-    super.runAt(process, () => {
-      enter(this.owners.get(process));
-      fire();
-    });
+    super.runAt(process, () => running.run(this.owners.get(process), fire));
   }
 }
 
@@ -140,7 +137,7 @@ export class OsProcess {
 
   /** Runs `work` in this process. Never settles if the process ends first. */
   run<T>(work: () => Promise<T>): Promise<T> {
-    return this.sleep(0).then(work);
+    return new Promise((resolve) => this.after(0, () => resolve(work())));
   }
 
   /** Ends the process at once. None of its timers, frames or system calls is answered any more. */
