@@ -6,13 +6,12 @@
  * - `--scenario NAME,NAME` or `--scenario all` runs named scenarios instead of drawn ones.
  * - `--commit REF` or `--source CHECKOUT` runs the sources of another version.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { scenarios } from '../test/simulation/operations/scenarios.ts';
-import { type Job, report, Simulator } from '../test/simulation/operations/simulator.ts';
+import { type Job, report, Simulator, sourcesOf } from '../test/simulation/operations/simulator.ts';
 
 const root = join(import.meta.dirname, '..');
 const { values } = parseArgs({
@@ -36,21 +35,16 @@ for (const option of ['seeds', 'first', 'threads'] as const) {
   if (!/^[1-9]\d{0,8}$/.test(values[option]))
     refuse(`--${option} must be a positive integer, not '${values[option]}'.`);
 }
+if (!existsSync(join(values.source, 'src/mesh.ts')))
+  refuse(`--source must be a checkout of Quorate, not '${values.source}'.`);
 const known = Object.keys(scenarios);
 const chosen = values.scenario === 'all' ? known : values.scenario?.split(',');
 const unknown = chosen?.find((name) => !known.includes(name));
 if (unknown !== undefined) refuse(`There is no scenario '${unknown}'. There are: ${known.join(', ')}.`);
 
-/** Returns a temporary directory with the sources of a commit. */
-function checkOut(commit: string): string {
-  const input = execFileSync('git', ['archive', commit, 'src', 'package.json'], { cwd: root, maxBuffer: 1 << 28 });
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-operations-'));
-  process.on('exit', () => rmSync(directory, { recursive: true }));
-  execFileSync('tar', ['-x', '-C', directory], { input });
-  return directory;
-}
-
-const checkout = realpathSync(values.commit === undefined ? values.source : checkOut(values.commit));
+const copy = values.commit === undefined ? undefined : sourcesOf(values.commit);
+process.on('exit', () => copy?.[Symbol.dispose]());
+const checkout = copy?.path ?? values.source;
 const seeds = Array.from({ length: Number(values.seeds) }, (_, index) => Number(values.first) + index);
 const { verbose } = values;
 const jobs: Job[] = (chosen ?? [undefined]).flatMap((scenario) => seeds.map((seed) => ({ seed, scenario, verbose })));

@@ -23,6 +23,17 @@ export async function endAll(deployment: Deployment, hosts: readonly Host[], how
   await Promise.all(hosts.map((host, index) => deployment.sleep(index * gapMs).then(() => deployment.end(host, how))));
 }
 
+/** Stops all hosts in turn, and the last one just as the one before hands its role over. That moment is short. */
+export async function stopDuringHandOver(deployment: Deployment, hosts: readonly Host[]): Promise<void> {
+  await endAll(deployment, hosts.slice(0, -2), 'stop');
+  const [leaving, last] = hosts.slice(-2) as [Host, Host];
+  const watched = leaving.programs[0]!;
+  const stopped = deployment.end(leaving, 'stop');
+  const epoch = (): number | undefined => watched.mesh?.coordination.status().epoch;
+  for (const before = epoch(); watched.process.isAlive && epoch() === before; ) await deployment.sleep(2);
+  await Promise.all([stopped, deployment.end(last, 'stop')]);
+}
+
 export async function restart(deployment: Deployment, host: Host, how: Ending, downMs: number): Promise<void> {
   await deployment.end(host, how);
   await deployment.sleep(downMs);

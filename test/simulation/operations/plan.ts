@@ -60,6 +60,10 @@ const draws: Record<string, Draw> = {
   },
   'restart each host in turn': { weight: 1, run: (d) => act.rollingRestart(d, anyOrder(d)) },
   'restart all hosts': { weight: 4, run: (d) => redeploy(d) },
+  'stop all hosts during a hand-over': {
+    weight: 1,
+    run: (d) => act.stopDuringHandOver(d, anyOrder(d)).then(() => startUp(d)),
+  },
   'reorder the list': {
     weight: 2,
     isPossible: ({ layout }) => !layout.needsFirst,

@@ -9,7 +9,7 @@ export interface Scenario extends Setup, Pace {
   run(deployment: Deployment, ...hosts: Host[]): Promise<void>;
 }
 
-const three = { layout: 'addresses', hosts: [1, 1, 1], busy: 'counter' } as const;
+const three = { layout: 'addresses', hosts: [1, 1, 1], busy: 'counter', speed: 0.3 } as const;
 const two = { ...three, hosts: [1, 1] };
 
 async function found(d: Deployment): Promise<void> {
@@ -20,10 +20,16 @@ async function found(d: Deployment): Promise<void> {
 /** The role of the only validator goes to the second host, and comes back. */
 async function restartFirstOfTwo(d: Deployment, first: Host): Promise<void> {
   await found(d);
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < 2; round++) {
     await act.restart(d, first, 'stop', 2_000);
-    await d.sleep(22_000);
+    await d.sleep(17_000);
   }
+}
+
+async function stopDuringHandOver(d: Deployment): Promise<void> {
+  await found(d);
+  await act.stopDuringHandOver(d, d.hosts);
+  await act.startAll(d, d.hosts);
 }
 
 export const scenarios: Record<string, Scenario> = {
@@ -38,11 +44,12 @@ export const scenarios: Record<string, Scenario> = {
   'empty-disk-behind-firewall': {
     ...three,
     busy: 'locks',
+    speed: 1,
     async run(d, first) {
       await found(d);
       await act.loseDisk(d, [first], 'power');
       d.start(first);
-      await act.partition(d, [first], 40_000);
+      await act.partition(d, [first], 20_000);
     },
   },
   'list-reordered': {
@@ -81,8 +88,8 @@ export const scenarios: Record<string, Scenario> = {
       await act.restartOnFullDisk(d, second, 'stop', 5_000);
     },
   },
-  'stale-read-after-restart': { ...two, run: restartFirstOfTwo },
-  'step-again-after-restart': { ...two, busy: 'workflows', speed: 10, run: restartFirstOfTwo },
+  'stale-read-after-restart': { ...two, speed: 2, run: restartFirstOfTwo },
+  'step-again-after-restart': { ...two, busy: 'workflows', speed: 5, run: restartFirstOfTwo },
   'saves-lost-on-redeploy': {
     ...three,
     busy: 'agents',
@@ -96,17 +103,8 @@ export const scenarios: Record<string, Scenario> = {
       }
     },
   },
-  'slow-last-stop': {
-    ...three,
-    async run(d) {
-      await found(d);
-      for (const gapMs of [0, 300, 600, 1_000]) {
-        await act.endAll(d, d.hosts, 'stop', gapMs);
-        await act.startAll(d, d.hosts);
-        await untilRedundant(d);
-      }
-    },
-  },
+  'slow-stop-of-two': { ...two, run: stopDuringHandOver },
+  'slow-stop-of-three': { ...three, run: stopDuringHandOver },
   'recover-from-backup': {
     ...three,
     busy: 'locks',

@@ -1,7 +1,12 @@
 /** Runs the simulation of operations in a thread of its own, because it replaces that thread's machine. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
+
+const root = join(import.meta.dirname, '../../..');
 
 export interface Job {
   readonly seed: number;
@@ -25,9 +30,9 @@ export class Simulator implements AsyncDisposable {
   readonly #worker: Worker;
 
   /** `checkout` holds the `src` to run, which may be that of another commit. */
-  constructor(checkout = join(import.meta.dirname, '../../..')) {
+  constructor(checkout = root) {
     this.#worker = new Worker(join(import.meta.dirname, 'simulation-worker.ts'), {
-      workerData: { checkout },
+      workerData: { checkout: realpathSync(checkout) },
       env: { QUORATE_STATE_DIR: '/var/lib/quorate' },
       resourceLimits: { maxYoungGenerationSizeMb: 192 },
     });
@@ -42,6 +47,14 @@ export class Simulator implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#worker.terminate();
   }
+}
+
+/** Copies the sources of a commit into a temporary directory. */
+export function sourcesOf(commit: string): { readonly path: string } & Disposable {
+  const input = execFileSync('git', ['archive', commit, 'src', 'package.json'], { cwd: root, maxBuffer: 1 << 28 });
+  const path = mkdtempSync(join(tmpdir(), 'quorate-operations-'));
+  execFileSync('tar', ['-x', '-C', path], { input });
+  return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true }) };
 }
 
 /** Returns the transcript, the violations and the command that repeats them. */
