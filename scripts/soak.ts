@@ -10,6 +10,7 @@
  * - `network --minutes 10` does the same on hosts with their own addresses, and with more kinds of network fault.
  * - `terminals --rounds 50` runs `quorate up` in several terminals, kills all, and repeats (soak-terminals.ts).
  * - `darkness --rounds 10` repeatedly kills all processes of a mesh at once (soak-darkness.ts).
+ * - `redeploy` upgrades, restarts and wipes three installed hosts under load (soak-redeploy.ts).
  * - `endurance --minutes 60` looks for leaks under load and faults (soak-endurance.ts).
  */
 import { spawn, spawnSync } from 'node:child_process';
@@ -28,6 +29,7 @@ const scripts: Readonly<Record<string, readonly string[]>> = {
   network: ['soak-linearizability.ts', '--hosts'],
   terminals: ['soak-terminals.ts'],
   endurance: ['soak-endurance.ts'],
+  redeploy: ['soak-redeploy.ts'],
   darkness: ['soak-darkness.ts'],
 };
 const [script, ...fixed] = scripts[own ?? ''] ?? [];

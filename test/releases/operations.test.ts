@@ -22,7 +22,7 @@ test.each([
   ['ready-without-validators', /^health: /],
   ['restart-on-full-disk', /^identity: .* in no directory/],
   ['stale-read-after-restart', /^counter: .* read \d+ after/],
-  ['stale-read-after-restart', /^register: .* no order/],
+  ['stale-map-after-restart', /^register: .* no order/],
   ['step-again-after-restart', /^steps: .* again with token/],
   ['saves-lost-on-redeploy', /^saves: the plain agent lost/],
   ['slow-stop-of-two', /^stop: /],

@@ -164,8 +164,7 @@ export function restore(deployment: Deployment, backup: Backup): Promise<void> {
 
 /** A version without `recoverDataDir` gets the nearest thing that it has. */
 function recoverDataDir(dataDir: string, backup: string | undefined): Promise<unknown> {
-  const recover = Reflect.get(admin, 'recoverDataDir');
-  if (recover !== undefined) return recover(dataDir, backup === undefined ? {} : { backup });
+  if (admin.recoverDataDir !== undefined) return admin.recoverDataDir(dataDir, backup === undefined ? {} : { backup });
   if (backup === undefined) return Promise.resolve();
   const restoreAs = (validator: 'alone' | 'new') => admin.restoreDataDir(backup, dataDir, { validator });
   return restoreAs('alone').catch(() => restoreAs('new'));
@@ -197,5 +196,5 @@ async function followRecovered(deployment: Deployment, host: Host): Promise<void
   if (deployment.meshes.every((other) => other.coordination.status().group === group)) return;
   deployment.does(`tell all nodes to follow the validators of ${host.name}`);
   const { validators } = mesh!.coordination;
-  await process.run(async () => Reflect.get(validators, 'follow')?.call(validators, group));
+  await process.run(async () => validators.follow?.(group!));
 }

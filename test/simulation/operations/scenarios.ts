@@ -89,6 +89,7 @@ export const scenarios: Record<string, Scenario> = {
     },
   },
   'stale-read-after-restart': { ...two, speed: 2, run: restartFirstOfTwo },
+  'stale-map-after-restart': { ...two, busy: 'register', speed: 5, run: restartFirstOfTwo },
   'step-again-after-restart': { ...two, busy: 'workflows', speed: 5, run: restartFirstOfTwo },
   'saves-lost-on-redeploy': {
     ...three,
