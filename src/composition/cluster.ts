@@ -202,7 +202,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       entries: counters,
       membership: this.membership,
       exchanged: (peer) => this.#replication.exchanged(peer),
-      validators: () => this.#coordination.coordination.status(),
+      coordination: () => this.#coordination,
     });
     return this.#entries;
   }

@@ -2,7 +2,9 @@
 import type { NodeId } from '../node-id.ts';
 import { MeshResumption } from '../protocols/agents/resumption.ts';
 import type { MeshMembership } from '../protocols/membership/mesh-membership.ts';
+import { isValidator } from '../protocols/pbft/group.ts';
 import type { FeedEntries } from '../protocols/sharing/feed-entries.ts';
+import type { ClusterCoordination } from './coordination.ts';
 import type { Host } from './host.ts';
 import type { Assembly } from './parts.ts';
 
@@ -12,14 +14,14 @@ interface MemberParts {
   readonly membership: MeshMembership;
   /** Resolves when an exchange of feeds with that peer has succeeded. */
   readonly exchanged: (peer: NodeId) => Promise<void>;
-  readonly validators: () => { readonly present: readonly NodeId[]; readonly quorum: number };
+  readonly coordination: () => ClusterCoordination;
 }
 
 /** Returns undefined for a node that supervises no agents. */
 export function resumptionOver<Custom>(
   { options, clock, lifecycle, onError }: Assembly<Custom>,
   { network, journal }: Host,
-  { entries, membership, exchanged, validators }: MemberParts,
+  { entries, membership, exchanged, coordination }: MemberParts,
 ): MeshResumption | undefined {
   if (options.replicate === 'zone') return undefined;
   const listed = new Set(options.bootstrap);
@@ -34,8 +36,12 @@ export function resumptionOver<Custom>(
         const isUp = peer === undefined ? error?.data['self'] === true : entries.standing(peer) === 'live';
         return listed.has(address) && isUp;
       });
-      const { present, quorum } = validators();
+      const { present, quorum } = coordination().coordination.status();
       return 2 * answered.length > listed.size || (quorum > 0 && present.length >= quorum);
+    },
+    isRecovered() {
+      const group = coordination().ordering.definition;
+      return group !== undefined && group.recovers.length > 0 && isValidator(group.founders, network.self);
     },
     peers: () => network.peers(),
     exchange: (peer) => exchanged(peer).then(() => entries.caughtUp()),

@@ -64,6 +64,8 @@ export interface ResumptionParts extends Pick<Report, 'isKept' | 'isHybrid'> {
   readonly listed: number;
   /** Whether most addresses of that list have answered, or a quorum of validators has. */
   readonly hasFoundMesh: () => boolean;
+  /** Whether an operator has recovered the mesh from the disk of this node, and so has given up the lost hosts. */
+  readonly isRecovered: () => boolean;
   /** Returns the nodes to which this one is connected. */
   readonly peers: () => readonly NodeId[];
   /** Resolves when each of the two nodes has the other's entries. Rejects if the connection is lost. */
@@ -229,6 +231,7 @@ export class MeshResumption implements Resumption {
   }
 
   #mayResume(): boolean {
+    if (this.#report.isNew && this.#parts.isRecovered()) return true;
     return this.#hasSource() || (!this.#isSeeking() && this.#missing().length === 0);
   }
 
