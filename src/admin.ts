@@ -6,6 +6,7 @@ export { backupDataDir, type RestoredNode, type RestoreOptions, restoreDataDir }
 export { ensureNodeKey } from './composition/node-key.ts';
 export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './composition/recover.ts';
 export type { FeedStatus, MeshStatus, PeerStatus } from './composition/status.ts';
+export { checkStoredFiles } from './composition/stored-files.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
 export type { Finding, NodeHealth } from './finding.ts';
 export type { AgentState, AgentStatus, RebalanceOptions } from './protocols/agents/agents.ts';

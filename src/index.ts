@@ -14,6 +14,7 @@ export type {
   MethodMetadata,
   StrongClaim,
 } from './crdt/registry-record.ts';
+export * from './deprecated/exports.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './errors.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './log.ts';
 export { createMesh, type Mesh, type MeshEvents } from './mesh.ts';
@@ -35,6 +36,7 @@ export type { AskAllOptions, Team, TeamOptions, TeamRole } from './protocols/age
 export type {
   Counter,
   MapChange,
+  MapEntries,
   MapEntry,
   Sequence,
   StrongMap,

@@ -2,10 +2,12 @@
  * The options of `createMesh`. They are validated once, here, and all defaults are in this file. Other code assumes
  * that they are valid.
  */
+
 import { multiaddr } from '@multiformats/multiaddr';
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { numberFrom, problemOf, problemsIn, unknownIn, wholeFrom, wrongOptions } from './arguments.ts';
+import { type Current, current, type Earlier } from './deprecated.ts';
 import { tell } from './emitter.ts';
 import { messageOf } from './errors.ts';
 import { type Logger, type LogLevels, logLevels, logParts } from './log.ts';
@@ -117,7 +119,7 @@ export interface MeshOptions<Custom = Record<string, Value>> {
     readonly mailboxSize?: number;
     /** Maximum encoded size of a message or reply, in bytes. Default 4 MiB. */
     readonly maxMessageBytes?: number;
-  };
+  } & Earlier['calls'];
   readonly membership?: {
     /**
      * How many members may falsely report others as unreachable. A member counts as unreachable only when `liars + 1`
@@ -264,7 +266,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly networkKey: string | undefined;
   readonly allow: readonly NodeId[] | undefined;
   readonly metadata: StandardSchemaV1<unknown, Custom> | undefined;
-  readonly calls: Required<NonNullable<MeshOptions['calls']>>;
+  readonly calls: Required<Current<NonNullable<MeshOptions['calls']>, 'calls'>>;
   readonly membership: Required<NonNullable<MeshOptions['membership']>>;
   readonly registry: Required<NonNullable<MeshOptions['registry']>>;
   readonly coordination: ResolvedCoordination;
@@ -484,7 +486,8 @@ const ofClusters = [
  * Validates the options and applies the defaults. Throws one `INVALID_OPTIONS` error whose `data.fields` maps every
  * invalid field to its problem.
  */
-export function resolveOptions<Custom>(options: MeshOptions<Custom>): ResolvedOptions<Custom> {
+export function resolveOptions<Custom>(written: MeshOptions<Custom>): ResolvedOptions<Custom> {
+  const options = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
   const parsed = v.safeParse(schema, options, { message: problemOf });
   const fields = { ...problemsIn(parsed.issues), ...unknownIn(options, schema.entries, 'createMesh') };
   for (const [group, { entries }] of Object.entries(groups)) {

@@ -2,6 +2,7 @@
 import { Command, CommanderError } from 'commander';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
+import { currentLine } from '../deprecated/command-line.ts';
 import { version } from '../version.ts';
 import { asking } from './asking.ts';
 import { addCommand, type CliCommand } from './command.ts';
@@ -19,7 +20,7 @@ import { verify } from './commands/verify.ts';
 import { errorHelp } from './error-help.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
 import { networkKeyVariable } from './network-key.ts';
-import type { Terminal } from './output.ts';
+import { reportError, type Terminal } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
 const special: readonly CliCommand[] = [doctor, lock, claim, top];
@@ -96,7 +97,9 @@ function explainMistakes(program: Command, args: readonly string[]): void {
 }
 
 /** Runs one command line (without program and script name) and resolves with its exit code. */
-export async function runCli(args: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
+export async function runCli(line: readonly string[], terminal: Terminal, interrupted: AbortSignal): Promise<number> {
+  const { args, problem } = currentLine(line);
+  if (problem !== undefined) return reportError(terminal, line.includes('--json'), problem);
   let code: number = exitCodes.ok;
   const exit = (value: number): void => {
     code = value;

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import type { AgentMetadata } from '../crdt/registry-record.ts';
 import type { NodeId } from '../node-id.ts';
+import type { AgentLimits } from '../protocols/messaging/limits.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { Cases, ConformanceSubject } from './suite.ts';
 
@@ -17,7 +18,7 @@ export interface MessagingSubject extends ConformanceSubject {
   register(
     id: string,
     handler: AgentHandler,
-    options?: Partial<AgentMetadata> & { readonly concurrency?: number; readonly mailboxSize?: number },
+    options?: Partial<AgentMetadata> & AgentLimits,
   ): Promise<() => Promise<void>>;
 }
 

@@ -5,7 +5,9 @@
  * serve all zones, so only the names differ. A hybrid node's zone has its own validators, which keep working while the
  * link to the rest of the mesh is down.
  */
+
 import type { Rng } from '../../clock.ts';
+import { merged } from '../../deprecated.ts';
 import { QuorateError } from '../../errors.ts';
 import type { ExclusiveNames } from '../registry/exclusive-names.ts';
 import type { Coordination } from './coordination.ts';
@@ -56,7 +58,8 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
       const name = inScope(given, scope);
       return ask(method, name, name, rest);
     }),
-    ...each(byId, (method) => async (options) => {
+    ...each(byId, (method) => async (given, how) => {
+      const options = method === 'barrier' && how ? merged(method, given as object, how, 'second argument') : given;
       const { scope, rest } = split(method, options as Options);
       const id = inScope(rest?.['id'] ?? (scope === 'zone' ? newId({ rng }) : undefined), scope);
       return ask(method, id, id === undefined ? rest : { ...rest, id });

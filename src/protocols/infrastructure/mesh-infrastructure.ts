@@ -1,5 +1,7 @@
 /** Combines a node's breakers, limits and monitors into the public interface and the policy applied to every call. */
+
 import type { Clock } from '../../clock.ts';
+import { current } from '../../deprecated.ts';
 import { tell } from '../../emitter.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds, type CallPolicy } from '../messaging/call-policy.ts';
 import type { BreakerOptions, CircuitBreaker } from './breaker/breaker.ts';
@@ -41,7 +43,8 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     return this.#parts.breakers.get(id);
   }
 
-  rateLimiter(options: RateLimiterOptions): RateLimiter {
+  rateLimiter(given: RateLimiterOptions): RateLimiter {
+    const options = current('rateLimiter', given);
     const limiter = this.#parts.limiters.rateLimiter(options);
     if (options.agent !== undefined) this.#protect();
     return limiter;

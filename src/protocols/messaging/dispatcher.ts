@@ -2,8 +2,10 @@
  * Delivers messages to the handlers of this process. Each agent has one mailbox and a limit on concurrent invocations.
  * Every message is answered exactly once. Local and remote callers are treated alike.
  */
+
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Clock } from '../../clock.ts';
+import { type Current, current } from '../../deprecated.ts';
 import { ignorePromise, isThenable } from '../../emitter.ts';
 import { QuorateError } from '../../errors.ts';
 import { type OptionNames, refuseUnknown } from '../../known-names.ts';
@@ -55,7 +57,7 @@ const hangingAfterMs = 1_000;
  * estimate, in milliseconds.
  */
 const retryAfterMs = 30_000;
-const limitNames: OptionNames<AgentLimits> = { concurrency: true, mailboxSize: true };
+const limitNames: OptionNames<Current<AgentLimits, 'setAgentLimits'>> = { concurrency: true, mailboxSize: true };
 
 /** `resolved.then` schedules a microtask at half the cost of `queueMicrotask`. */
 const resolved = Promise.resolve();
@@ -124,7 +126,8 @@ export class Dispatcher implements RunHost {
   }
 
   /** Sets the limits of an agent. They take effect as soon as it is idle, and are removed when it is unregistered. */
-  setLimits(agent: AgentId, limits: AgentLimits): void {
+  setLimits(agent: AgentId, given: AgentLimits): void {
+    const limits = current('setAgentLimits', given);
     refuseUnknown('setAgentLimits', limits, limitNames);
     for (const [name, value] of Object.entries(limits)) {
       if (value !== undefined && (!Number.isInteger(value) || value < 1)) {

@@ -1,4 +1,5 @@
 import { invalid } from '../../arguments.ts';
+import { type Current, current } from '../../deprecated.ts';
 import { QuorateError } from '../../errors.ts';
 import { stampToMs } from '../../hlc.ts';
 import { type OptionNames, refuseUnknown } from '../../known-names.ts';
@@ -17,7 +18,7 @@ import type { CoordinateOptions, SetOptions, Variable, VariableStatus, VariableW
 /** The default timeout for the agreement and the agents' acknowledgements together. The same as in coordination. */
 const defaultTimeoutMs = 10_000;
 const setNames: OptionNames<SetOptions> = { signal: true, timeoutMs: true, weight: true, ifVersion: true };
-const coordinateNames: OptionNames<CoordinateOptions<unknown>> = {
+const coordinateNames: OptionNames<Current<CoordinateOptions<unknown>, 'coordinate'>> = {
   signal: true,
   timeoutMs: true,
   value: true,
@@ -116,7 +117,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
 
   async coordinate(options: CoordinateOptions<T> = {}): Promise<VariableWrite<T>> {
     this.#refuseUnusable();
-    refuseUnknown('coordinate', options, coordinateNames);
+    refuseUnknown('coordinate', current('coordinate', options), coordinateNames);
     if (this.definition.scope !== 'cluster') throw this.#wrong('scope', "of the variable must be 'cluster'");
     const { value = this.value } = options;
     return this.#agree(this.definition.kind.accept(value), options);

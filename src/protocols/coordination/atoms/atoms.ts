@@ -5,6 +5,7 @@
  * Every change is one ordered command. If the call resolves, the change took place. After `UNKNOWN_OUTCOME`, the change
  * may have taken place, or may still.
  */
+import type { Earlier } from '../../../deprecated.ts';
 import type { Value } from '../../../value.ts';
 import type { InScope, OrderingOptions, ReadOptions } from '../ordering.ts';
 
@@ -53,6 +54,9 @@ export interface Versioned<V> {
 export interface MapEntry<V> extends Versioned<V> {
   readonly key: string;
 }
+
+/** The entries of a map, which are read while you iterate. */
+export interface MapEntries<V> extends AsyncIterable<MapEntry<V>> {}
 
 export type Swap<V> =
   | { readonly ok: true; readonly version: number }
@@ -112,7 +116,14 @@ export interface StrongMap<V = Value> {
    * @example
    * for await (const { key, value } of jobs.entries({ prefix: 'report/' })) console.log(key, value);
    */
-  entries(options?: ReadOptions & { readonly prefix?: string | undefined }): AsyncIterable<MapEntry<V>>;
+  entries(options?: ReadOptions & { readonly prefix?: string | undefined } & Earlier['entries']): MapEntries<V>;
+  /** @deprecated Use `watch({ key })`. */
+  watch(key: string): AsyncIterable<MapChange<V>>;
+  /** @deprecated Use `watch({ key, signal })` or `watch({ prefix, signal })`. */
+  watch(
+    what: string | { readonly prefix: string },
+    options: Pick<WatchOptions, 'signal'> | undefined,
+  ): AsyncIterable<MapChange<V>>;
   /**
    * Watches all entries, those whose key starts with `prefix`, or the entry `key`. Yields the existing entries first,
    * then every change in order. After missing changes, it yields the latest state of each changed entry, marked

@@ -1,6 +1,8 @@
 /** Atoms over the coordination machine: each call is one command or one query. */
+
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../arguments.ts';
+import { entriesOrPage, watchOptions } from '../../../deprecated.ts';
 import type { ErrorData } from '../../../errors.ts';
 import { encodePayload } from '../../../payload.ts';
 import type { Value } from '../../../value.ts';
@@ -17,9 +19,9 @@ import type { CommandClient } from '../client.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxNameLength, maxValueBytes } from '../machine/limits.ts';
 import { integer } from '../machine/shapes.ts';
-import type { OrderingOptions } from '../ordering.ts';
+import type { OrderingOptions, ReadOptions } from '../ordering.ts';
 import type { CoordinationTools } from '../tools.ts';
-import type { Atoms, MapEntry, StrongMap } from './atoms.ts';
+import type { Atoms, Counter, MapEntry, StrongMap, WatchOptions } from './atoms.ts';
 import { conflictSchema, type MapPage, maxPageEntries, pageSchema, storedSchema } from './map-reducer.ts';
 import { watchMap } from './map-watch.ts';
 import { maxReserved } from './number-reducers.ts';
@@ -43,6 +45,11 @@ const getArguments = v.object({ key, ...readOptions });
 const writeArguments = v.object({ key, ifVersion: v.optional(version), ...orderingOptions });
 const compareArguments = v.object({ key, expectedVersion: version, ...orderingOptions });
 const entriesArguments = v.object({ prefix, ...readOptions });
+const pageArguments = v.object({
+  ...entriesArguments.entries,
+  limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), maxPageEntries),
+  after: v.optional(key),
+});
 const watchArguments = v.object({ key: v.optional(key), prefix, ...signalArguments.entries });
 
 export function atomsOver({ client }: CoordinationTools): Atoms {
@@ -59,7 +66,7 @@ export function atomsOver({ client }: CoordinationTools): Atoms {
     },
     counter(name) {
       checkNames({ name });
-      return {
+      const counter: Counter = {
         name,
         async add(amount, options) {
           checkCall('counter.add', addArguments, options, { amount });
@@ -69,7 +76,9 @@ export function atomsOver({ client }: CoordinationTools): Atoms {
           checkCall('counter.get', readArguments, options);
           return number(await client.query({ kind: 'counter.value', name }, options), `Counter '${name}'`);
         },
+        value: (options) => counter.get(options),
       };
+      return counter;
     },
     map(name) {
       checkNames({ name });
@@ -90,6 +99,19 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
   const submitSet = (of: string, value: V, ifVersion: number | undefined, options: OrderingOptions | undefined) => {
     const bytes = encodedWithin(maxValueBytes, 'A map entry', value, encodePayload);
     return client.submit({ kind: 'map.set', name, key: of, value: bytes, ...conditionOf(ifVersion) }, options);
+  };
+  const readAll = (given: ReadOptions | undefined) => {
+    const { prefix: from, ...options } = checkCall('map.entries', entriesArguments, given);
+    const query = { kind: 'map.page', name, prefix: from, limit: maxPageEntries };
+    return entriesOf<V>(client.pages(query, pageSchema, ({ next }) => next, options));
+  };
+  /** Reads one page, for deprecated calls of `entries`. */
+  const readPage = async (given: ReadOptions | undefined) => {
+    const { prefix: from, limit, after, ...options } = checkCall('map.entries', pageArguments, given);
+    const query = { kind: 'map.page', name, prefix: from, limit: Math.min(limit, maxPageEntries) };
+    const answer = await client.query(after === undefined ? query : { ...query, after }, options);
+    const { entries, next } = understood(pageSchema, accepted(answer));
+    return { entries: entries.map(entryOf<V>), next };
   };
   return {
     name,
@@ -118,12 +140,14 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
       const command = { kind: 'map.delete', name, ...conditionOf(ifVersion), key: of };
       return written(await client.submit(command, options)) === true;
     },
-    entries(options) {
-      const { prefix: from, ...rest } = checkCall('map.entries', entriesArguments, options);
-      const query = { kind: 'map.page', name, prefix: from, limit: maxPageEntries };
-      return entriesOf<V>(client.pages(query, pageSchema, ({ next }) => next, rest));
-    },
-    watch(options) {
+    entries: (options) =>
+      entriesOrPage(
+        options,
+        () => readAll(options),
+        () => readPage(options),
+      ),
+    watch(what?: WatchOptions | string, more?: object) {
+      const options = watchOptions(what, more);
       const { key: of, prefix: from, signal } = checkCall('map.watch', watchArguments, options);
       return watchMap<V>({ client, map: name, prefix: of ?? from, exact: of !== undefined, signal });
     },
@@ -132,8 +156,12 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
 
 async function* entriesOf<V>(pages: AsyncIterable<MapPage>): AsyncGenerator<MapEntry<V>, void> {
   for await (const { entries } of pages) {
-    for (const [key, bytes, version] of entries) yield { key, value: decodeStored<V>(bytes), version };
+    for (const entry of entries) yield entryOf<V>(entry);
   }
+}
+
+function entryOf<V>([key, bytes, version]: MapPage['entries'][number]): MapEntry<V> {
+  return { key, value: decodeStored<V>(bytes), version };
 }
 
 function written(answer: Answer): Value {

@@ -22,7 +22,7 @@ export function orderedElection(
     if (!answer.ok) throw grantError(name, answer, nameOf);
     return understood(leaderState, answer.value);
   };
-  return {
+  const election: Election = {
     name,
     campaign,
     async leader(options = {}) {
@@ -43,7 +43,9 @@ export function orderedElection(
         for await (const state of states) yield leaderOf(state);
       });
     },
+    observe: (options) => election.watch(options),
   };
+  return election;
 }
 
 function stateIn(payload: unknown): LeaderState | undefined {

@@ -1,6 +1,8 @@
 /** Implements `Proposals` on top of any ordering, in a single process or with validators. */
+
 import * as v from 'valibot';
 import { checkCall, checked, wholeFrom } from '../../../arguments.ts';
+import { type Current, current } from '../../../deprecated.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
 import { refuseUnknown } from '../../../known-names.ts';
 import { isNodeId } from '../../../node-id.ts';
@@ -118,8 +120,9 @@ export class OrderedProposals implements Proposals {
 
   async decision<Chosen = Value>(
     id: string,
-    options: Omit<NonNullable<Parameters<Proposals['decision']>[1]>, 'scope'> = {},
+    given: Omit<NonNullable<Parameters<Proposals['decision']>[1]>, 'scope'> = {},
   ): Promise<Decision<Chosen>> {
+    const options: Current<typeof given, 'decision'> = current('decision', given);
     const { wait = true, signal } = options;
     checkCall('decision', decisionArguments, options, { id });
     const timeoutMs = this.#tools.client.patience(options.timeoutMs);

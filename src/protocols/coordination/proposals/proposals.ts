@@ -1,4 +1,5 @@
 /** The public interface of decisions by vote. */
+import type { Earlier } from '../../../deprecated.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId, Value } from '../../../value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
@@ -196,6 +197,6 @@ export interface Proposals {
    */
   decision<Chosen = Value>(
     id: string,
-    options?: OrderingOptions & InScope & { readonly wait?: boolean | undefined },
+    options?: OrderingOptions & InScope & { readonly wait?: boolean | undefined } & Earlier['decision'],
   ): Promise<Decision<Chosen>>;
 }

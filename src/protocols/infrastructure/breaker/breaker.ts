@@ -1,5 +1,7 @@
 /** Circuit breakers: all nodes stop calling a failing agent, and a single probe tests whether it has recovered. */
+
 import type { Criteria } from '../../../crdt/registry-criteria.ts';
+import type { Earlier } from '../../../deprecated.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
@@ -54,7 +56,7 @@ export interface BreakerOptions {
   readonly classify?:
     | ((
         error: unknown,
-        call: { readonly agent: AgentId; readonly method: string; readonly durationMs: number },
+        call: { readonly agent: AgentId; readonly method: string; readonly durationMs: number } & Earlier['classify'],
       ) => CallVerdict)
     | undefined;
 }
@@ -114,7 +116,9 @@ export interface CircuitBreaker extends Disposable {
    * runs on this node, or once more than `membership.liars` nodes have tripped it.
    * Pass `agent` if the breaker uses criteria.
    */
-  trip(options?: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined }): void;
+  trip(
+    options?: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } & Earlier['trip'],
+  ): void;
   onChange(listener: (change: BreakerChange) => void): () => void;
   /** Stops protecting calls and withdraws this node's reports. */
   [Symbol.dispose](): void;

@@ -1,5 +1,7 @@
 /** One breaker: its options, and the state of each agent it protects. */
+
 import { invalid } from '../../../arguments.ts';
+import { current } from '../../../deprecated.ts';
 import { Emitter, ignorePromise } from '../../../emitter.ts';
 import { isQuorateError, QuorateError } from '../../../errors.ts';
 import { refuseUnknown } from '../../../known-names.ts';
@@ -95,7 +97,8 @@ export class MeshBreaker implements CircuitBreaker {
     this.#named(agent).reset();
   }
 
-  trip(options: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } = {}): void {
+  trip(given: { readonly agent?: AgentId | undefined; readonly durationMs?: number | undefined } = {}): void {
+    const options = current('trip', given);
     refuseUnknown('trip', options, { agent: true, durationMs: true });
     const { agent, durationMs } = options;
     if (durationMs !== undefined && !(Number.isFinite(durationMs) && durationMs > 0)) {
@@ -174,7 +177,7 @@ export class MeshBreaker implements CircuitBreaker {
     const durationMs = this.#host.tools.clock.now() - startedAt;
     if (classify !== undefined) {
       try {
-        const own = classify(error, { agent, method, durationMs });
+        const own = classify(error, { agent, method, durationMs, ms: durationMs });
         ignorePromise(own);
         if (own === 'success' || own === 'failure' || own === 'ignore') verdict = own;
         else throw wrongVerdict(own);

@@ -1,5 +1,7 @@
 /** Rate limits that apply across a mesh, with each request decided locally. */
+
 import type { Criteria } from '../../../crdt/registry-criteria.ts';
+import type { Earlier } from '../../../deprecated.ts';
 import type { NodeId } from '../../../node-id.ts';
 import type { AgentId } from '../../../value.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
@@ -151,17 +153,19 @@ export interface RateLimiter extends Disposable {
    * With `strict`, it throws `NO_VALIDATORS` or `NO_QUORUM` after about 2 s.
    * If `timeoutMs` is shorter, it throws `RATE_LIMITED` and names that cause.
    */
-  acquire(options?: {
-    readonly tokens?: number | undefined;
-    readonly key?: string | undefined;
-    readonly timeoutMs?: number | undefined;
-    /**
-     * If false, throws `RATE_LIMITED` unless tokens are available now. With a `total`, it still waits for the
-     * validators to respond. Default true.
-     */
-    readonly wait?: boolean | undefined;
-    readonly signal?: AbortSignal | undefined;
-  }): Promise<void>;
+  acquire(
+    options?: {
+      readonly tokens?: number | undefined;
+      readonly key?: string | undefined;
+      readonly timeoutMs?: number | undefined;
+      /**
+       * If false, throws `RATE_LIMITED` unless tokens are available now. With a `total`, it still waits for the
+       * validators to respond. Default true.
+       */
+      readonly wait?: boolean | undefined;
+      readonly signal?: AbortSignal | undefined;
+    } & Earlier['acquire'],
+  ): Promise<void>;
   /**
    * Reserves an estimated number of tokens. Waits and throws like `acquire`.
    *

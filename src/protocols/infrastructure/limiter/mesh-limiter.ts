@@ -1,4 +1,5 @@
 import type { Clock } from '../../../clock.ts';
+import { current } from '../../../deprecated.ts';
 import { QuorateError } from '../../../errors.ts';
 import { refuseUnknown } from '../../../known-names.ts';
 import type { NodeId } from '../../../node-id.ts';
@@ -169,8 +170,9 @@ export class MeshLimiter implements RateLimiter {
 
   async #wait(
     name: string,
-    options: Parameters<RateLimiter['acquire']>[0] = {},
+    given: Parameters<RateLimiter['acquire']>[0] = {},
   ): Promise<{ readonly tokens: number; readonly key: string }> {
+    const options = current('acquire', given);
     refuseUnknown(name, options, acquireNames);
     const { tokens = 1, key = '', timeoutMs = defaultTimeoutMs, wait = true, signal } = options;
     this.#check(tokens, key);

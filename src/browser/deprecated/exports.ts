@@ -1,0 +1,2 @@
+/** No release that had the deprecated exports ran in a browser. */
+export {};
