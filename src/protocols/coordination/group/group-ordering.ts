@@ -91,6 +91,7 @@ export class GroupOrdering implements Ordering {
   /** When this node's group began to give way. */
   #yieldedAt = 0;
   #isWanted = false;
+  #stopped: Promise<void> | undefined;
 
   constructor(parts: GroupOrderingParts) {
     this.#parts = parts;
@@ -272,8 +273,13 @@ export class GroupOrdering implements Ordering {
     return this.group?.validators.filter((id) => this.#finder.rivals.groupOf(id) === this.#group) ?? [];
   }
 
-  async stop(): Promise<void> {
-    if (this.#stopping.signal.aborted) return;
+  /** Idempotent. Resolves when the log is closed. */
+  stop(): Promise<void> {
+    this.#stopped ??= this.#stop();
+    return this.#stopped;
+  }
+
+  async #stop(): Promise<void> {
     this.#stopping.abort(stopped());
     const found = this.#finder.stop();
     this.#founding?.stop();
