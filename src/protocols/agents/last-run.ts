@@ -83,30 +83,48 @@ export function survivorOf({ id, name, addresses }: Described, all: readonly Des
 export const replaces = (fresh: Survivor, { name, place }: Survivor): boolean =>
   (name !== undefined && name === fresh.name) || (place !== undefined && place === fresh.place);
 
+/** Returns the entries of an author's last run that a disk holds. */
+function entriesOf(feeds: readonly FormerFeed[], author: NodeId, store: FormerFeed['store']): FormerFeed['entries'] {
+  const own = feeds.filter((feed) => feed.author === author);
+  const epoch = Math.max(...own.map((feed) => feed.epoch));
+  return own.findLast((feed) => feed.epoch === epoch && feed.store === store)?.entries ?? new Map();
+}
+
+function membersIn(feeds: readonly FormerFeed[]): readonly (Described & { readonly left: boolean })[] {
+  return [...new Set(feeds.map(({ author }) => author))].flatMap((id) => {
+    const said = parseSelf(id, entriesOf(feeds, id, 'members').get(selfKey));
+    return said === undefined ? [] : [{ id, left: said.left, ...said.info }];
+  });
+}
+
+/** Describes those of these nodes that can come back, from the feeds on a disk. */
+export function keptIn(feeds: readonly FormerFeed[], nodes: ReadonlySet<NodeId>): readonly Survivor[] {
+  const members = nodes.size === 0 ? [] : membersIn(feeds);
+  const isKept = (id: NodeId): boolean => readReport(entriesOf(feeds, id, 'counters').get(reportKey))?.isKept !== false;
+  return members.filter(({ id }) => nodes.has(id) && isKept(id)).map((member) => survivorOf(member, members));
+}
+
 /** Reads how the last run of `node` ended, from the feeds on its disk. */
 export function lastRunOf(node: NodeId, feeds: readonly FormerFeed[]): LastRun {
-  const newest = (author: NodeId, store: FormerFeed['store']): FormerFeed['entries'] => {
-    const own = feeds.filter((feed) => feed.author === author);
-    const epoch = Math.max(...own.map((feed) => feed.epoch));
-    return own.findLast((feed) => feed.epoch === epoch && feed.store === store)?.entries ?? new Map();
-  };
-  const report = readReport(newest(node, 'counters').get(reportKey));
+  const report = readReport(entriesOf(feeds, node, 'counters').get(reportKey));
   if (report !== undefined) {
     const { phase, awaits, isNew } = report;
     return { awaits, isNew, hasCrashed: phase === 'current' || phase === 'stopping' };
   }
   // An earlier version wrote no report. Its members and their kinds show which nodes outlived it.
-  const members = [...new Set(feeds.map(({ author }) => author))].flatMap((id) => {
-    const said = parseSelf(id, newest(id, 'members').get(selfKey));
-    return said === undefined ? [] : [{ id, left: said.left, ...said.info }];
-  });
+  const members = membersIn(feeds);
   const own = members.find(({ id }) => id === node);
-  const hasOutlived = ({ id, left }: (typeof members)[number]): boolean =>
-    !left && !newest(node, 'members').has(accuseKey(id)) && newest(id, 'counters').keys().some(isKindKey);
-  const survivors = own?.left === true ? members.filter(hasOutlived).slice(0, maxAwaited) : [];
-  const awaits = survivors.map((member) => survivorOf(member, members));
-  return { awaits, isNew: own === undefined, hasCrashed: own?.left === false };
+  const accused = entriesOf(feeds, node, 'members');
+  const survivors = members.filter(
+    ({ id, left }) => !left && !accused.has(accuseKey(id)) && entriesOf(feeds, id, 'counters').keys().some(isKindKey),
+  );
+  const awaits = own?.left === true ? keptIn(feeds, new Set(survivors.map(({ id }) => id))) : [];
+  return { awaits: joined([], awaits), isNew: own === undefined, hasCrashed: own?.left === false };
 }
+
+/** Returns both lists as one that fits into a report. */
+export const joined = (awaits: readonly Survivor[], more: readonly Survivor[]): Survivor[] =>
+  [...new Map([...awaits, ...more].map((node) => [node.id, node])).values()].slice(0, maxAwaited);
 
 /**
  * Follows the notes from `first`, and returns the nodes that are not back.

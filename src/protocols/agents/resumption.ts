@@ -9,6 +9,8 @@ import { isLive } from '../sharing/living-feeds.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { isKindKey } from './kind-hosts.ts';
 import {
+  joined,
+  keptIn,
   type LastRun,
   lastRunOf,
   maxAwaited,
@@ -31,8 +33,11 @@ export interface Resumption {
   readonly isCurrent: boolean;
   /** What the disks of stopped nodes on this machine hold. */
   readonly feedsBeside: readonly FormerFeed[];
-  /** Call it once the specs are restored. It calls `tell` first if other nodes may depend on what this disk holds. */
-  begin(tell: () => void): void;
+  /**
+   * Call it once the specs are restored. It calls `tell` if other nodes may depend on what this disk holds.
+   * `tell` publishes that, and returns the authors of the specs for which it had no room. Those are awaited too.
+   */
+  begin(tell: () => ReadonlySet<NodeId>): void;
   /** Goes on without the missing nodes. Returns their names. */
   force(): readonly string[];
   /** Announces that this node is giving up its agents. */
@@ -136,16 +141,16 @@ export class MeshResumption implements Resumption {
     this.#beside = stopped.map((node) => ({ ...node, ...lastRunOf(node.id, node.feeds) }));
   }
 
-  begin(tell: () => void): void {
-    const { clock, entries, warn } = this.#parts;
+  begin(tell: () => ReadonlySet<NodeId>): void {
+    const { clock, entries, former, warn } = this.#parts;
     const hasSource = this.#hasSource();
     // After a crash nobody knows which node was last. A new node has just got all entries from its source.
     if (this.#lastRun.hasCrashed || (hasSource && this.#report.isNew)) {
       this.#becomeCurrent();
       return;
     }
-    if (!hasSource) tell();
-    this.#say({ phase: 'waiting' });
+    const untold = hasSource ? [] : keptIn(former, tell());
+    this.#say({ phase: 'waiting', awaits: joined(this.#report.awaits, untold) });
     const warnAt = clock.now() + quietMs;
     this.#unsubscribe = [
       entries.onKey(reportKey, () => this.#look()),
@@ -178,8 +183,7 @@ export class MeshResumption implements Resumption {
     if (this.#report.phase === 'starting') return;
     const members = this.#parts.membership.members();
     const survivors = members.filter((member) => this.#outlives(member)).map((member) => survivorOf(member, members));
-    const awaits = new Map([...this.#report.awaits, ...survivors].map((node) => [node.id, node]));
-    this.#say({ phase: 'stopped', awaits: [...awaits.values()].slice(0, maxAwaited) });
+    this.#say({ phase: 'stopped', awaits: joined(this.#report.awaits, survivors) });
   }
 
   onCurrent(listener: () => void): () => void {
@@ -198,7 +202,7 @@ export class MeshResumption implements Resumption {
     }
     const elders = this.#report.isNew ? this.#newElders() : [];
     if (elders.length > 0 && this.#report.awaits.length < maxAwaited) {
-      this.#say({ awaits: [...this.#report.awaits, ...elders].slice(0, maxAwaited) });
+      this.#say({ awaits: joined(this.#report.awaits, elders) });
       return;
     }
     if (!this.#mayResume()) return;

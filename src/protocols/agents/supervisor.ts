@@ -124,9 +124,7 @@ export class Supervisor {
       every(clock, roundMs, () => this.lookAtAll()),
       resumption.onCurrent(() => this.lookAtAll()),
     ];
-    resumption.begin(() => {
-      for (const id of restored) this.#publish(id);
-    });
+    resumption.begin(() => new Set(restored.flatMap((id) => this.#publish(id) ?? [])));
   }
 
   stop(): void {
@@ -144,13 +142,15 @@ export class Supervisor {
     }
   }
 
-  /** Publishes the current spec of an agent, unless a live node does. */
-  #publish(id: AgentId): void {
-    const spec = this.specs.newest(id)?.spec;
-    if (spec === undefined || (spec.ending !== undefined && this.#isOld(spec) && !isAskedFor(spec))) return;
+  /** Publishes the current spec of an agent, unless a live node does. Returns its author if there is no room. */
+  #publish(id: AgentId): NodeId | undefined {
+    const { author, spec } = this.specs.newest(id) ?? {};
+    if (spec === undefined || (spec.ending !== undefined && this.#isOld(spec) && !isAskedFor(spec))) return undefined;
     // The copy would replace a state that this node saved during a partition.
-    if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) return;
-    if (this.specs.publishersOf(id, spec).length === 0) this.#guard(id, () => this.specs.adopt(id, spec));
+    if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) return undefined;
+    const isPublished = (): boolean => this.specs.publishersOf(id, spec).length > 0;
+    if (!isPublished()) this.#guard(id, () => this.specs.adopt(id, spec));
+    return isPublished() || spec.ending !== undefined ? undefined : author;
   }
 
   // Kinds.

@@ -79,6 +79,32 @@ describe('after all hosts have stopped cleanly', () => {
     await expect(add(last)).rejects.toThrow('heard from host-3');
   });
 
+  it('the last one waits for an earlier one whose states it has no room to pass on', { tags: ['large'] }, async () => {
+    await using on = new RestartingHosts(3, { seed: 1 });
+    const [stale, host, last] = on.hosts as Three;
+    const hostLarge = (mesh: Mesh): void => {
+      mesh.agents.define('large', ({ state: [count] = [0, ''], save }: AgentContext<[number, string]>) => ({
+        add: () => save([++count, 'x'.repeat(15_000)]).then(() => count),
+      }));
+    };
+    const keys = Array.from({ length: 240 }, (_, key) => String(key));
+    const addToAll = ({ mesh }: SimulatedHost) =>
+      Promise.all(
+        keys.map((key) => mesh?.agents.get<{ add(): number }>('large', key).add(null, { timeoutMs: 90_000 })),
+      );
+    hostLarge((await Promise.all([on.start(host), on.start(stale), on.start(last)]))[0]);
+    for (const each of [stale, host, last]) {
+      if (each !== last) await addToAll(host);
+      await on.advance(3_000);
+      await on.stop(each);
+    }
+    hostLarge((await Promise.all([on.start(stale), on.start(last)]))[0]);
+    const counts = addToAll(stale);
+    await on.advance(40_000);
+    await on.start(host);
+    expect(await counts).toEqual(keys.map(() => 3));
+  });
+
   it('nobody waits for a host that had crashed before', async () => {
     await using on = new RestartingHosts(3, { seed: 1 });
     const [first, second, crashed] = on.hosts as Three;
