@@ -69,7 +69,7 @@ export const agreedVariablesConformance = suite<VariablesSubject>({
     await first.set(40);
     await first.coordinate(patient);
     assert.equal(first.agreed?.value, 40);
-    await failure('INVALID_ARGUMENT', first.coordinate({ consistency: 'strong' } as never));
+    await failure('INVALID_ARGUMENT', first.coordinate({ consistency: 'eventual' } as never));
     const [{ variables }] = subject.nodes;
     const strict = variables.integer('strict', { ...terms, outOfRange: 'reject' });
     await failure('OUT_OF_RANGE', strict.coordinate({ value: 101 }));
