@@ -112,7 +112,10 @@ describe('quorate agents', () => {
     expect(await run('up', '--listen', '99999')).toMatchObject({ err: expect.stringContaining('at most 65535') });
     expect(await run('agents', '[["a",1,"near"]]')).toMatchObject({ code: exitCodes.usage });
     expect(await run('agents', 'a=1', '--limit', 'many')).toMatchObject({ code: exitCodes.usage });
-    expect(await run('query')).toMatchObject({ code: exitCodes.usage, err: expect.stringContaining('quorate agents') });
+    expect(await run('nodes')).toMatchObject({
+      code: exitCodes.usage,
+      err: expect.stringContaining('quorate members'),
+    });
   });
 });
 
