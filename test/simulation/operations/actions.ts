@@ -1,6 +1,5 @@
 /** What operators do and what befalls them. Each action leaves all hosts started, and every fault repaired. */
 import * as admin from '../../../src/admin.ts';
-import { messageOf } from '../../../src/errors.ts';
 import { Stuck, untilRedundant, untilWhole, validatingHosts } from './calm.ts';
 import { type Deployment, type Ending, type Host, namesOf } from './deployment.ts';
 import type { File } from './machine/disk.ts';
@@ -129,7 +128,7 @@ async function command(deployment: Deployment, host: Host, line: string, work: (
   try {
     await process.run(work);
   } catch (error) {
-    deployment.record.violated('backup', `'${line}' fails on ${host.name}: ${messageOf(error)}`);
+    deployment.record.violated('backup', `'${line}' fails on ${host.name}: ${error}`);
     throw new Stuck();
   } finally {
     process.end();

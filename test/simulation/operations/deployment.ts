@@ -1,9 +1,11 @@
 /** Hosts that are set up as docs/deploy.md says, and the single steps that an operator or a fault can take on them. */
-import type { Rng } from '../../../src/clock.ts';
+
 import type { Mesh, MeshOptions } from '../../../src/index.ts';
 import { type Layout, layouts, port } from './layouts.ts';
 import type { Load } from './load.ts';
+import type { Rng } from './machine/product.ts';
 import { Machine, type World } from './machine/world.ts';
+import type { CheckedHost } from './node-checks.ts';
 import { Program } from './program.ts';
 import type { Record } from './record.ts';
 
@@ -13,15 +15,10 @@ export interface Setup {
   readonly hosts: readonly number[];
 }
 
-export interface Host {
-  readonly name: string;
+export interface Host extends CheckedHost {
   readonly machine: Machine;
-  /** How many processes it runs. */
-  readonly size: number;
   /** Empty while the host is meant to be down. */
   programs: Program[];
-  /** The nodes that have run from its present disk. */
-  readonly identities: Set<string>;
   /** When its name resolves. */
   namedAt: number;
   diskFullUntil: number;
@@ -42,11 +39,8 @@ export class Deployment {
   readonly rng: Rng;
   /** In the order of the bootstrap list. A host reads the list when it starts. */
   hosts: Host[] = [];
-  /** The host of each node that has run. */
-  readonly names = new Map<string, string>();
   /** When hosts last began to go down together. */
   downSince = 0;
-  readonly #told = new Set<string>();
   #addresses = 0;
 
   constructor(world: World, record: Record, load: Load, rng: Rng, { layout, hosts }: Setup) {
@@ -149,17 +143,6 @@ export class Deployment {
   /** The nodes that have started. */
   get meshes(): Mesh[] {
     return this.programs.flatMap(({ mesh }) => mesh ?? []);
-  }
-
-  nameOf(node: string): string {
-    return this.names.get(node) ?? `…${node.slice(-6)}`;
-  }
-
-  sawValidators(when: string, validators: readonly string[]): void {
-    const key = `${when} ${validators}`;
-    if (!this.#told.has(key))
-      this.record.say(`  validators of ${when}: ${validators.map((id) => this.nameOf(id)).join(', ')}`);
-    this.#told.add(key);
   }
 }
 

@@ -1,5 +1,10 @@
 /** The ways in which docs/deploy.md and docs/operations.md let hosts find each other. */
-import type { Host } from './deployment.ts';
+import type { Machine } from './machine/world.ts';
+
+interface Host {
+  readonly name: string;
+  readonly machine: Machine;
+}
 
 export const port = 4700;
 
@@ -23,7 +28,9 @@ export const layouts = {
   addresses: { list: (hosts) => hosts.map(byAddress) },
   names: { list: (hosts) => hosts.map(byName), hasNames: true },
   announce: { list: (hosts) => hosts.map(byAddress), isForwarded: true },
-  /** deploy/kubernetes.yaml: the first pod, and the headless service. */
-  kubernetes: { list: ([first]) => [byName(first!), `/dns4/quorate/tcp/${port}`], hasNames: true, needsFirst: true },
+  /** deploy/kubernetes.yaml: the first three pods. Further ones are in no list. */
+  kubernetes: { list: (hosts) => hosts.slice(0, 3).map(byName), hasNames: true },
+  /** The first pod, and a headless service, whose name resolves to all pods. */
+  service: { list: ([first]) => [byName(first!), `/dns4/quorate/tcp/${port}`], hasNames: true, needsFirst: true },
   star: { list: ([first], host) => (host === first ? [] : [byAddress(first!)]), needsFirst: true, firstFounds: true },
 } satisfies Record<string, Layout>;

@@ -2,10 +2,10 @@
  * Runs the workloads in each process. Operations cost most of a run's time, so they come quickly only for a moment
  * after something has happened, and one workload of each run is busier than the others.
  */
-import type { Rng } from '../../../src/clock.ts';
-import { isQuorateError } from '../../../src/errors.ts';
+
 import type { Mesh } from '../../../src/index.ts';
-import type { Program } from './program.ts';
+import { isQuorateError } from '../../../src/index.ts';
+import type { Rng } from './machine/product.ts';
 import type { Record } from './record.ts';
 import { agents } from './workloads/agents.ts';
 import { counter } from './workloads/counter.ts';
@@ -17,6 +17,8 @@ import type { Client, Workload } from './workloads/workload.ts';
 
 export const workloads = { counter, register, locks, tasks, workflows, agents };
 export type WorkloadName = keyof typeof workloads;
+
+type Program = Pick<Client, 'name' | 'process' | 'signal'>;
 
 export interface Pace {
   readonly busy: WorkloadName;
@@ -62,9 +64,9 @@ export class Load {
   }
 
   /** Lets each workload read back what it was promised. Call it in the program's process. */
-  async verify(program: Program): Promise<void> {
+  async verify(program: Program, mesh: Mesh): Promise<void> {
     const verifyOne = async ([name, workload]: [string, Workload]): Promise<void> => {
-      await workload.verify(this.#client(name, program, program.mesh!)).catch((error: unknown) => {
+      await workload.verify(this.#client(name, program, mesh)).catch((error: unknown) => {
         this.#record.violated(name, `${program.name} cannot read back at the end: ${error}`);
       });
     };

@@ -1,58 +1,62 @@
 /** What must hold for each node, whatever the load: its identity, its health, and how it starts and stops. */
-import { isQuorateError, messageOf } from '../../../src/errors.ts';
-import type { Mesh } from '../../../src/index.ts';
-import type { Deployment } from './deployment.ts';
-import type { Program } from './program.ts';
+import type { NodeHealth } from '../../../src/admin.ts';
+import { isQuorateError, type Mesh } from '../../../src/index.ts';
 import { type Record, seconds } from './record.ts';
+
+/** The node of a process, and what is known of the disk under it. */
+interface Subject {
+  readonly name: string;
+  readonly host: {
+    readonly name: string;
+    /** How many processes it runs. */
+    readonly size: number;
+    /** The nodes that have run from its present disk. */
+    readonly identities: Set<string>;
+    readonly diskFullUntil: number;
+  };
+}
+export type CheckedHost = Subject['host'];
 
 /** What docs/deploy.md tells operators to allow. */
 export const longestStopMs = 60_000;
 /** A stop among hosts that all answer has nothing to wait for so long. */
-const promptStopMs = 10_000;
+const promptStopMs = 8_000;
 
-export function checkStart(record: Record, { name, host }: Program, error: unknown): void {
+export function checkRefusal(record: Record, { name, host }: Subject, error: unknown): void {
   const isFair = isQuorateError(error, 'DATA_DIR_UNUSABLE') && record.now <= host.diskFullUntil + 1_000;
-  if (isFair) record.say(`  ${name} refuses to start: ${messageOf(error)}`);
-  else record.violated('start', `${name} does not start: ${messageOf(error)}`);
+  if (isFair) record.say(`  ${name} refuses to start: ${error}`);
+  else record.violated('start', `${name} does not start: ${error}`);
 }
 
-export function checkStop(record: Record, { name }: Program, askedAt: number): void {
-  const tookMs = record.now - askedAt;
-  record.say(`  ${name} has stopped`);
-  if (tookMs >= (record.wasAtRisk(askedAt, 'split', 'rollback') ? longestStopMs : promptStopMs)) {
-    record.violated('stop', `${name} took ${seconds(tookMs)} to stop`);
-  }
-}
-
-export function watchNode(deployment: Deployment, program: Program, mesh: Mesh): void {
-  const { record, load } = deployment;
-  const { name, host, process } = program;
+export function checkStart(record: Record, { name, host }: Subject, mesh: Mesh): void {
   const { dataDir = 'no directory' } = mesh.status();
   record.say(`  ${name} runs as …${mesh.id.slice(-6)} in ${dataDir}`);
+  record.hosts.set(mesh.id, host.name);
   host.identities.add(mesh.id);
-  deployment.names.set(mesh.id, host.name);
   if (host.identities.size > host.size) {
     record.violated('identity', `${name} has its old disk, but starts as another node, in ${dataDir}`);
   }
-  mesh.on('validators', ({ epoch, validators }) => {
-    deployment.sawValidators(`epoch ${epoch}`, validators);
-    load.stir();
-  });
   mesh.on('stopped', ({ error }) => {
     if (error !== undefined) record.violated('start', `${name} stops by itself: ${error.message}`);
   });
   mesh.on('equivocation', ({ node }) =>
-    record.violated('accusation', `${name} calls ${deployment.nameOf(node)} malicious`),
+    record.violated('accusation', `${name} calls ${record.hostOf(node)} malicious`),
   );
   mesh.on('quarantined', ({ node, reason }) => {
-    record.violated('accusation', `${name} quarantines ${deployment.nameOf(node)}: ${reason}`);
+    record.violated('accusation', `${name} quarantines ${record.hostOf(node)}: ${reason}`);
   });
-  const look = (): void => {
-    program.health = mesh.health();
-    if (program.health.ready && mesh.coordination.status().validators.length === 0) {
-      record.violated('health', `${name} knows no validators, and says that it is ready`);
-    }
-    process.after(1_000, look);
-  };
-  look();
+}
+
+export function checkHealth(record: Record, { name }: Subject, mesh: Mesh, { ready }: NodeHealth): void {
+  if (ready && mesh.coordination.status().validators.length === 0) {
+    record.violated('health', `${name} knows no validators, and says that it is ready`);
+  }
+}
+
+export function checkStop(record: Record, { name }: Subject, askedAt: number): void {
+  const tookMs = record.now - askedAt;
+  record.say(`  ${name} has stopped`);
+  if (tookMs >= (record.wasAtRisk(askedAt, 'split') ? longestStopMs : promptStopMs)) {
+    record.violated('stop', `${name} took ${seconds(tookMs)} to stop`);
+  }
 }

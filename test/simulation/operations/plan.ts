@@ -1,9 +1,10 @@
 /** What a seed draws: the hosts, how they first start, and a few actions. */
-import type { Rng } from '../../../src/clock.ts';
+
 import * as act from './actions.ts';
 import { untilRedundant, untilWhole } from './calm.ts';
 import type { Deployment, Ending, Host } from './deployment.ts';
 import { type WorkloadName, workloads } from './load.ts';
+import type { Rng } from './machine/product.ts';
 import type { Scenario } from './scenarios.ts';
 
 const pick = <T>(rng: Rng, choices: readonly T[]): T => choices[rng.below(choices.length)]!;
@@ -152,7 +153,7 @@ async function drawActions(d: Deployment): Promise<void> {
 }
 
 export function drawScenario(rng: Rng): Scenario {
-  const layout = pick(rng, ['addresses', 'addresses', 'names', 'kubernetes', 'announce', 'star'] as const);
+  const layout = pick(rng, ['addresses', 'addresses', 'names', 'kubernetes', 'service', 'announce', 'star'] as const);
   const count = pick(rng, [2, 2, 3, 3, 3, 3, 3, 4, 5]);
   const crowded = rng.below(4) === 0 ? rng.below(count) : undefined;
   const hosts = Array.from({ length: count }, (_, index) => (index === crowded ? 2 : 1));

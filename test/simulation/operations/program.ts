@@ -1,9 +1,17 @@
 /** One process of a host: it creates a node, runs the load on it, and is held to the checks of a running node. */
 import type { NodeHealth } from '../../../src/admin.ts';
 import { createMesh, type Mesh, type MeshOptions } from '../../../src/index.ts';
-import type { Deployment, Host } from './deployment.ts';
-import type { OsProcess } from './machine/world.ts';
-import { checkStart, checkStop, longestStopMs, watchNode } from './node-checks.ts';
+import type { Load } from './load.ts';
+import type { Machine, OsProcess } from './machine/world.ts';
+import { type CheckedHost, checkHealth, checkRefusal, checkStart, checkStop, longestStopMs } from './node-checks.ts';
+import type { Record } from './record.ts';
+
+type Host = CheckedHost & { readonly machine: Machine };
+
+interface Run {
+  readonly record: Record;
+  readonly load: Load;
+}
 
 export class Program {
   readonly host: Host;
@@ -13,12 +21,12 @@ export class Program {
   mesh: Mesh | undefined;
   /** The latest answer of `mesh.health()`, which only the process itself may call. */
   health: NodeHealth | undefined;
-  readonly #deployment: Deployment;
+  readonly #run: Run;
   readonly #stopping = new AbortController();
   readonly #ended = Promise.withResolvers<void>();
 
-  constructor(deployment: Deployment, host: Host, name: string, options: MeshOptions, onRefused: () => void) {
-    this.#deployment = deployment;
+  constructor(run: Run, host: Host, name: string, options: MeshOptions, onRefused: () => void) {
+    this.#run = run;
     this.host = host;
     this.name = name;
     this.process = host.machine.spawn();
@@ -31,7 +39,7 @@ export class Program {
   }
 
   async #main(options: MeshOptions, onRefused: () => void): Promise<void> {
-    const { record, load } = this.#deployment;
+    const { record, load } = this.#run;
     const detail = (message: string, data?: object) =>
       record.detail(`${this.name} logs: ${message} ${data === undefined ? '' : JSON.stringify(data)}`);
     const say = (message: string) => record.say(`  ${this.name} logs: ${message}`);
@@ -41,16 +49,28 @@ export class Program {
     } catch (error) {
       this.kill();
       if (this.signal.aborted) return;
-      checkStart(record, this, error);
+      checkRefusal(record, this, error);
       return onRefused();
     }
-    watchNode(this.#deployment, this, this.mesh);
+    checkStart(record, this, this.mesh);
+    this.mesh.on('validators', ({ epoch, validators }) => {
+      record.sawValidators(epoch, validators);
+      load.stir();
+    });
+    this.#probe(this.mesh);
     load.run(this, this.mesh);
+  }
+
+  #probe(mesh: Mesh): void {
+    this.health = mesh.health();
+    checkHealth(this.#run.record, this, mesh, this.health);
+    this.process.after(1_000, () => this.#probe(mesh));
   }
 
   /** SIGTERM, and SIGKILL if that does not help. Resolves when the process has ended. */
   async stop(): Promise<void> {
-    const { record, world } = this.#deployment;
+    const { record } = this.#run;
+    const { world } = this.host.machine;
     if (!this.process.isAlive) return;
     const askedAt = world.now;
     void this.process.run(async () => {

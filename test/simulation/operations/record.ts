@@ -18,6 +18,9 @@ export class Record {
   readonly transcript: string[] = [];
   readonly violations = new Map<string, string>();
   readonly counts: { [what: string]: number } = {};
+  /** The host of each node that has run. */
+  readonly hosts = new Map<string, string>();
+  readonly #told = new Set<string>();
   readonly #periods: Period[] = [];
   readonly #world: World;
   readonly #verbose: boolean;
@@ -37,6 +40,18 @@ export class Record {
 
   detail(line: string): void {
     if (this.#verbose) this.say(`    ${line}`);
+  }
+
+  hostOf(node: string): string {
+    return this.hosts.get(node) ?? `…${node.slice(-6)}`;
+  }
+
+  /** Each node reports the change, and the transcript has it once. */
+  sawValidators(epoch: number, validators: readonly string[]): void {
+    const key = `${epoch} ${validators}`;
+    if (!this.#told.has(key))
+      this.say(`  validators of epoch ${epoch}: ${validators.map((id) => this.hostOf(id)).join(', ')}`);
+    this.#told.add(key);
   }
 
   count(what: string): void {

@@ -73,7 +73,7 @@ export const scenarios: Record<string, Scenario> = {
   },
   'late-dns': {
     ...three,
-    layout: 'kubernetes',
+    layout: 'service',
     async run(d, first) {
       act.delayName(d, first, 2_000);
       await act.startAll(d, d.hosts);
@@ -106,6 +106,40 @@ export const scenarios: Record<string, Scenario> = {
   },
   'slow-stop-of-two': { ...two, run: stopDuringHandOver },
   'slow-stop-of-three': { ...three, run: stopDuringHandOver },
+  'stopped-in-turn-last-disk-lost': {
+    ...three,
+    async run(d, a, b, c) {
+      await found(d);
+      await act.endAll(d, [a, b, c], 'stop', 4_000);
+      d.record.beginRisk('lost-disk', d.downSince);
+      d.wipe(c);
+      await act.startAll(d, [c, a, b], 500);
+    },
+  },
+  'disks-lost-in-turn': {
+    ...three,
+    async run(d, a, b, c) {
+      await found(d);
+      for (const host of [b, c, a]) {
+        await act.loseDisk(d, [host], 'power');
+        d.start(host);
+        await d.sleep(15_000);
+      }
+    },
+  },
+  'hasty-rolling-restart': {
+    ...three,
+    async run(d) {
+      await found(d);
+      d.record.beginRisk('split');
+      for (let round = 0; round < 3; round++) {
+        for (const host of d.hosts) {
+          await act.restart(d, host, 'stop', d.rng.below(1_500));
+          await d.sleep(d.rng.below(1_000));
+        }
+      }
+    },
+  },
   'recover-from-backup': {
     ...three,
     busy: 'locks',

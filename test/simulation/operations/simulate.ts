@@ -1,8 +1,9 @@
 /** One run: a scenario under load, then the wait until the mesh is whole, then the last checks. */
-import { seededRng } from '../../../src/clock.ts';
+
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
 import { Load } from './load.ts';
+import { seededRng } from './machine/product.ts';
 import { present } from './machine/running.ts';
 import { World } from './machine/world.ts';
 import { drawScenario } from './plan.ts';
@@ -19,7 +20,7 @@ async function operate(deployment: Deployment, scenario: Scenario): Promise<void
   load.stop();
   await untilWhole(deployment);
   const reader = deployment.programs[rng.below(deployment.programs.length)]!;
-  await reader.process.run(() => load.verify(reader));
+  await reader.process.run(() => load.verify(reader, reader.mesh!));
 }
 
 export async function simulate({ seed, scenario: name, verbose = false }: Job): Promise<Outcome> {
@@ -40,6 +41,7 @@ export async function simulate({ seed, scenario: name, verbose = false }: Job): 
     .catch(crashed);
   // Node.js reports unhandled rejections at the end of a turn.
   await world.run(0).catch(crashed);
+  world.running.disable();
   process.off('uncaughtException', crashed);
   const { transcript, violations, counts } = record;
   return { transcript, counts, violations: [...violations.values()], virtualMs: world.now, events: world.eventsRun };

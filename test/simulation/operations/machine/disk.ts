@@ -3,7 +3,7 @@
  * durable. The content of a file is durable only after its own sync.
  */
 import { basename, dirname } from 'node:path';
-import type { Rng } from '../../../../src/clock.ts';
+import type { Rng } from './product.ts';
 
 export class File {
   readonly mode: number;

@@ -62,6 +62,7 @@ function handleOf(entry: Entry, path: string) {
     writeFile: (content: string | Uint8Array) => write(content),
     sync: () => call((disk) => disk.sync(entry), syncMs),
     close: () => call(() => undefined),
+    [Symbol.asyncDispose]: () => call(() => undefined),
   };
 }
 

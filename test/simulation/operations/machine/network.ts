@@ -1,10 +1,8 @@
 /** Stands in for `Libp2pNetwork`: the simulated network, with IP addresses, ports and names. */
-import { seededRng } from '../../../../src/clock.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
-import type { Libp2pNetworkOptions } from '../../../../src/p2p/libp2p/network.ts';
-import type { ConnectOptions } from '../../../../src/p2p/network.ts';
-import { ownAddress, unanswered } from '../../../../src/p2p/network-errors.ts';
-import { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
+
+import type { NodeId } from '../../../../src/index.ts';
+import type { ConnectOptions, Libp2pNetworkOptions } from './product.ts';
+import { ownAddress, SimulatedNetwork, seededRng, unanswered } from './product.ts';
 import { current } from './running.ts';
 import type { Machine, Socket } from './world.ts';
 

@@ -1,11 +1,9 @@
 /** Machines with disks, addresses, names and processes, on the virtual time of a `SimulatedWorld`. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { isIP } from 'node:net';
-import type { Timer } from '../../../../src/clock.ts';
-import type { SimulatedProcess } from '../../../../src/p2p/simulated/medium.ts';
-import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
-import { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
 import { Disk, type File } from './disk.ts';
-import { running } from './running.ts';
+import type { SimulatedNetwork, SimulatedProcess, Timer } from './product.ts';
+import { SimulatedWorld } from './product.ts';
 
 /** The network of one node. Its `host` is `IP:PORT`. */
 export type Socket = SimulatedNetwork & { readonly machine: Machine };
@@ -16,6 +14,7 @@ export class World extends SimulatedWorld {
   readonly names = new Map<string, () => readonly Machine[]>();
   /** A process has one event loop for its timers, and the simulated network has one for each of its nodes. */
   readonly owners = new WeakMap<SimulatedProcess, OsProcess>();
+  readonly running = new AsyncLocalStorage<OsProcess | undefined>();
   #cutOff: ReadonlySet<Machine> = new Set();
 
   resolve(name: string): string[] {
@@ -46,7 +45,7 @@ export class World extends SimulatedWorld {
   }
 
   override runAt(process: SimulatedProcess, fire: () => void): void {
-    super.runAt(process, () => running.run(this.owners.get(process), fire));
+    super.runAt(process, () => this.running.run(this.owners.get(process), fire));
   }
 }
 

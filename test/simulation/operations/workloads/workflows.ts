@@ -1,5 +1,5 @@
 /** Runs of a few steps: each run that was acknowledged finishes, and a step whose result is stored never runs again. */
-import { isQuorateError } from '../../../../src/errors.ts';
+import { isQuorateError } from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
 import { type Client, patience, type Workload } from './workload.ts';
 

@@ -1,6 +1,7 @@
 /** A workload is a part of the users' program, with the checker of what that part sees. */
-import type { Rng } from '../../../../src/clock.ts';
+
 import type { Mesh } from '../../../../src/index.ts';
+import type { Rng } from '../machine/product.ts';
 import type { OsProcess } from '../machine/world.ts';
 
 export interface Client {
