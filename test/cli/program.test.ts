@@ -255,6 +255,19 @@ describe('quorate doctor', () => {
     expect((await run('doctor')).out).toMatch(/✓ control +.*0600/);
   });
 
+  it('fails on a log that prevents the start', async () => {
+    const dataDir = join(folder, 'stopped');
+    await (await createMesh({ mode: 'cluster', dataDir, coordination: { validators: ['self'] } })).stop();
+    expect(await run('doctor', '--data-dir', dataDir)).toMatchObject({
+      code: exitCodes.ok,
+      out: expect.stringContaining('✓ files'),
+    });
+    writeFileSync(join(dataDir, 'validator', 'pbft.log'), 'damaged');
+    const { code, out } = await run('doctor', '--data-dir', dataDir);
+    expect(code).toBe(exitCodes.failure);
+    expect(out).toMatch(/✗ files +.*pbft\.log cannot be used.*\n +→ .*replace the validator/);
+  });
+
   it('says what is wrong and what to do', async () => {
     const { code, out } = await run('doctor', '--data-dir', join(folder, 'nowhere'), '--bootstrap', '127.0.0.1:1');
     expect(code).toBe(exitCodes.failure);

@@ -16,7 +16,7 @@ import { readable } from '../readable.ts';
 import { chooseNode, type NodeChoice } from '../running-node.ts';
 
 const input = {
-  dataDir: option('--data-dir <dir>', 'check this data directory too', text),
+  dataDir: option('--data-dir <dir>', 'check whether a node can start with this data directory', text),
   bootstrap: option('--bootstrap <address...>', 'check whether a node answers there', addresses),
 };
 
@@ -45,7 +45,7 @@ async function collect(
 ): Promise<Finding[]> {
   const node = await findNode(wanted);
   const asked = [
-    ...(dataDir === undefined ? [] : checkDataDir(dataDir)),
+    ...(dataDir === undefined ? [] : await checkDirectory(dataDir)),
     ...(await Promise.all(bootstrap.map((address) => checkAddress(address, interrupted)))),
   ];
   if (isQuorateError(node)) {
@@ -74,6 +74,13 @@ async function findNode(wanted: string | undefined): Promise<NodeChoice | Quorat
     if (none && wanted === undefined) return error;
     throw error;
   }
+}
+
+async function checkDirectory(dataDir: string): Promise<Finding[]> {
+  const access = checkDataDir(dataDir);
+  if (access.some(({ check, level }) => check === 'data' && level === 'fail')) return access;
+  const { checkStoredFiles } = await import('../../admin.ts');
+  return [...access, ...(await checkStoredFiles(dataDir))];
 }
 
 function describeNode({ greeting }: ControlClient): Finding {
