@@ -8,7 +8,7 @@ import { idOf } from '../protocols/coordination/group/definition.ts';
 import type { GroupOrdering } from '../protocols/coordination/group/group-ordering.ts';
 import type { Offers } from '../protocols/coordination/group/offers.ts';
 import { type Candidate, faultyOf, Promotion, validatorsWithout } from '../protocols/coordination/group/promotion.ts';
-import type { Membership } from '../protocols/membership/membership.ts';
+import { isGone, type Membership } from '../protocols/membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../protocols/pbft/group.ts';
 import type { Assembly } from './parts.ts';
 
@@ -79,7 +79,7 @@ const lookMs = 50;
 /**
  * Ensures that the mesh can still decide after this node stops. If enough validators remain, nothing changes, because
  * this node may return soon. Otherwise the remaining members become the validators, if `validatorsWithout` allows it.
- * Returns as soon as nobody is left to wait for. Never rejects.
+ * Returns as soon as nobody is left to wait for. Once the quorum has exited, commands fail with `STOPPED`. Never rejects.
  */
 export async function giveUpSeat<Custom>(
   assembly: Assembly<Custom>,
@@ -99,6 +99,18 @@ export async function giveUpSeat<Custom>(
   } finally {
     over.abort();
   }
+  const stopIfDeserted = (): void => {
+    if (!isDeserted(ordering, membership)) return;
+    ordering.stop().catch((error: unknown) => assembly.onError(error, 'stopping the validator'));
+  };
+  // Tasks and workflows stop next. They would each wait for a quorum to record their ends.
+  membership.on('change', stopIfDeserted);
+  stopIfDeserted();
+}
+
+/** Returns true if so many validators have exited that the rest are no quorum. */
+function isDeserted({ group }: GroupOrdering, membership: Membership): boolean {
+  return group !== undefined && group.validators.filter((id) => !isGone(membership, id)).length < quorumOf(group);
 }
 
 interface Departure {

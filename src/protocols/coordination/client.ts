@@ -222,7 +222,7 @@ export class CommandClient {
         } catch (error) {
           if (over.signal.aborted) break;
           alarm.set(clock.now() + Math.min(everyMs, rereadMs));
-          if (!isRetryable(error)) onError(error);
+          if (!isExpected(error)) onError(error);
         }
       }
       isReading = false;

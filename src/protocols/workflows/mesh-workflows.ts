@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../arguments.ts';
 import { pause } from '../../clock.ts';
-import { QuorateError, stopped } from '../../errors.ts';
+import { isQuorateError, QuorateError, stopped } from '../../errors.ts';
 import { OwnContext } from '../../own-context.ts';
 import { during, type Work } from '../../telemetry.ts';
 import type { Value } from '../../value.ts';
@@ -215,7 +215,7 @@ export class MeshWorkflows implements Workflows {
         onError: (error) => this.#tools.onError(error, 'reading the runs of this node'),
       });
     } catch (error) {
-      if (signal.aborted) return;
+      if (signal.aborted || isQuorateError(error, 'STOPPED')) return;
       this.#tools.onError(error, 'taking runs of workflows');
       // The validators rejected the announcement. They may have space later.
       await pause(clock, refusedMs, signal).then(
