@@ -5,9 +5,10 @@
 import type { NodeId } from '../../node-id.ts';
 import { noteAgreed } from './agreed-time.ts';
 import { makeCheckpoint } from './checkpoints.ts';
+import { encodeMessage } from './encoding.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
-import { type Batch, type FetchBatch, nullBatch, type Request } from './messages.ts';
+import { type Batch, type FetchBatch, type Message, nullBatch, type Request } from './messages.ts';
 import { admit, hasFilled, passOnNow, settle } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
@@ -36,6 +37,7 @@ export function executeReady(turn: Turn): boolean {
       fetchMissing(turn);
       break;
     }
+    if (next.proposal?.digest !== batch.digest) persistLearnt(turn, next.seq, batch);
     run(turn, batch);
     // The timestamp of an old batch does not reflect the current time.
     const isOld = next.seq <= Math.max(state.viewFloor, state.readFromLog);
@@ -50,6 +52,19 @@ export function executeReady(turn: Turn): boolean {
   if (last.byClaims && next?.committed === undefined) state.statusAt = now.monotonicMs;
   answerWaitingReads(turn);
   return true;
+}
+
+/**
+ * Persists a decided batch whose proposal this replica missed. A restart would fetch it again, but a mesh that is
+ * recovered from this log alone would lose everything after the gap.
+ */
+function persistLearnt({ state, effects }: Turn, seq: number, batch: Batch): void {
+  const { epoch } = state.group;
+  const { digest } = batch;
+  const message: Message =
+    digest === nullBatch.digest ? { type: 'committed', epoch, seq, digest } : { type: 'batch', seq, batch };
+  const { view } = state;
+  effects.push({ type: 'persist', record: { kind: 'proposal', epoch, seq, view, bytes: encodeMessage(message) } });
 }
 
 function run(turn: Turn, batch: Batch): void {

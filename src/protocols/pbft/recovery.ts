@@ -9,6 +9,7 @@ import { decodeCertificate, decodeMessage, decodeStable } from './encoding.ts';
 import { preparesNeededBy } from './group.ts';
 import { collectGarbage, slotAt } from './log.ts';
 import {
+  type Batch,
   type Message,
   nullBatch,
   type PrePrepare,
@@ -134,6 +135,18 @@ function restorePrepared(state: ReplicaState, certificate: PreparedCertificate):
   slot.commitView = view;
   slot.commits.set(state.self, { view, digest });
   if (seq > state.promised) state.promised = seq;
+}
+
+/** Returns the decided batches that the replica learnt without a proposal, by sequence. A restart does not use them. */
+export function learntBatches(state: ReplicaState, records: readonly LogRecord[]): Map<number, Batch> {
+  const learnt = new Map<number, Batch>();
+  for (const record of records) {
+    if (record.kind !== 'proposal' || record.epoch !== state.group.epoch) continue;
+    const message = readMessage(state, record);
+    if (message.type === 'batch') learnt.set(record.seq, message.batch);
+    if (message.type === 'committed') learnt.set(record.seq, nullBatch);
+  }
+  return learnt;
 }
 
 /**

@@ -9,7 +9,7 @@ import type { LogRecord } from '../../pbft/effects.ts';
 import { encodeStable, headDigest } from '../../pbft/encoding.ts';
 import type { Slot } from '../../pbft/log.ts';
 import { type Batch, checkpointBytes, nullBatch } from '../../pbft/messages.ts';
-import { restore } from '../../pbft/recovery.ts';
+import { learntBatches, restore } from '../../pbft/recovery.ts';
 import { createReplicated, executeBatch, type Replicated, takeSnapshot } from '../../pbft/replicated.ts';
 import type { CoordinationMachine } from '../machine/machine.ts';
 import { defineGroup, type GroupDefinition, idOf, maxRecoveries } from './definition.ts';
@@ -60,9 +60,12 @@ function replay(
   identity: Identity,
 ): Replicated {
   const sign = (bytes: Uint8Array): Uint8Array => identity.sign(bytes);
-  const { replicated, log } = restore({ self: identity.id, sign, name, founders, parameters, application }, records);
+  const state = restore({ self: identity.id, sign, name, founders, parameters, application }, records);
+  const { replicated, log } = state;
+  const learnt = learntBatches(state, records);
   for (;;) {
-    const batch = batchOf(log.slots.get(replicated.executed + 1));
+    const seq = replicated.executed + 1;
+    const batch = learnt.get(seq) ?? batchOf(log.slots.get(seq));
     if (batch === undefined) return replicated;
     executeBatch(replicated, batch, parameters);
   }
