@@ -47,6 +47,10 @@ function decoded<T>(field: Field<T>, bytes: Uint8Array): T | undefined {
 /** Returns the digest that checkpoint messages carry. */
 export const headDigest = (value: CheckpointHead): Digest => digestOf(encoded(head, value));
 
+/** Leaves out the state: versions encode the founding state differently, and no replica ever fetches it. */
+export const foundingDigest = ({ seq, group }: CheckpointHead): Digest =>
+  headDigest({ seq, group, root: '0'.repeat(64), bytes: 0 });
+
 export const viewChangeBody = (content: ValueOf<typeof viewChangeContent>): Uint8Array =>
   encoded(viewChangeContent, content);
 export const newViewBody = (content: ValueOf<typeof newViewContent>): Uint8Array => encoded(newViewContent, content);

@@ -4,7 +4,7 @@ import type { NodeId } from '../../node-id.ts';
 import type { Timekeeping } from './agreed-time.ts';
 import type { Application } from './application.ts';
 import type { Effect, Now, ReplicaEvent } from './effects.ts';
-import { headDigest } from './encoding.ts';
+import { foundingDigest } from './encoding.ts';
 import {
   defaultParameters,
   type Group,
@@ -207,7 +207,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     context: {
       groupId: groupId(setup.name, setup.founders, parameters),
       parameters,
-      founding: headDigest(snapshot.head),
+      founding: foundingDigest(snapshot.head),
       groups: new Map([[0, setup.founders]]),
     },
     replicated,

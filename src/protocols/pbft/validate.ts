@@ -7,7 +7,7 @@
  * thread, in bulk, or from a cache.
  */
 import type { NodeId } from '../../node-id.ts';
-import { type Decoded, decodeMessage, headDigest } from './encoding.ts';
+import { type Decoded, decodeMessage, foundingDigest, headDigest } from './encoding.ts';
 import { type Group, type GroupParameters, isValidator, preparesNeededBy, primaryOf, quorumOf } from './group.ts';
 import {
   bodyBytes,
@@ -56,7 +56,7 @@ export type Verdict =
 export interface ValidationContext {
   readonly groupId: Uint8Array;
   readonly parameters: GroupParameters;
-  /** Digest of the founding checkpoint, the only one that needs no votes. */
+  /** The `foundingDigest` of the founding checkpoint, the only one that needs no votes. */
   readonly founding: Digest;
   /** Every known epoch, by number. The last is the current one. */
   readonly groups: ReadonlyMap<number, Group>;
@@ -176,7 +176,7 @@ export function checkProof(
 ): Verdict | undefined {
   const { head } = proof;
   const digest = headDigest(head);
-  if (head.seq === 0) return digest === context.founding ? undefined : 'bad-certificate';
+  if (head.seq === 0) return foundingDigest(head) === context.founding ? undefined : 'bad-certificate';
   if (group === undefined) return 'unknown-epoch';
   if (group.epoch !== proof.epoch || head.seq <= group.since) return 'bad-certificate';
   const succession = head.group.epoch === proof.epoch + 1 && head.group.since === head.seq;

@@ -276,7 +276,7 @@ describe('a view change is checked by everybody', () => {
     const head = { ...change.checkpoint.head, seq: 4 };
     const votes = [1, 2, 3].map((index) => ({ replica: nodeNumber(index), signature: Uint8Array.of(1) }));
     for (const [checkpoint, verdict] of [
-      [{ ...change.checkpoint, head: { ...head, seq: 0, root: '11'.repeat(32) } }, 'bad-certificate'],
+      [{ ...change.checkpoint, head: { ...head, seq: 0, group: { ...head.group, f: 0 } } }, 'bad-certificate'],
       [{ epoch: 0, head, votes: votes.slice(1) }, 'bad-certificate'],
       [{ epoch: 0, head, votes }, 'bad-signature'],
     ] as const) {
