@@ -1,0 +1,116 @@
+/** The conformance suites of each release pass on today's mesh, and today's suites take the subjects of each release. */
+import { renameSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterAll, describe, expect, test } from 'vitest';
+import * as today from '../../src/conformance.ts';
+import { type AgentHandler, createMesh, type Mesh } from '../../src/index.ts';
+import { quiet } from '../mesh/mesh-nodes.ts';
+import { releases } from './releases.ts';
+import { root, sourcesOf } from './sources.ts';
+
+type Suites = Readonly<Record<string, (options: object) => void>> & Pick<typeof today, 'conformanceMachines'>;
+type Subjects = (mesh: Mesh) => Readonly<Record<string, object>> & { readonly others: object };
+
+/** Cases that must fail today, with the reason. */
+const outdated = new Set([
+  // They compare whole records, which have more fields now.
+  'd54ad5b0: a registration is there when the call returns, with every default filled in',
+  'd54ad5b0: everything given is kept',
+  // It expects `capabilities` to be required.
+  'd54ad5b0: one error names everything that is wrong',
+  // A path that begins with no field of a record is an error now. It could never match.
+  'd54ad5b0: a missing field never matches an ordering, nor does one of another type',
+  'd54ad5b0: paths into prototypes find nothing and harm nothing',
+  // It expects the deprecated `consistency: 'strong'` to be refused.
+  'bfe389bf: coordinate defaults to the current value, and rejects values out of range',
+]);
+
+/** Loads the suites of a release. The public names that they import from its other files are today's. */
+async function suitesOf(release: string): Promise<Suites> {
+  const sources = sourcesOf(release, 'src', 'package.json');
+  afterAll(() => sources[Symbol.dispose]());
+  for (const [path, names] of [
+    ['src/errors.ts', 'QuorateError, isQuorateError'],
+    ['src/protocols/coordination/state-machines/define.ts', 'defineStateMachine'],
+  ] as const) {
+    const [file, index] = [join(sources.folder, path), pathToFileURL(join(root, 'src/index.ts'))];
+    renameSync(file, `${file}.released.ts`);
+    writeFileSync(file, `export * from './${basename(file)}.released.ts';\nexport { ${names} } from '${index}';\n`);
+  }
+  return import(pathToFileURL(join(sources.folder, 'src/conformance.ts')).href);
+}
+
+const registering =
+  (mesh: Mesh) =>
+  (agent: string, handler: AgentHandler = () => undefined) =>
+    mesh.registry.register(agent, handler, { capabilities: [] });
+
+/** The subjects that have had one form. `limits` names the options of `register` that bound an agent. */
+function common(mesh: Mesh, limits: readonly string[]) {
+  const register = async (id: string, handler: AgentHandler, options: Record<string, never> = {}) => {
+    mesh.setAgentLimits(id, Object.fromEntries(limits.map((name) => [name, options[name]])));
+    const { maxConcurrent, mailbox, concurrency, mailboxSize, ...metadata } = options;
+    const registration = await mesh.registry.register(id, handler, { capabilities: [], ...metadata });
+    return () => registration.unregister();
+  };
+  return {
+    atomsConformance: { nodes: [mesh.coordination] },
+    stateMachinesConformance: { nodes: [mesh.coordination] },
+    registryConformance: { registry: mesh.registry, self: mesh.id, zone: 'default' },
+    messagingConformance: { messaging: mesh, callerNode: mesh.id, register },
+  };
+}
+
+const firstForm: Subjects = (mesh) => {
+  const { id, coordination, infrastructure, variables } = mesh;
+  const [register, call] = [registering(mesh), mesh.call.bind(mesh)];
+  const party = { node: id, coordination, infrastructure, register, call };
+  const byMethod = (agent: string, handler: (method: string) => unknown) => {
+    const answer = (_: unknown, { method }: { method: string }) => handler(method);
+    return register(agent, agent === 'worker' ? { work: answer, fine: answer } : answer);
+  };
+  const ofVariables = { nodes: [{ variables, self: id }] };
+  return {
+    ...common(mesh, ['maxConcurrent', 'mailbox']),
+    barrierConformance: { nodes: [{ barriers: coordination, zone: 'default' }] },
+    proposalConformance: { nodes: [{ proposals: coordination, self: id, register }], trust: () => ({ local: id }) },
+    breakerConformance: { nodes: [{ infrastructure, messaging: mesh, register: byMethod }] },
+    limiterConformance: { nodes: [{ infrastructure, register, call: (agent: string) => call(agent, 'now') }] },
+    variablesConformance: ofVariables,
+    agreedVariablesConformance: ofVariables,
+    others: { parties: [party, party, party] },
+  };
+};
+
+const presentForm: Subjects = (mesh) => ({
+  ...common(mesh, ['concurrency', 'mailboxSize']),
+  others: {
+    nodes: [Object.assign(mesh, { zone: 'default', register: registering(mesh) })],
+    trust: () => ({ local: mesh.id }),
+  },
+});
+
+function run(from: string, suites: Suites, names: readonly string[], subjects: Subjects): void {
+  describe.each(names)('%s', (name) => {
+    const create = async () => {
+      const mesh = await createMesh({ logger: quiet, coordination: { machines: suites.conformanceMachines } });
+      const all = subjects(mesh);
+      return { ...(all[name] ?? all.others), stop: () => mesh.stop() };
+    };
+    const declare = (title: string, body: () => Promise<void>): void =>
+      (outdated.has(`${from}: ${title}`) ? test.fails : test)(title, body);
+    suites[name]?.({ test: declare, create });
+  });
+}
+
+/** No public call returns the subject of `namesConformance`. */
+const namesIn = (suites: Suites): string[] =>
+  Object.keys(suites).filter((name) => name.endsWith('Conformance') && name !== 'namesConformance');
+
+describe.each(releases)('%s', async (release) => {
+  const suites = await suitesOf(release);
+  test('has suites', () => expect(namesIn(suites).length).toBeGreaterThan(10));
+  describe('its suites', () => run(release, suites, namesIn(suites), release === 'd54ad5b0' ? firstForm : presentForm));
+  if (release === 'd54ad5b0') describe('its subjects', () => run('today', today as never, namesIn(suites), firstForm));
+});
