@@ -83,8 +83,8 @@ export const recover = command({
       asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
     const lines = [
       `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
-      `Start it as usual, or with: ${startLine(dataDir, mesh, zone)}`,
-      'Then start the other hosts, with empty disks or those that they have. Do not recover them too.',
+      `Start it first, with its usual addresses and keys: ${startLine(dataDir, mesh, zone)}`,
+      'When it runs, start the other hosts, with empty disks or those that they have. Do not recover them too.',
     ];
     terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf }) : lines.join('\n')}\n`);
     return exitCodes.ok;

@@ -349,7 +349,7 @@ async function followEvents(mesh: Mesh, report: Report, signal: AbortSignal): Pr
   });
   const offHealth = mesh.on('health', ({ finding, ended }) => {
     const { found, advice, unready } = finding;
-    const text = ended ? `resolved: ${found}` : `${unready ? 'not ready: ' : ''}${found}. ${advice}`;
+    const text = ended ? `resolved: ${found}` : `${unready ? 'not ready: ' : ''}${found.replace(/\.$/, '')}. ${advice}`;
     report('health', { finding, ended }, () => text);
   });
   mesh.health(); // The first call starts the health monitoring.

@@ -10,7 +10,7 @@ import { decodedAs } from '../machine/shapes.ts';
 import type { GroupFinder } from './finder.ts';
 import { Founding, type FoundingStatus, type ListedAddress } from './founding.ts';
 
-export const foundingProtocol = '/quorate/founding/1';
+const foundingProtocol = '/quorate/founding/1';
 const maxFrameBytes = 256;
 const stepMs = 500;
 
