@@ -2,7 +2,8 @@
  * Decides whether this node may found the group of validators. Pure.
  *
  * Intuition: a host with an empty disk cannot tell a new mesh from one whose other hosts are down. So it founds only
- * when a majority of the hosts in its bootstrap list has confirmed that it knows no group.
+ * when a majority of the hosts in its bootstrap list has confirmed that it knows no group, and the others have had
+ * one turn to object.
  *
  * Invariants:
  * - A confirmation is a promise. While it lasts, the host confirms no other candidate, and does not stand itself.
@@ -56,16 +57,17 @@ export class Founding {
 
   /** Returns what this node should do next as a candidate. `now` is monotonic. */
   step(list: readonly ListedAddress[], now: number): FoundingStep {
-    const { needed, peers } = this.#hostsIn(list);
+    const { hosts, needed, peers } = this.#hostsIn(list);
     const isReachable = peers.length + 1 >= needed;
     this.#reachableSince = isReachable ? (this.#reachableSince ?? now) : undefined;
     const place = list.findIndex(({ peer }) => peer === this.#self);
     const turns = needed === 1 ? 0 : Math.min(place < 0 ? maxTurns : place, maxTurns);
-    const isDue = this.#reachableSince !== undefined && now - this.#reachableSince >= turns * turnMs;
-    this.#isStanding = isDue && (this.#promisedTo(now) ?? this.#self) === this.#self;
+    const dueForMs = now - (this.#reachableSince ?? Number.POSITIVE_INFINITY) - turns * turnMs;
+    this.#isStanding = dueForMs >= 0 && (this.#promisedTo(now) ?? this.#self) === this.#self;
     if (!this.#isStanding) return { kind: 'wait' };
     const confirmed = peers.filter((peer) => this.#hasConfirmed(peer, now));
-    if (confirmed.length + 1 < needed) return { kind: 'ask', peers };
+    // Of hosts that start together, the one that has data to load tends to answer last.
+    if (confirmed.length + 1 < (dueForMs < turnMs ? hosts : needed)) return { kind: 'ask', peers };
     this.#promise = { to: this.#self, until: now + promiseMs };
     return { kind: 'propose', peers: confirmed };
   }

@@ -38,6 +38,15 @@ describe('a host', () => {
     expect(host.step(list, promiseMs / 2 + 1)).toEqual({ kind: 'propose', peers: [b] });
   });
 
+  it('gives a host that has not answered one turn to name a group, and does not wait if all have confirmed', () => {
+    const [patient, sure] = [new Founding(a), new Founding(a)];
+    patient.onConfirmed(b, 0, 0);
+    const steps = [0, 2_999, 3_000].map((now) => patient.step(listOf(a, b, undefined), now).kind);
+    expect(steps).toEqual(['ask', 'ask', 'propose']);
+    for (const peer of [b, c]) sure.onConfirmed(peer, 0, 0);
+    expect(sure.step(listOf(a, b, c), 0)).toEqual({ kind: 'propose', peers: [b, c] });
+  });
+
   it('lets the first of the list go first', () => {
     const host = new Founding(b);
     expect([0, 2_999, 3_000].map((now) => host.step(listOf(a, b, c), now).kind)).toEqual(['wait', 'wait', 'ask']);
