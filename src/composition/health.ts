@@ -74,8 +74,7 @@ export function* symptoms(
   }
   // A hybrid node depends only on the validators of its zone.
   const group = mode === 'hybrid' ? coordination.zone : coordination;
-  const lost =
-    group && (ofGroups(group, facts.isPinned === true) ?? ofAgreement(group, open('agreement'), facts.nameOf));
+  const lost = group && (ofGroups(group, facts) ?? ofAgreement(group, open('agreement'), facts.nameOf));
   if (lost !== undefined) yield lost;
   if (group !== undefined) yield* ofValidator(group, open('validator'));
   if (facts.agentsHeld !== undefined) {
@@ -121,7 +120,8 @@ function* ofDisk({ freeBytes, problem }: DiskRoom, open: Finding | undefined): G
 }
 
 /** Checks that there is exactly one group of validators. */
-function ofGroups({ group, rival, founding, lacksValidators }: OrderingStatus, isPinned: boolean): Finding | undefined {
+function ofGroups(status: OrderingStatus, { isPinned, nameOf }: HealthFacts): Finding | undefined {
+  const { group, validators, present, quorum, rival, founding, lacksValidators } = status;
   if (lacksValidators === true) {
     const found = 'this node knows no validators';
     if (founding === undefined) {
@@ -132,15 +132,24 @@ function ofGroups({ group, rival, founding, lacksValidators }: OrderingStatus, i
     return unready('agreement', `${found}: ${describeFounding(founding)}`, advice);
   }
   if (rival === undefined || group === undefined) return undefined;
-  const [own, other] = [group.slice(0, 8), rival.group.slice(0, 8)];
-  const [kept, lost] = rival.stands ? [other, own] : [own, other];
-  const advice = `To continue with ${kept}, and give up the locks, tasks and shared data of ${lost}, run: quorate validators follow ${kept}`;
-  if (rival.stands) {
-    const found = `nothing can be decided: the validators that this node follows, ${own}, give way to another group, ${other}`;
-    return unready('agreement', found, `If the validators of ${own} are only down, start them. ${advice}`);
+  // Precedence does not say whose data matters: an old laptop can outrank a mesh. So name the hosts, and both choices.
+  const named = (id: string, nodes: readonly string[]): string =>
+    `${id.slice(0, 8)} (${nodes.map(nameOf).sort().join(', ')})`;
+  const [own, other] = [named(group, validators), named(rival.group, rival.validators)];
+  const keep = (kept: string): string => `To keep ${kept}, run: quorate validators follow ${kept.slice(0, 8)}`;
+  const givenUp = 'The locks, tasks and shared data of the other are given up.';
+  if (!rival.stands) {
+    if (isPinned === true || rival.isBlank === true) return undefined;
+    const found = `there are two groups of validators, ${own} and ${other}, and both hold data`;
+    return unready('agreement', found, `Choose one. ${givenUp} ${keep(own)}. ${keep(other)}`);
   }
-  if (isPinned || rival.isBlank === true) return undefined;
-  return unready('agreement', `there are two groups of validators, ${own} and ${other}, and both hold data`, advice);
+  const found = `nothing can be decided: the validators that this node follows, ${own}, give way to another group, ${other}`;
+  const keepOwn =
+    present.length >= quorum
+      ? keep(own)
+      : `To keep ${group.slice(0, 8)}, start its validators, or if their disks are lost, use 'quorate recover' on one that is left`;
+  const hint = rival.isBlank === true ? ', which has decided nothing' : '';
+  return unready('agreement', found + hint, `Choose one. ${givenUp} ${keepOwn}. ${keep(other)}`);
 }
 
 function ofAgreement(

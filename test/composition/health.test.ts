@@ -37,6 +37,7 @@ const look = (changes: Partial<HealthFacts>, latenessMs = 0, open: Finding | und
   ...symptoms({ ...well, ...changes }, latenessMs, (check) => (open?.check === check ? open : undefined)),
 ];
 const replica = { behind: 65 };
+const rival = { group: 'cd'.repeat(32), validators: ['x'], stands: false };
 
 describe('a node', () => {
   it('that is well has no findings', () => {
@@ -54,8 +55,8 @@ describe('a node', () => {
       'commands wait for the validators: 2, one of them for 6 s',
       deciding({ pending: 2, waitingMs: 6_000 }),
     ],
-    ['agreement', 'give way to another group, cdcdcdcd', deciding({ rival: { group: 'cd'.repeat(32), stands: true } })],
-    ['agreement', 'abababab and cdcdcdcd, and both hold data', deciding({ rival: { group: 'cd'.repeat(32) } })],
+    ['agreement', 'give way to another group, cdcdcdcd (node x)', deciding({ rival: { ...rival, stands: true } })],
+    ['agreement', 'node d) and cdcdcdcd (node x), and both hold data', deciding({ rival })],
     ['agreement', 'knows no validators', deciding({ lacksValidators: true })],
     [
       'agreement',
@@ -80,11 +81,23 @@ describe('a node', () => {
     );
   });
 
+  it.each([false, true])('offers both groups, whichever has precedence', (stands) => {
+    const advice = look(deciding({ rival: { ...rival, stands } }))[0]?.advice;
+    expect(advice).toMatch(/keep abababab \(node a, .*follow abababab.*keep cdcdcdcd \(node x\).*follow cdcdcdcd$/);
+  });
+
+  it('that alone is left of its group is told how to keep the data', () => {
+    const [finding] = look(deciding({ present: ['a'], rival: { ...rival, stands: true, isBlank: true } }));
+    expect(finding?.found).toContain('which has decided nothing');
+    expect(finding?.advice).toContain('quorate recover');
+    expect(finding?.advice).not.toContain('follow abababab');
+  });
+
   it('is ready with little room, with a failed validator, and with a rival that is blank or cannot displace its group', () => {
     expect(look({ disk: { freeBytes: 50 << 20 } })).toMatchObject([{ check: 'disk', level: 'warn' }]);
     expect(look(deciding({ failure: 'Its log is damaged.' }))).toMatchObject([{ check: 'validator', level: 'fail' }]);
-    expect(look(deciding({ rival: { group: 'cd', stands: false, isBlank: true } }))).toEqual([]);
-    expect(look({ isPinned: true, ...deciding({ rival: { group: 'cd', stands: false } }) })).toEqual([]);
+    expect(look(deciding({ rival: { ...rival, isBlank: true } }))).toEqual([]);
+    expect(look({ isPinned: true, ...deciding({ rival }) })).toEqual([]);
   });
 
   it('that is alone is ready when it decides, or may work alone', () => {

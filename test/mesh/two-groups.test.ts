@@ -57,6 +57,7 @@ test('a node that remembers a group whose validators are gone follows another on
   const present = await node({ ...founder, dataDir: await directory() });
   const again = await beside([present], { mesh: 'laptops', dataDir });
   await failure(again.coordination.counter('builds').add(10), 'REJECTED');
+  await failure(again.coordination.validators.follow(again.coordination.validators.list().group), 'NO_QUORUM');
   await present.coordination.validators.follow(present.coordination.validators.list().group);
   await pollUntil(() => again.status().coordination.rival === undefined);
   expect(await again.coordination.counter('builds').add(10)).toBe(10);

@@ -112,6 +112,9 @@ export class Switching {
   /** Makes this node follow a present group, and asks the other members to do the same. */
   async follow(group: string, timeoutMs: number, signal: AbortSignal): Promise<void> {
     const { finder, entries, tools } = this.#parts;
+    const { rivalry, present } = finder.rivals;
+    // The others cannot follow a group without a quorum, even if it is this node's own.
+    if (rivalry !== undefined && !present.some((one) => one.group === group)) throw notFollowed(group, false);
     this.#request?.expiry.cancel();
     this.#request = { group, expiry: tools.clock.after(askedMs, () => this.#withdraw()) };
     try {
@@ -197,7 +200,7 @@ export class Switching {
 function notFollowed(group: string, isNamed: boolean): QuorateError {
   const data = { group };
   if (!isNamed) {
-    const message = `The validators of group ${group.slice(0, 8)} do not answer, so this node cannot follow them. Check that they run, and try again.`;
+    const message = `The validators of group ${group.slice(0, 8)} do not answer, so no node can follow them. Start them, and try again. If their disks are lost, use 'quorate recover'.`;
     return new QuorateError('NO_QUORUM', message, data);
   }
   const message = `This node cannot follow group ${group.slice(0, 8)}, because its options name another one. Start it again without coordination.validators and coordination.group (--validators, --group), and repeat this command.`;
