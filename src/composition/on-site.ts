@@ -164,6 +164,9 @@ function lacking(names: readonly string[]): QuorateError {
 /** The default number of validators, one per machine. Four tolerate one that crashes, hangs or is malicious. */
 const seats = 4;
 
+const foundedAlready =
+  "This machine knows the validators of its mesh, so coordination.found: 'now' (--found now) founds nothing. Remove it: after the loss of this disk, it would found a second mesh.";
+
 /**
  * Founds a group with this machine's validator as its only member, if the machine knows none and has nobody to ask.
  * The validator may be running in an earlier process that is still waiting for a group (`GroupFinder`).
@@ -171,7 +174,7 @@ const seats = 4;
  */
 async function prepareFounding<Custom>(
   { seat, dataDir, hasGuest, isDecidedBeside }: Site,
-  { mesh, bootstrap, coordination }: ResolvedOptions<Custom>,
+  { mesh, bootstrap, coordination, logger }: ResolvedOptions<Custom>,
   isGuest: boolean,
 ): Promise<NodeId | undefined> {
   if (seat === undefined) return undefined;
@@ -180,8 +183,11 @@ async function prepareFounding<Custom>(
   // What one node of a machine knows, all know. Otherwise a new one could confirm that there is no group.
   if (known !== undefined && remembered === undefined) await own.save(known);
   if (known === undefined && remembered !== undefined) await ofSeat.save(remembered);
-  if (known !== undefined || remembered !== undefined) return undefined;
   const isNow = coordination.found === 'now';
+  if (known !== undefined || remembered !== undefined) {
+    if (isNow) logger.warn(foundedAlready);
+    return undefined;
+  }
   if (!isNow && (isDecidedBeside || (hasGuest && !isGuest))) return undefined;
   const founder = await ensureNodeKey(seat);
   if (!isNow && bootstrap.length > 0) return founder;

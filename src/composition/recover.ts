@@ -1,6 +1,6 @@
 /** Recovers a mesh that has lost too many validators, from one validator's data directory or backup. */
 import { mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { checkCall } from '../arguments.ts';
 import { realClock } from '../clock.ts';
@@ -21,7 +21,7 @@ import { feedsName } from '../protocols/replication/feed-journal.ts';
 import { groupInFiles, type NodeFiles, type RestoredNode, readBackup, readDataDir } from './backup.ts';
 import { verifyWith } from './coordination-tools.ts';
 import { withMachineForLog } from './format-1/load.ts';
-import { hasIdentity } from './site-root.ts';
+import { hasIdentity, joinedIn, nodesIn } from './site-root.ts';
 import { memoryFile, validatorFiles } from './validator-files.ts';
 
 export interface RecoverOptions {
@@ -60,9 +60,7 @@ const maxAheadMs = 3_600_000;
 export async function recoverDataDir(dataDir: string, options: RecoverOptions = {}): Promise<RecoveredNode> {
   const { backup, machines } = checkCall('recoverDataDir', recoverArguments, options);
   const backedUp = backup === undefined ? undefined : await readBackup(backup);
-  if (backedUp === undefined && !(await hasIdentity(dataDir))) {
-    throw unusable(dataDir, new Error('no node has run there. Choose the directory of a validator, or give a backup'));
-  }
+  if (backedUp === undefined && !(await hasIdentity(dataDir))) throw await noNode(dataDir);
   const lock = await lockDataDir(dataDir);
   try {
     if (backedUp !== undefined && (await hasIdentity(dataDir))) {
@@ -137,8 +135,20 @@ async function writeGroup(
   await memory.save(encodeDefinition(definition));
 }
 
+/** Names the nodes close by, because earlier releases kept most hosts' nodes in `joined`. */
+async function noNode(dataDir: string): Promise<QuorateError> {
+  const roots = [dataDir, dirname(dataDir)].flatMap((root) => [root, joinedIn(root)]);
+  // Only a hint: a folder that cannot be read must not hide the error.
+  const near = (await Promise.all(roots.map((root) => nodesIn(root).catch(() => [])))).flat();
+  const hint = near.length === 0 ? '' : `. This machine has ${[...new Set(near)].join(', ')}`;
+  return unusable(
+    dataDir,
+    new Error(`no node has run there. Choose the directory of a validator, or give a backup${hint}`),
+  );
+}
+
 function noValidator(source: string): QuorateError {
-  const message = `${source} holds no agreed state, because its node was not a validator. Use the disk or the backup of one that was.`;
+  const message = `${source} holds no agreed state, because its node was not a validator. Use the disk or the backup of one that was. If none is left, start one host with an empty directory and --found now, and run 'quorate validators follow' with its group.`;
   return new QuorateError('INVALID_ARGUMENT', message, { source });
 }
 

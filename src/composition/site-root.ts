@@ -31,7 +31,7 @@ export async function chooseRoot(home: string, dataDir: string | undefined): Pro
     `${nodes.join(', ')} (${group === undefined ? 'no validators' : `validators ${group.slice(0, 8)}`})`;
   throw new QuorateError(
     'DATA_DIR_UNUSABLE',
-    `This machine has two sets of data for this mesh: ${describe(here, ownGroup)}, and ${describe(there, joinedGroup)}. Which should it use? 'quorate validators' on another host shows the group of the mesh. Move the other set out of ${home}, or name the node's directory with dataDir (--data-dir).`,
+    `This machine has two sets of data for this mesh: ${describe(here, ownGroup)}, and ${describe(there, joinedGroup)}. Which should it use? 'quorate validators' on another host shows the group of the mesh. Move the other set out of ${home}, or name the node's directory with dataDir.`,
     { path: home, reason: 'two-directories', directories: [...here, ...there] },
   );
 }

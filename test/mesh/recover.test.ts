@@ -105,6 +105,11 @@ it('refuses what it cannot recover from, and changes nothing', async () => {
   expect(await ensureNodeKey(join(root, 'client'))).toBe(client.id);
   await failure(recoverDataDir(join(root, 'typo')), 'DATA_DIR_UNUSABLE');
   expect(existsSync(join(root, 'typo'))).toBe(false);
+  const joined = join(root, 'joined', 'node-1');
+  await ensureNodeKey(joined);
+  for (const near of [root, join(root, 'node-1')]) {
+    expect((await failure(recoverDataDir(near), 'DATA_DIR_UNUSABLE')).message).toContain(joined);
+  }
 
   await a.stop();
   using _ = vi.spyOn(Date, 'now').mockReturnValue(0);
