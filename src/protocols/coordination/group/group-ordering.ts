@@ -9,18 +9,16 @@ import type { NodeId } from '../../../node-id.ts';
 import type { Network } from '../../../p2p/network.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../waiting.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
-import { decodeMessage, encodeMessage } from '../../pbft/encoding.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
-import { emptyStatus, messageNumbers } from '../../pbft/messages.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../ordering.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import { type FinderParts, GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
 import { FoundingDriver, type FoundingRole } from './founding-driver.ts';
-import type { GroupFrame } from './frames.ts';
 import { noValidators, switched, twoGroups } from './group-errors.ts';
 import type { Rivalry } from './rivals.ts';
+import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import { GroupSession, type Health } from './session.ts';
 import { absentAfterMs, Switching, type SwitchReason } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
@@ -100,8 +98,8 @@ export class GroupOrdering implements Ordering {
     this.#traffic = new GroupTraffic({
       ...{ self: this.self, network, protocolSuffix, clock, ensureConnected, onMisbehaviour },
       isValidator: (peer) => this.#isValidator(peer),
-      onMessage: (from, bytes, number) => this.#onMessage(from, bytes, number),
-      onFrame: (from, frame) => this.#onFrame(from, frame),
+      onMessage: (from, bytes, number) => routeMessage(this.#recipients(), from, bytes, number),
+      onFrame: (from, frame) => routeFrame(this.#recipients(), from, frame),
       onLink: (peer, isOpen) => {
         if (!isOpen) this.validator?.replica.suspect(peer);
         this.#session?.client.onLink(peer, isOpen);
@@ -428,51 +426,12 @@ export class GroupOrdering implements Ordering {
     throw twoGroups(definition.name, rivalry, this.#finder.isNamed);
   }
 
+  #recipients(): Recipients {
+    const { validator } = this;
+    return { traffic: this.#traffic, finder: this.#finder, group: this.#group, session: this.#session, validator };
+  }
+
   #isValidator(peer: NodeId): boolean {
     return this.group?.validators.includes(peer) === true;
   }
-
-  #onMessage(from: NodeId, bytes: Uint8Array, number: number): void {
-    // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
-    const theirs = this.#finder.rivals.groupOf(from);
-    if (theirs !== undefined && theirs !== this.#group) {
-      this.#traffic.count('coordination: another group');
-      return;
-    }
-    if (number === messageNumbers.request && this.rivalry?.givesWay === true) {
-      this.#traffic.count('agreement: this group gives way to another');
-      return;
-    }
-    if (forClients.has(number)) this.#session?.client.receive(from, bytes);
-    if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
-    if (this.validator !== undefined) this.validator.replica.receive(from, bytes);
-    else if (number === messageNumbers.status) this.#onStatus(from, bytes);
-  }
-
-  /** Requests the succession from a validator of a later epoch, which may have just added this node as a validator. */
-  #onStatus(from: NodeId, bytes: Uint8Array): void {
-    const { definition, group } = this;
-    if (definition === undefined || group === undefined) return;
-    const decoded = decodeMessage(bytes, definition.parameters);
-    if (typeof decoded === 'string' || decoded.message.type !== 'status') return;
-    if (decoded.message.epoch <= group.epoch) return;
-    this.#traffic.send(from, encodeMessage(emptyStatus(group.epoch)));
-  }
-
-  #onFrame(from: NodeId, frame: GroupFrame): void {
-    if (frame.type === 'which') this.#finder.onWhich(from);
-    else if (frame.type === 'group') this.#finder.onGroup(from, frame);
-    else if (answers.has(frame.type)) this.#session?.onFrame(from, frame);
-    else this.validator?.onFrame(from, frame);
-  }
 }
-
-/** Messages of the agreement that clients read; `catchUp` and `status` are for replicas as well. */
-const forClients: ReadonlySet<number> = new Set([
-  messageNumbers.reply,
-  messageNumbers.readReply,
-  messageNumbers.catchUp,
-  messageNumbers.status,
-]);
-/** The frames that validators send to clients. */
-const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);

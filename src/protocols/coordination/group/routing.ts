@@ -1,0 +1,63 @@
+/** Hands what arrives from a peer to the part of this node that it is for: the finder, the client or the validator. */
+import type { NodeId } from '../../../node-id.ts';
+import { decodeMessage, encodeMessage } from '../../pbft/encoding.ts';
+import { emptyStatus, messageNumbers } from '../../pbft/messages.ts';
+import type { GroupFinder } from './finder.ts';
+import type { GroupFrame } from './frames.ts';
+import type { GroupSession } from './session.ts';
+import type { GroupTraffic } from './traffic.ts';
+import type { Validator } from './validator.ts';
+
+export interface Recipients {
+  readonly traffic: GroupTraffic;
+  readonly finder: GroupFinder;
+  /** The hexadecimal id of the session's group. */
+  readonly group: string | undefined;
+  readonly session: GroupSession | undefined;
+  readonly validator: Validator | undefined;
+}
+
+/** Messages of the agreement that clients read; `catchUp` and `status` are for replicas as well. */
+const forClients: ReadonlySet<number> = new Set([
+  messageNumbers.reply,
+  messageNumbers.readReply,
+  messageNumbers.catchUp,
+  messageNumbers.status,
+]);
+/** The frames that validators send to clients. */
+const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);
+
+export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, number: number): void {
+  const { traffic, finder, group, session, validator } = to;
+  // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
+  const theirs = finder.rivals.groupOf(from);
+  if (theirs !== undefined && theirs !== group) {
+    traffic.count('coordination: another group');
+    return;
+  }
+  if (number === messageNumbers.request && finder.rivals.rivalry?.givesWay === true) {
+    traffic.count('agreement: this group gives way to another');
+    return;
+  }
+  if (forClients.has(number)) session?.client.receive(from, bytes);
+  if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
+  if (validator !== undefined) validator.replica.receive(from, bytes);
+  else if (number === messageNumbers.status) onStatus(to, from, bytes);
+}
+
+export function routeFrame({ finder, session, validator }: Recipients, from: NodeId, frame: GroupFrame): void {
+  if (frame.type === 'which') finder.onWhich(from);
+  else if (frame.type === 'group') finder.onGroup(from, frame);
+  else if (answers.has(frame.type)) session?.onFrame(from, frame);
+  else validator?.onFrame(from, frame);
+}
+
+/** Requests the succession from a validator of a later epoch, which may have just added this node as a validator. */
+function onStatus({ traffic, finder: { definition }, session }: Recipients, from: NodeId, bytes: Uint8Array): void {
+  const group = session?.client.group;
+  if (definition === undefined || group === undefined) return;
+  const decoded = decodeMessage(bytes, definition.parameters);
+  if (typeof decoded === 'string' || decoded.message.type !== 'status') return;
+  if (decoded.message.epoch <= group.epoch) return;
+  traffic.send(from, encodeMessage(emptyStatus(group.epoch)));
+}
