@@ -104,10 +104,10 @@ const withOthers = [
   'split.test.ts',
   'node.ts',
 ];
-const ofReadme = ['build.mjs', 'agents.mts'];
+const onOneMachine = ['build.mjs', 'agents.mts'];
 
 describe('a program', () => {
-  test.each([...programs.keys()].filter((name) => ![...withOthers, ...ofReadme].includes(name)))(
+  test.each([...programs.keys()].filter((name) => ![...withOthers, ...onOneMachine].includes(name)))(
     '%s prints what its page says',
     async (name) => {
       expect(printed.get(name)).toBeDefined();
@@ -115,7 +115,7 @@ describe('a program', () => {
     },
   );
 
-  test('those of the README count on after a restart, and find an agent by what it can do', async () => {
+  test('that of the README counts on after a restart, and that of calls.md finds an agent by what it can do', async () => {
     const site = { QUORATE_STATE_DIR: join(directory, 'readme') };
     expect(await run('build.mjs', [], site).rest()).toBe('build 1\n');
     expect(await run('build.mjs', [], site).rest()).toBe('build 2\n');

@@ -9,7 +9,7 @@ import { Application, Converter, DocumentReflection, IndexEvent } from 'typedoc'
 const root = join(import.meta.dirname, '../..');
 const out = process.argv[2] ?? join(root, 'site');
 
-/** The kind of each page: tutorial, how-to, concept or reference. */
+/** The kind of each page: tutorial, how-to, operations, concept or reference. */
 const index = join(root, 'docs/README.md');
 const kinds = new Map([[index, 'Overview']]);
 for (const section of readFileSync(index, 'utf8').split(/^## /m).slice(1)) {

@@ -70,11 +70,7 @@ function checkVersions({ membership }: Mesh): Finding {
   const some = old.slice(0, 3).map(({ id, version }) => `${membership.nameOf(id)} (${version})`);
   const more = old.length > some.length ? ` and ${old.length - some.length} more` : '';
   const found = `${some.join(', ')}${more} run an older quorate than others (${newest})`;
-  return warn(
-    check,
-    found,
-    'Upgrade them. CHANGELOG.md lists the changes, and docs/operations.md describes the order.',
-  );
+  return warn(check, found, 'Upgrade them. CHANGELOG.md lists the changes, and docs/upgrading.md describes the order.');
 }
 
 /** Compares versions numerically, so that 0.10.0 sorts after 0.9.0. */
