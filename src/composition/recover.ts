@@ -20,7 +20,7 @@ import { logName } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { feedsName } from '../protocols/replication/feed-journal.ts';
 import { groupInFiles, type NodeFiles, type RestoredNode, readBackup, readDataDir } from './backup.ts';
 import { verifyWith } from './coordination-tools.ts';
-import { withMachineForLog } from './format-1/load.ts';
+import { migrateFiles, withMachineForLog } from './format-1/load.ts';
 import { hasIdentity, joinedIn, nodesIn } from './site-root.ts';
 import { memoryFile, validatorFiles } from './validator-files.ts';
 
@@ -66,6 +66,7 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
     if (backedUp !== undefined && (await hasIdentity(dataDir))) {
       throw new Error('a node has run there already. Move it away, or choose a new directory');
     }
+    await migrateFiles(dataDir);
     const files = backedUp ?? (await readDataDir(dataDir));
     const founder = createIdentity();
     // A hybrid node has its second group in `mesh`.

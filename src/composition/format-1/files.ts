@@ -1,12 +1,13 @@
 /** Converts the files of release d54ad5b0. Its key, its epoch and its group need no change. */
 import { link, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { sameBytes } from '../../byte-fields.ts';
 import { QuorateError } from '../../errors.ts';
 import { openLogFiles } from '../../p2p/log-files.ts';
 import { ifThere } from '../../p2p/whole-file.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import { createReducers } from '../../protocols/coordination/primitives.ts';
-import { readLog } from '../../protocols/pbft/driver/log-frames.ts';
+import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { LogWriter } from '../../protocols/pbft/driver/log-writer.ts';
 import { logName, nextLogName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
@@ -18,12 +19,12 @@ import { MigratingMachine } from './machine.ts';
 const fallbackName = `${logName}.format-1`;
 
 /** Each step can be repeated, so a start that is killed here loses nothing. */
-export async function convertFiles(dataDir: string, mesh: string, hasOldLog: boolean): Promise<void> {
+export async function convertFiles(dataDir: string, mesh: string | undefined, hasOldLog: boolean): Promise<void> {
   await takeOverLock(dataDir);
   const remembered = await ifThere(readFile(join(dataDir, 'validators'), 'latin1'));
   const definition = decodeDefinition(Buffer.from(remembered ?? '', 'hex'));
   // Under another name, the node would found an empty group beside its data.
-  if (definition !== undefined && definition.name.split('/')[0] !== mesh) {
+  if (mesh !== undefined && definition !== undefined && definition.name.split('/')[0] !== mesh) {
     throw new QuorateError(
       'DATA_DIR_UNUSABLE',
       `The data directory ${dataDir} belongs to the mesh '${definition.name}', and this node is started for the mesh '${mesh}'. The option 'name' now names a node. Pass mesh: '${definition.name}' (--mesh ${definition.name}), or choose another directory.`,
@@ -67,7 +68,10 @@ async function isRunning(pid: number, startedAt: string): Promise<boolean> {
 
 async function convertLog(directory: string, definition: GroupDefinition): Promise<void> {
   const files = await openLogFiles(directory);
-  const found = readLog((await files.read(logName)) ?? new Uint8Array(0), definition.id);
+  const content = (await files.read(logName)) ?? new Uint8Array(0);
+  // The log of an earlier group is kept, and not opened.
+  if (!sameBytes(groupOfLog(content) ?? definition.id, definition.id)) return;
+  const found = readLog(content, definition.id);
   if (!found.ok) {
     throw new Error(
       `its log cannot be migrated: at byte ${found.offset} ${found.why}. Restore ${join(directory, logName)} as it was when this validator last ran, or replace the validator`,

@@ -13,8 +13,11 @@ import { CoordinationMachine, Format1Error } from '../../protocols/coordination/
 import type { AnyReducer } from '../../protocols/coordination/machine/reducer.ts';
 import type { MachineParts } from './machine.ts';
 
-/** Converts the directory if that release was the last to run there. The caller must hold the lock. */
-export async function migrateFiles(dataDir: string, mesh: string): Promise<void> {
+/**
+ * Converts the directory if that release was the last to run there. The caller must hold the lock.
+ * Throws `DATA_DIR_LOCKED` while that release runs, and `DATA_DIR_UNUSABLE`, also if the data is not that of `mesh`.
+ */
+export async function migrateFiles(dataDir: string, mesh?: string): Promise<void> {
   try {
     const names = await readdir(dataDir);
     const hasOldLog = await isVersion1(join(dataDir, 'validator/pbft.log'));

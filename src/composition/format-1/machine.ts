@@ -45,6 +45,11 @@ export class MigratingMachine extends CoordinationMachine {
     return this.#isOld ? Number.NEGATIVE_INFINITY : super.work;
   }
 
+  /** Commands of format 1 may still be waiting in a log. */
+  override isBlank(): boolean {
+    return !this.#isOld && super.isBlank();
+  }
+
   override apply(command: Uint8Array, context: CommandContext): Uint8Array {
     if (this.#isOld && sameBytes(command, endBytes)) {
       // By way of format 1, so that a validator that restored a snapshot of it gets the same bytes.

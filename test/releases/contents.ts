@@ -1,0 +1,220 @@
+/**
+ * What users keep in a mesh. Each `fill…` runs in a release, and returns what it was told. The matching `check…` runs in
+ * a later version, finds all of it, and goes on with it. So `fill` uses only what every release has.
+ */
+import assert from 'node:assert/strict';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { defineStateMachine, Mesh } from '../../src/index.ts';
+
+const hourMs = 3_600_000;
+const patient = { timeoutMs: 120_000 };
+const metadata = { capabilities: [] };
+const odd = { when: new Date(1_234_567), big: 2n ** 70n, byKey: new Map([[1, 'ü']]), half: 0.5, tenth: 0.1, no: null };
+
+export const defineLedger = (define: typeof defineStateMachine) =>
+  define({
+    name: 'ledger',
+    version: 1,
+    initial: (): readonly string[] => [],
+    apply: (lines, line: string, { nextToken }) => ({ state: [...lines, line], result: nextToken() }),
+    query: (lines, _all: null) => lines,
+  });
+
+export interface Node {
+  readonly mesh: Mesh;
+  readonly ledger: ReturnType<typeof defineLedger>;
+}
+
+async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
+  for (const end = performance.now() + patient.timeoutMs; performance.now() < end; await pause(10)) {
+    const found = await read();
+    if (found) return found;
+  }
+  throw new Error(`This never became true: ${read}`);
+}
+
+/** For a call that still waits when its process ends. Any other failure ends the process. */
+function leave(waiting: Promise<unknown>): void {
+  waiting.catch((error) => assert.equal(error.code, 'STOPPED', error));
+}
+
+const variablesOf = ({ variables }: Mesh, tag: string) => ({
+  float: variables.float(`${tag}-float`, { default: 0.5, min: 0, max: 2, sync: 'strong' }),
+  flag: variables.boolean(`${tag}-flag`, { default: false, sync: 'strong' }),
+  model: variables.choice(`${tag}-model`, { choices: ['small', 'large'], default: 'small', sync: 'strong' }),
+});
+const gate = (tag: string) => ({ id: `${tag}-gate`, participants: ['early', 'late'], leaseMs: hourMs });
+
+/** Uses every primitive under names that start with `tag`. */
+export async function fill({ mesh, ledger }: Node, tag: string) {
+  const { coordination } = mesh;
+  await coordination.counter(tag).add(7, patient);
+  await coordination.sequence(tag).next({ count: 10 });
+  const map = coordination.map(tag);
+  const first = await map.set('kept', 'first');
+  const { version } = await map.compareAndSet('kept', first.version, odd);
+  await map.set('gone', 1);
+  await map.delete('gone');
+  // It runs once all validators have started.
+  const isMissing = (error: { code: string }) => assert.equal(error.code, 'STATE_MACHINE_MISSING');
+  await until(() => coordination.stateMachine(ledger).submit(tag, patient).catch(isMissing));
+  const { float, flag, model } = variablesOf(mesh, tag);
+  await Promise.all([float.set(1.25), flag.set(true), model.set('large')]);
+
+  const participants = ['ada', 'bo'].map((agent) => ({ agent, node: mesh.id, zone: 'default' }));
+  const vote = { participants, proposal: tag, rule: 'unanimous', deadlineMs: hourMs } as const;
+  const deciding = coordination.propose({ id: `${tag}-decided`, ...vote });
+  leave(coordination.propose({ id: `${tag}-open`, ...vote }));
+  await until(async () => (await coordination.openProposals()).filter(({ id }) => id.startsWith(tag)).length === 2);
+  await coordination.vote(`${tag}-open`, { as: 'ada', accept: true, reason: 'why not' });
+  for (const as of ['ada', 'bo']) await coordination.vote(`${tag}-decided`, { as, accept: true });
+  const certificate = await (await deciding).certificate();
+
+  const as = `${tag}-bidder`;
+  await mesh.registry.register(as, () => tag, metadata);
+  for (const mechanism of ['english', 'sealedBidFirstPrice'] as const) {
+    const auction = await coordination.auction({ id: `${tag}-${mechanism}`, mechanism, resource: tag, bidMs: hourMs });
+    await auction.bid(10, { as });
+  }
+
+  const barrier = await coordination.barrier(gate(tag));
+  await Promise.all(['early', 'late'].map((as) => barrier.arrive({ as, ...patient })));
+  leave(barrier.arrive({ as: 'early', timeoutMs: hourMs }));
+  await until(async () => (await barrier.status()).arrivedCount === 1);
+
+  await mesh.registry.register(`${tag}-owner`, () => tag, metadata, { consistency: 'strong' });
+  const held = {
+    lock: (await coordination.lock(`${tag}-lock`, { leaseMs: hourMs })).token,
+    permit: (await coordination.semaphore(`${tag}-permit`, { permits: 3, count: 2, leaseMs: hourMs })).token,
+    leader: (await coordination.election(`${tag}-leader`).campaign({ value: tag, leaseMs: hourMs })).token,
+  };
+  return { tag, node: mesh.id, version, held, certificate };
+}
+export type Filled = Awaited<ReturnType<typeof fill>>;
+
+/** A process that stops gives these back, and one that was killed does once it takes another lock. */
+export async function checkHeld({ mesh: { id, coordination } }: Node, { tag, held }: Filled): Promise<void> {
+  for (const [name, token] of Object.entries(held)) {
+    const holders = (await coordination.inspect(`${tag}-${name}`, patient))?.holders ?? [];
+    assert.deepEqual(
+      holders.map((holder) => [holder.node, holder.token]),
+      [[id, token]],
+    );
+  }
+  assert.equal((await coordination.election(`${tag}-leader`).leader())?.value, tag);
+  const barrier = await coordination.barrier(gate(tag));
+  assert.equal((await barrier.arrive({ as: 'late', ...patient })).arrived, 2);
+  await coordination.vote(`${tag}-open`, { as: 'bo', accept: true });
+  const { accepted, votes } = await coordination.decision(`${tag}-open`);
+  assert.deepEqual([accepted, votes[0]?.reason], [true, 'why not']);
+}
+
+export async function check({ mesh, ledger }: Node, { tag, node, version, held }: Filled): Promise<void> {
+  const { coordination } = mesh;
+  assert.equal(mesh.id, node);
+  assert.equal(await coordination.counter(tag).add(1, patient), 8);
+  assert.equal(await coordination.sequence(tag).next(), 11);
+  assert.deepEqual(await Array.fromAsync(coordination.map(tag).entries()), [{ key: 'kept', value: odd, version }]);
+  assert.ok((await coordination.stateMachine(ledger).query(null)).includes(tag));
+  const variables = Object.values(variablesOf(mesh, tag));
+  await until(() => variables.every(({ agreed }) => agreed !== undefined));
+  assert.deepEqual(
+    variables.map(({ value }) => value),
+    [1.25, true, 'large'],
+  );
+  assert.equal((await coordination.decision(`${tag}-decided`)).value, tag);
+  const as = `${tag}-owner`;
+  await mesh.registry.register(as, () => tag, metadata, { consistency: 'strong' });
+  const english = await coordination.joinAuction(`${tag}-english`);
+  await assert.rejects(english.bid(10, { as }), { code: 'CONFLICT' });
+  await english.bid(11, { as });
+  const sealed = await coordination.inspectAuction(`${tag}-sealedBidFirstPrice`);
+  assert.deepEqual(sealed.bids, [{ agent: `${tag}-bidder`, node }]);
+  assert.ok((await (await coordination.barrier(gate(tag))).status()).generation >= 2);
+  await using lock = await coordination.lock(`${tag}-lock`, patient);
+  assert.ok(lock.token > held.leader);
+}
+
+/** Runs commands one after the other, each in its own batch. 128 of them reach a checkpoint. Returns the sum. */
+export async function count({ mesh }: Node, times: number): Promise<number> {
+  const counter = mesh.coordination.counter('count');
+  for (let done = 0; done < times; done++) await counter.add(1, patient);
+  return counter.add(0, patient);
+}
+
+function defineWork(mesh: Mesh, by: string) {
+  mesh.agents.define('keeper', ({ state, save }) => ({ get: () => state, set: (value: string) => save(value) }));
+  return mesh.workflows.define('job', async (flow) => {
+    const first = await flow.step('first', () => by);
+    await flow.approve('go-on', null);
+    return first;
+  });
+}
+
+/** What came with release bfe389bf: agents with saved state, workflows, tasks. */
+export async function fillWork({ mesh }: Node): Promise<void> {
+  const run = await defineWork(mesh, 'earlier').start(null, { id: 'run' });
+  for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
+  await mesh.agents.start('keeper', { id: 'keeper' });
+  await mesh.call('keeper', 'saved', { method: 'set', ...patient });
+  await mesh.coordination.tasks('queue').add({ key: 'open', input: odd });
+}
+
+export async function checkWork({ mesh }: Node): Promise<void> {
+  const job = defineWork(mesh, 'later');
+  // Nobody starts the agent again: the mesh remembers that it should run.
+  await until(() => mesh.registry.lookup('keeper')?.node === mesh.id);
+  assert.equal(await mesh.call('keeper', null, { method: 'get', ...patient }), 'saved');
+  const run = await job.start(null, { id: 'run' });
+  await run.approve('go-on', { approved: true, by: 'ada' });
+  assert.equal(await run.result(), 'earlier');
+  assert.deepEqual((await mesh.coordination.tasks('queue').take(patient)).input, odd);
+}
+
+/** For a hybrid node that reaches no other. */
+export async function fillZone({ mesh }: Node) {
+  await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, patient);
+  const { key } = await mesh.outbox.cast('office', odd, { keepMs: hourMs });
+  return { node: mesh.id, key };
+}
+
+export async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeof fillZone>>): Promise<void> {
+  assert.equal(mesh.id, node);
+  assert.equal(await mesh.coordination.counter('parts', { scope: 'zone' }).get(patient), 5);
+  assert.deepEqual(
+    (await Array.fromAsync(mesh.outbox.list())).map((entry) => entry.key),
+    [key],
+  );
+  const { promise, resolve } = Promise.withResolvers<unknown>();
+  await mesh.registry.register('office', (message) => resolve(message));
+  assert.deepEqual(await promise, odd);
+}
+
+/** Votes to add a validator, and returns once the change is in force. */
+export async function addValidator({ mesh }: Node, node: string): Promise<void> {
+  const { validators } = mesh.coordination;
+  await validators.add(node as Mesh['id'], patient);
+  await until(() => validators.list().validators.includes(node as Mesh['id']));
+}
+
+export const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.status() });
+
+/** Adds to a counter and takes a lock in turns, and reports each answer, until `stopLoad`. */
+let isLoading = false;
+export async function load({ mesh }: Node, name: string): Promise<void> {
+  isLoading = true;
+  while (isLoading) {
+    const sum = await mesh.coordination.counter(name).add(1, patient);
+    await using lock = await mesh.coordination.lock('contended', { leaseMs: 5_000, ...patient });
+    process.send?.({ answered: { sum, token: lock.token } });
+  }
+}
+export async function stopLoad(): Promise<void> {
+  isLoading = false;
+}
+
+/** Returns the counter of `load`, and a new token. */
+export async function afterLoad({ mesh }: Node, name: string) {
+  await using lock = await mesh.coordination.lock('contended', patient);
+  return { sum: await mesh.coordination.counter(name).get(patient), token: lock.token };
+}

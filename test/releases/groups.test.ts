@@ -1,0 +1,165 @@
+/** Groups of validators are upgraded while clients work, and lose nothing that was acknowledged. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { ensureNodeKey } from '../../src/admin.ts';
+import { temporaryFolder } from './folders.ts';
+import { releasedPackage } from './releases.ts';
+import { RemoteNode } from './remote-node.ts';
+
+async function freeAddress(): Promise<string> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  server.close();
+  return `/ip4/127.0.0.1/tcp/${port}`;
+}
+
+/** Hosts that list each other, each with a state directory of its own. */
+async function hosts(count: number) {
+  const stack = new AsyncDisposableStack();
+  const { folder } = stack.use(temporaryFolder());
+  const bootstrap = await Promise.all(Array.from({ length: count }, freeAddress));
+  const dataDirOf = (host: number) => join(folder, `data-${host}`);
+  return {
+    dataDirOf,
+    ids: () => Promise.all(bootstrap.map((_, host) => ensureNodeKey(dataDirOf(host)))),
+    start(host: number, from: string | undefined, options: object = {}) {
+      const own = { listen: [bootstrap[host]], bootstrap, membership: { joinTimeoutMs: 120_000 }, ...options };
+      return stack.use(new RemoteNode({ from, state: join(folder, `state-${host}`), options: own }));
+    },
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
+}
+
+const answersBy = (node: RemoteNode, more: number) =>
+  expect.poll(() => node.answers.length).toBeGreaterThanOrEqual(node.answers.length + more);
+
+/** Waits until all have made one more checkpoint stable. A validator with another state would log that. */
+async function expectOneState(nodes: readonly RemoteNode[]): Promise<void> {
+  const [first] = nodes as [RemoteNode];
+  const { executed = 0 } = (await first.call('status')).replica ?? {};
+  await first.call('count', 128);
+  for (const node of nodes) {
+    await expect.poll(async () => (await node.call('status')).replica?.stable).toBeGreaterThan(executed);
+    expect(node.logged).not.toMatch(/differs from|contradict|malicious|cannot run|has stopped/);
+  }
+}
+
+describe('validators of d54ad5b0, all stopped and then all started', () => {
+  test.each([
+    { end: 'kill', batches: 0 },
+    { end: 'kill', batches: 200 },
+    { end: 'stop', batches: 200 },
+  ] as const)('agree, though their logs end at different places ($end after $batches)', async ({ end, batches }) => {
+    const from = await releasedPackage('d54ad5b0');
+    await using site = await hosts(4);
+    const coordination = { validators: await site.ids() };
+    const start = (host: number, version?: string) =>
+      site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
+    const [first, second, third, fourth] = [0, 1, 2, 3].map((host) => start(host, from)) as Four;
+    const filled = await first.call('fill', 'all');
+    await fourth[end]();
+    await first.call('count', batches);
+    // The load ends with its process.
+    const loading = expect(second.call('load', 'sum')).rejects.toThrow();
+    await answersBy(second, 5);
+    await Promise.all([first[end](), third[end](), second.kill()]);
+    await loading;
+    const last = second.answers.at(-1) as Answer;
+
+    const nodes = [0, 1, 2, 3].map((host) => start(host)) as Four;
+    if (end === 'kill') await nodes[0].call('checkHeld', filled);
+    await nodes[0].call('check', filled);
+    const { sum, token } = await nodes[3].call('afterLoad', 'sum');
+    expect([last.sum, last.sum + 1]).toContain(sum);
+    expect(token).toBeGreaterThan(last.token);
+    expect(await nodes[2].call('count', 0)).toBe(batches);
+    await expectOneState(nodes);
+  });
+
+  test('hand their state to a founder that never ran that release', async () => {
+    const from = await releasedPackage('d54ad5b0');
+    await using site = await hosts(4);
+    const coordination = { validators: await site.ids() };
+    const start = (host: number, version?: string) =>
+      site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
+    const old = [0, 1, 2].map((host) => start(host, from));
+    await old[0]?.call('count', 150);
+    await Promise.all(old.map((node) => node.kill()));
+    // Without the newcomer, there is no quorum.
+    const nodes = [0, 1, 3].map((host) => start(host));
+    expect(await nodes[2]?.call('count', 1)).toBe(151);
+    await expectOneState(nodes);
+  });
+
+  test('remember who has become a validator, also without the founder', async () => {
+    const from = await releasedPackage('d54ad5b0');
+    await using site = await hosts(4);
+    const ids = await site.ids();
+    const start = (host: number, version?: string) => {
+      const coordination = { changes: 'trust', ...(host === 0 && { validators: ['self'] }) };
+      return site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
+    };
+    const old = [0, 1, 2, 3].map((host) => start(host, from)) as Four;
+    const filled = await old[1].call('fill', 'all');
+    for (const id of ids.slice(1, 3)) await old[0].call('addValidator', id);
+    await old[3].call('count', 10);
+    const { group, epoch } = await old[0].call('status');
+    for (const node of old.slice(1, 3)) {
+      await expect
+        .poll(async () => (await node.call('status')).replica?.stable)
+        .toBe((await old[0].call('status')).replica?.stable);
+    }
+    await Promise.all(old.map((node) => node.kill()));
+
+    const [second, third, member] = [1, 2, 3].map((host) => start(host)) as Four;
+    expect(await member.call('count', 1)).toBe(11);
+    await second.call('check', filled);
+    const status = await third.call('status');
+    expect(status).toMatchObject({ group, validators: expect.arrayContaining(ids.slice(1, 3)) });
+    expect(status.epoch).toBeGreaterThanOrEqual(epoch);
+    await expectOneState([second, third]);
+  });
+});
+
+test.each(['stop', 'kill'] as const)(
+  'three hosts of bfe389bf with default options are upgraded one at a time under load (%s)',
+  async (end) => {
+    const from = await releasedPackage('bfe389bf');
+    await using site = await hosts(4);
+    const nodes = [0, 1, 2].map((host) => site.start(host, from));
+    const hasThree = async (node: RemoteNode) => (await node.call('status')).present.length === 3;
+    for (const node of nodes) await expect.poll(() => hasThree(node)).toBe(true);
+    const filled = await (nodes[1] as RemoteNode).call('fill', 'all');
+    // This one stays with the release, and is no validator.
+    const client = site.start(3, from, { discover: false });
+    const loading = client.call('load', 'sum');
+
+    for (const [host, old] of nodes.entries()) {
+      await answersBy(client, 20);
+      const { id } = await old.call('status');
+      await old[end]();
+      const upgraded = site.start(host, undefined);
+      nodes[host] = upgraded;
+      expect((await upgraded.call('status')).id).toBe(id);
+      await expect.poll(() => hasThree(upgraded)).toBe(true);
+      // Both versions sign the same checkpoint.
+      await expectOneState(nodes);
+    }
+    await answersBy(client, 20);
+    await client.call('stopLoad');
+    await loading;
+
+    const { answers } = client;
+    expect(answers.map(({ sum }) => sum)).toEqual(answers.map((_, index) => index + 1));
+    expect(answers.filter(({ token }, index) => token <= (answers[index - 1]?.token ?? 0))).toEqual([]);
+    const [first, second] = nodes as Four;
+    await second.call('check', filled);
+    expect((await first.call('afterLoad', 'sum')).sum).toBe(answers.length);
+  },
+);
+
+type Four = [RemoteNode, RemoteNode, RemoteNode, RemoteNode];
+type Answer = RemoteNode['answers'][number];

@@ -1,0 +1,33 @@
+/** A node of any version, which runs the functions of `contents.ts` that its parent names (`remote-node.ts`). */
+import * as contents from './contents.ts';
+
+const { entry, options, now } = JSON.parse(process.argv[2] ?? '');
+if (now !== undefined) {
+  const realNow = Date.now;
+  const shift = now - realNow();
+  Date.now = () => realNow() + shift;
+}
+const quorate: typeof import('../../src/index.ts') = await import(entry);
+const ledger = contents.defineLedger(quorate.defineStateMachine);
+const starting = quorate.createMesh({
+  mode: 'cluster',
+  ...options,
+  coordination: { ...options.coordination, machines: [ledger] },
+});
+
+async function run(name: string, argument: never): Promise<unknown> {
+  const mesh = await starting;
+  if (name === 'stop') return mesh.stop();
+  return (Reflect.get(contents, name) as typeof contents.count)({ mesh, ledger }, argument);
+}
+
+process.on('message', ({ id, name, argument }: { id: number; name: string; argument: never }) => {
+  run(name, argument).then(
+    (value) => process.send?.({ id, value }),
+    (error) => process.send?.({ id, error: { message: error.stack, code: error.code } }),
+  );
+});
+// A failed start is reported to whoever calls.
+starting.catch(() => undefined);
+process.on('disconnect', () => process.exit());
+process.send?.({ id: 0 });
