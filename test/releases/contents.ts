@@ -142,6 +142,13 @@ export async function count({ mesh }: Node, times: number): Promise<number> {
   return counter.add(0, patient);
 }
 
+/** Leaves a refusal among the stored replies. Release d54ad5b0 worded it differently. */
+export async function beRefused({ mesh }: Node): Promise<void> {
+  const counter = mesh.coordination.counter('full');
+  await counter.add(Number.MAX_SAFE_INTEGER, patient);
+  await assert.rejects(counter.add(1, patient), { code: 'LIMIT_EXCEEDED' });
+}
+
 function defineWork(mesh: Mesh, by: string) {
   mesh.agents.define('keeper', ({ state, save }) => ({ get: () => state, set: (value: string) => save(value) }));
   return mesh.workflows.define('job', async (flow) => {
@@ -168,7 +175,7 @@ export async function checkWork({ mesh }: Node): Promise<void> {
   const run = await job.start(null, { id: 'run' });
   await run.approve('go-on', { approved: true, by: 'ada' });
   assert.equal(await run.result(), 'earlier');
-  assert.deepEqual((await mesh.coordination.tasks('queue').take(patient)).input, odd);
+  assert.deepEqual((await mesh.coordination.tasks('queue').take(patient))?.input, odd);
 }
 
 /** For a hybrid node that reaches no other. */

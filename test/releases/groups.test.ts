@@ -1,9 +1,11 @@
 /** Groups of validators are upgraded while clients work, and lose nothing that was acknowledged. */
 import { once } from 'node:events';
+import { readFileSync, truncateSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ensureNodeKey } from '../../src/admin.ts';
+import { frameBytes, groupOfLog, headerBytes, readLog } from '../../src/protocols/pbft/driver/log-frames.ts';
 import { temporaryFolder } from './folders.ts';
 import { releasedPackage } from './releases.ts';
 import { RemoteNode } from './remote-node.ts';
@@ -47,6 +49,20 @@ async function expectOneState(nodes: readonly RemoteNode[]): Promise<void> {
   }
 }
 
+/** Cuts a log of d54ad5b0 before its first checkpoint, as a power failure would have. */
+function cutBeforeCheckpoint(dataDir: string): void {
+  const file = join(dataDir, 'validator/pbft.log');
+  const content = readFileSync(file);
+  const found = readLog(Uint8Array.from(content), groupOfLog(content) as Uint8Array);
+  const records = found.ok ? found.records : [];
+  const at = records.findIndex(({ kind }) => kind === 'checkpoint');
+  expect(records[at]?.seq).toBe(128);
+  truncateSync(
+    file,
+    records.slice(0, at).reduce((sum, record) => sum + frameBytes(record), headerBytes),
+  );
+}
+
 describe('validators of d54ad5b0, all stopped and then all started', () => {
   test.each([
     { end: 'kill', batches: 0 },
@@ -76,6 +92,27 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
     expect([last.sum, last.sum + 1]).toContain(sum);
     expect(token).toBeGreaterThan(last.token);
     expect(await nodes[2].call('count', 0)).toBe(batches);
+    await expectOneState(nodes);
+  });
+
+  test.each([1, 2])('agree if only %i of them wrote their last checkpoint', async (written) => {
+    const from = await releasedPackage('d54ad5b0');
+    await using site = await hosts(4);
+    const coordination = { validators: await site.ids() };
+    const start = (host: number, version?: string) =>
+      site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
+    const old = [0, 1, 2, 3].map((host) => start(host, from)) as Four;
+    const replicaOf = async (node: RemoteNode) => (await node.call('status')).replica;
+    await old[1].call('beRefused');
+    const sum = await old[0].call('count', 100);
+    // These change nothing, so the cut loses nothing that matters.
+    while (((await replicaOf(old[0]))?.executed ?? 0) < 128) await old[0].call('count', 0);
+    for (const node of old) await expect.poll(async () => (await replicaOf(node))?.stable).toBe(128);
+    await Promise.all(old.map((node) => node.stop()));
+    for (let host = written; host < 4; host++) cutBeforeCheckpoint(site.dataDirOf(host));
+
+    const nodes = [0, 1, 2, 3].map((host) => start(host)) as Four;
+    expect(await nodes[3].call('count', 1)).toBe(sum + 1);
     await expectOneState(nodes);
   });
 
