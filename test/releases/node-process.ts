@@ -15,10 +15,12 @@ const starting = quorate.createMesh({
   coordination: { ...options.coordination, machines: [ledger] },
 });
 
+const steps: Readonly<Record<string, unknown>> = { ...contents };
+
 async function run(name: string, argument: never): Promise<unknown> {
   const mesh = await starting;
   if (name === 'stop') return mesh.stop();
-  return (Reflect.get(contents, name) as typeof contents.count)({ mesh, ledger }, argument);
+  return (steps[name] as typeof contents.count)({ mesh, ledger }, argument);
 }
 
 process.on('message', ({ id, name, argument }: { id: number; name: string; argument: never }) => {
