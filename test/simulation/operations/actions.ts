@@ -3,6 +3,7 @@ import * as admin from '../../../src/admin.ts';
 import { Stuck, untilRedundant, untilWhole, validatingHosts } from './calm.ts';
 import { type Deployment, type Ending, type Host, namesOf } from './deployment.ts';
 import type { File } from './machine/disk.ts';
+import type { Program } from './program.ts';
 
 /** docs/guarantees.md: of hosts that start further apart, the first may use its older state of an agent. */
 const togetherMs = 2_000;
@@ -112,6 +113,23 @@ export async function shrink(deployment: Deployment, host: Host, how: Ending): P
   host.machine.losePower();
   const rest = deployment.hosts.filter((other) => other !== host);
   editList(deployment, rest);
+  // With two hosts, the third seat stays empty. With four, a spare takes it.
+  if (rest.length === 3) await removeAbsentValidator(deployment);
+}
+
+async function removeAbsentValidator(deployment: Deployment): Promise<void> {
+  await untilWhole(deployment);
+  const { host, mesh, process } = validatorIn(validatingHosts(deployment)[0]!);
+  const { validators, present } = mesh!.coordination.status();
+  const absent = validators.find((id) => !present.includes(id));
+  if (absent === undefined || validators.length < 4) return;
+  deployment.does(`remove the validator of ${deployment.record.hostOf(absent)} on ${host.name}`);
+  await process.run(() => mesh!.coordination.validators.remove(absent));
+}
+
+/** Returns the process whose node is the validator of a host. */
+function validatorIn({ programs }: Host): Program {
+  return programs.find(({ mesh }) => mesh!.coordination.status().replica !== undefined) ?? programs[0]!;
 }
 
 export interface Backup {
@@ -140,8 +158,7 @@ export async function backUp(deployment: Deployment): Promise<Backup> {
   await untilRedundant(deployment);
   const candidates = validatingHosts(deployment);
   const host = candidates[deployment.rng.below(candidates.length)]!;
-  const validator = host.programs.find(({ mesh }) => mesh!.coordination.status().replica !== undefined);
-  const dataDir = validator!.mesh!.status().dataDir!;
+  const dataDir = validatorIn(host).mesh!.status().dataDir!;
   const at = deployment.world.now;
   const file = `/backup-${Math.floor(at)}`;
   await command(deployment, host, 'take a backup', () => admin.backupDataDir(dataDir, file));
@@ -181,6 +198,7 @@ export async function recover(deployment: Deployment, backup: Backup, survivors:
   await endAll(deployment, hosts, 'power');
   record.endRisks('rollback');
   for (const other of hosts) if (!survivors.includes(other)) deployment.wipe(other);
+  host.identities.clear(); // The recovered node gets a new key.
   const work = () => recoverDataDir(dataDir, isInPlace ? undefined : fetchBackup(backup));
   await command(deployment, host, `recover the mesh from ${isInPlace ? 'the disk' : 'the backup'}`, work);
   await startAll(deployment, [host, ...hosts.filter((other) => other !== host)], 500);

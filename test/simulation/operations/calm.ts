@@ -53,10 +53,10 @@ export const untilWhole = (deployment: Deployment): Promise<void> => until(deplo
 /** Also waits for all validators that the hosts can provide, which is when the mesh can afford to lose a host. */
 export function untilRedundant(deployment: Deployment): Promise<void> {
   const { hosts } = deployment;
-  const wanted = hosts.length < 3 ? 1 : Math.min(hosts.length, 4);
+  const wanted = Math.min(hosts.length, 4);
   const lack = (mesh: Mesh): string | undefined => {
     const { validators, present } = mesh.coordination.status();
-    const isFull = present.length >= wanted && present.length === validators.length;
+    const isFull = hosts.length < 3 || (present.length >= wanted && present.length === validators.length);
     return isFull ? undefined : `${present.length} of ${validators.length} validators run on ${hosts.length} hosts`;
   };
   return until(deployment, () => trouble(deployment) ?? deployment.meshes.map(lack).find(Boolean));
