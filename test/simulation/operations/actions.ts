@@ -94,10 +94,10 @@ export async function restartOnFullDisk(deployment: Deployment, host: Host, how:
   disk.isFull = false;
 }
 
-/** Ends `hosts`, of which the first loses its disk. Call it only when the mesh can afford that. */
-export async function loseDisk(deployment: Deployment, hosts: readonly Host[], how: Ending): Promise<void> {
+/** Ends `hosts` from the last to the first, which loses its disk. Call it only when the mesh can afford that. */
+export async function loseDisk(deployment: Deployment, hosts: readonly Host[], how: Ending, gapMs = 0): Promise<void> {
   if (how !== 'stop' || hosts.length > 1) deployment.record.beginRisk('lost-disk');
-  await endAll(deployment, hosts, how);
+  await endAll(deployment, hosts.toReversed(), how, gapMs);
   deployment.wipe(hosts[0]!);
 }
 

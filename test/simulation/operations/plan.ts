@@ -100,7 +100,8 @@ const draws: Record<string, Draw> = {
       await untilRedundant(d);
       const host = victim(d, d.layout.firstFounds);
       const down = d.rng.below(2) === 0 ? [host] : [host, ...anyOrder(d).filter((other) => other !== host)];
-      await act.loseDisk(d, down, ending(d));
+      // Hosts without a common list hand the role of validator to the last one that runs.
+      await act.loseDisk(d, down, ending(d), d.layout.firstFounds ? 0 : gap(d));
       await startUp(d, down);
     },
   },

@@ -110,9 +110,7 @@ export const scenarios: Record<string, Scenario> = {
     ...three,
     async run(d, a, b, c) {
       await found(d);
-      await act.endAll(d, [a, b, c], 'stop', 4_000);
-      d.record.beginRisk('lost-disk', d.downSince);
-      d.wipe(c);
+      await act.loseDisk(d, [c, b, a], 'stop', 4_000);
       await act.startAll(d, [c, a, b], 500);
     },
   },
