@@ -12,13 +12,15 @@ const spreadMs = 1_500;
 export class Stuck extends Error {}
 
 /** Returns what is still wrong. */
-function trouble({ programs }: Deployment): string | undefined {
+function trouble({ programs, hosts, record }: Deployment): string | undefined {
   const views = new Set<string>();
   for (const { name, mesh, health } of programs) {
     if (mesh === undefined) return `${name} has not started`;
     const { group, epoch, validators, present, quorum } = mesh.coordination.status();
     if (validators.length === 0) return `${name} knows no validators`;
     if (present.length < quorum) return `${name} sees ${present.length} of ${validators.length} validators`;
+    const gone = present.find((id) => !hosts.some(({ identities }) => identities.has(id)));
+    if (gone !== undefined) return `${name} still counts on the lost validator of ${record.hostOf(gone)}`;
     views.add(`${group} ${epoch}`);
     const missed = programs.find((other) => other.mesh && mesh.membership.get(other.mesh.id)?.state !== 'alive');
     if (missed !== undefined) return `${name} does not see ${missed.name}`;

@@ -159,6 +159,8 @@ export function drawScenario(rng: Rng): Scenario {
   const crowded = rng.below(4) === 0 ? rng.below(count) : undefined;
   const hosts = Array.from({ length: count }, (_, index) => (index === crowded ? 2 : 1));
   const busy = pick(rng, Object.keys(workloads) as WorkloadName[]);
+  // Each change of validators takes up to three intervals of empty batches, so most seeds shorten the interval.
+  const checkpointInterval = rng.below(10) === 0 ? undefined : 16;
   // Each process adds load, and each validator adds to the cost of a command.
-  return { layout, hosts, busy, speed: 5 / count ** 2, run: drawActions };
+  return { layout, hosts, busy, checkpointInterval, speed: 5 / count ** 2, run: drawActions };
 }

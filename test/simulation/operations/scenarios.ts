@@ -5,6 +5,8 @@ import type { Deployment, Host, Setup } from './deployment.ts';
 import type { Pace } from './load.ts';
 
 export interface Scenario extends Setup, Pace {
+  /** In place of the product's own. */
+  readonly checkpointInterval?: number | undefined;
   /** Gets the hosts before their first start, and leaves all of them started. */
   run(deployment: Deployment, ...hosts: Host[]): Promise<void>;
 }

@@ -3,7 +3,7 @@
 import { Stuck, untilWhole } from './calm.ts';
 import { Deployment } from './deployment.ts';
 import { Load } from './load.ts';
-import { seededRng } from './machine/product.ts';
+import { coordinationParameters, seededRng } from './machine/product.ts';
 import { present } from './machine/running.ts';
 import { World } from './machine/world.ts';
 import { drawScenario } from './plan.ts';
@@ -12,6 +12,7 @@ import { type Scenario, scenarios } from './scenarios.ts';
 import type { Job, Outcome } from './simulator.ts';
 
 const longestRunMs = 3_600_000;
+const usualInterval = coordinationParameters.checkpointInterval;
 
 async function operate(deployment: Deployment, scenario: Scenario): Promise<void> {
   const { load, rng } = deployment;
@@ -28,6 +29,8 @@ export async function simulate({ seed, scenario: name, verbose = false }: Job): 
   const rng = seededRng(seed);
   const scenario = name === undefined ? drawScenario(rng) : scenarios[name];
   if (scenario === undefined) throw new Error(`There is no scenario '${name}'. There are: ${Object.keys(scenarios)}.`);
+  const { checkpointInterval = usualInterval } = scenario;
+  Object.assign(coordinationParameters, { checkpointInterval, window: 2 * checkpointInterval });
   const world = new World({ seed: ~seed, delay: { minMs: 0.2, maxMs: [1, 4, 15][rng.below(3)]! } });
   present.world = world;
   const record = new Record(world, verbose);
