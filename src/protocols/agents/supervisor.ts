@@ -393,7 +393,7 @@ export class Supervisor {
     return keeperOf(id, { hosts, live: entries.nodes(), lost: host, holder, turn }) === this.#self;
   }
 
-  /** Returns a live node that publishes the spec, and can choose the next host of an agent that has run. */
+  /** Returns the live node that holds the spec, and can choose the next host of an agent that has run. */
   #holderOf(id: AgentId, spec: Spec, hosts: readonly NodeId[]): NodeId | undefined {
     const { resumption } = this.#parts;
     // Several callers can ask for a start or a move at the same moment.
@@ -401,7 +401,11 @@ export class Supervisor {
     // Earlier versions know no holders.
     if (hosts.some((node) => resumption.phaseOf(node) === undefined)) return undefined;
     const stays = (node: NodeId): boolean => ![undefined, 'stopping', 'stopped'].includes(resumption.phaseOf(node));
-    return this.specs.publishersOf(id, spec).filter(stays).sort()[0];
+    const publishers = this.specs.publishersOf(id, spec);
+    // A live host runs the agent as soon as it defines the kind, so no other node may take the agent from it.
+    const { host } = spec;
+    const isBack = host !== undefined && this.#parts.entries.standing(host) === 'live' && stays(host);
+    return isBack && publishers.length > 0 ? host : publishers.filter(stays).sort()[0];
   }
 
   /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */

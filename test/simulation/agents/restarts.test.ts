@@ -214,7 +214,7 @@ async function unlessRefused(operation: Promise<unknown> | undefined): Promise<v
   }
 }
 
-it.each(seeds(20, [3, 4, 5, 11]))(
+it.each(seeds(20, [3, 4, 105, 210, 250]))(
   'seed %i: clean stops and starts lose no save, and run no agent twice',
   async (seed) => {
     const rng = seededRng(seed);
