@@ -31,7 +31,7 @@ export class Deployment {
     this.#hosts = hosts;
     this.#switch = join(folder, 'load');
     const program = join(folder, 'program.mts');
-    copyFileSync(join(import.meta.dirname, 'program.ts'), program);
+    copyFileSync(new URL(import.meta.resolve('./program.ts')), program);
     this.services = ['alder', 'birch', 'cedar'].map(
       (name, index) =>
         new Service({
