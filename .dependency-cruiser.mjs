@@ -4,7 +4,7 @@ import { join } from 'node:path';
 /**
  * The import rules (see the map in ARCHITECTURE.md):
  *
- *   leaves  ←  crdt, p2p  ←  protocols  ←  composition, mesh.ts  ←  control  ←  index.ts  ←  cli
+ *   base  ←  storage, crdt, p2p  ←  protocols  ←  agents  ←  node  ←  control  ←  index.ts  ←  integrations  ←  cli
  *
  * Type imports count like any other import: a layer that uses another's types depends on that layer.
  * `test/tooling/import-rules.test.ts` plants violations and checks that each of these rules reports them.
@@ -15,17 +15,31 @@ const rule = (name, comment, from, to) => ({ name, comment, severity: 'error', f
 
 const entries = ['index', 'admin', 'certificates', 'conformance', 'testing'];
 const entry = `(${entries.join('|')})\\.ts$`;
-/** Files directly in src/ are leaves, except for mesh.ts and the entries of the package. */
-const leaf = `^src/(?!mesh\\.ts$|${entry})[^/]+\\.ts$`;
 const layers = (...names) => `^src/(${names.join('|')})/`;
 /** The public entry points of the package. Lower layers must not import them. */
-const top = `^src/(mesh\\.ts$|${entry})`;
+const top = `^src/${entry}`;
+
+/** The folders of `src`, from the top. Those of one row are independent of each other. */
+const stack = [
+  ['cli'],
+  ['integrations'],
+  ['control', 'testing', 'conformance', 'deprecated', 'page'],
+  ['node'],
+  ['agents'],
+  ['protocols'],
+  ['crdt', 'p2p', 'storage'],
+  ['base'],
+];
+/** Matches what a folder may not import: the entry points, the rows above it, and the rest of its row. */
+function above(folder) {
+  const rows = stack.slice(0, stack.findIndex((row) => row.includes(folder)) + 1);
+  return [layers(...rows.flat().filter((other) => other !== folder)), top];
+}
+/** What a mesh is made of. The folders above `node` reach it through the public interface. */
+const internals = layers('crdt', 'p2p', 'protocols', 'agents', 'node');
 
 /** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
 const rows = [
-  ['agents'],
-  ['workflows'],
-  ['outbox'],
   ['variables'],
   ['infrastructure'],
   ['coordination'],
@@ -63,75 +77,59 @@ export default {
       { path: 'node_modules/valibot/' },
     ),
     rule(
-      'leaves-know-nobody',
-      'All other code depends on the leaves, so they may import only other leaves.',
-      { path: leaf },
-      { path: [layers('crdt', 'p2p', 'protocols', 'composition', 'control', 'cli'), top] },
+      'only-entries-at-the-top',
+      'Put this file into a folder: only the entry points of the package lie directly in src.',
+      {},
+      { path: `^src/(?!${entry})[^/]+$` },
     ),
-    rule(
-      'crdt-is-pure',
-      'Feeds and views must not depend on the network or on protocols.',
-      { path: layers('crdt') },
-      { path: [layers('p2p', 'protocols', 'composition', 'control', 'cli'), top] },
-    ),
-    rule(
-      'p2p-moves-bytes',
-      'The network layer must not depend on agents, feeds or proposals.',
-      { path: layers('p2p') },
-      { path: [layers('crdt', 'protocols', 'composition', 'control', 'cli'), top] },
-    ),
-    rule(
-      'protocols-know-no-faces',
-      'mesh.ts and the public entry points import protocols, never the other way round.',
-      { path: layers('protocols') },
-      { path: [layers('composition', 'control', 'cli'), top] },
-    ),
+    ...Object.entries({
+      'leaves-know-nobody': ['base', 'All other code depends on base, so it may import only itself.'],
+      'storage-keeps-bytes': ['storage', 'Files and locks must not depend on what is stored in them.'],
+      'crdt-is-pure': ['crdt', 'Feeds and views must not depend on the network, the disk or protocols.'],
+      'p2p-moves-bytes': ['p2p', 'The network layer must not depend on agents, feeds, proposals or the disk.'],
+      'protocols-know-no-faces': ['protocols', 'Agents and the node import protocols, never the other way round.'],
+      'agents-stand-on-protocols': ['agents', 'The node assembles the agent layer, never the other way round.'],
+      'mesh-knows-no-faces': ['node', 'The composition root must work without a command line.'],
+    }).map(([name, [folder, comment]]) => rule(name, comment, { path: layers(folder) }, { path: above(folder) })),
     ...rows
       .slice(1)
-      .map((row, above) =>
+      .map((row, higher) =>
         rule(
           'protocols-in-order',
           'Move what both need into the lower part, into crdt, or into a leaf.',
           { path: partsOf(row) },
-          { path: partsOf(...rows.slice(0, above + 1)) },
+          { path: partsOf(...rows.slice(0, higher + 1)) },
         ),
       ),
     rule(
       'pbft-core-is-pure',
       'The agreement protocol is a pure state machine. It must not import feeds, the network or other protocols.',
       { path: '^src/protocols/pbft/', pathNot: '^src/protocols/pbft/driver/' },
-      {
-        path: [
-          layers('crdt', 'p2p', 'composition', 'control', 'cli'),
-          '^src/protocols/(?!pbft/)',
-          '^src/protocols/pbft/driver/',
-          top,
-        ],
-      },
+      { path: [layers('crdt', 'p2p', 'storage'), '^src/protocols/(?!pbft/)', '^src/protocols/pbft/driver/'] },
     ),
     rule(
       'pbft-driver-knows-no-application',
       'The driver connects the core to the disk and the network. It must not depend on the application.',
       { path: '^src/protocols/pbft/driver/' },
-      { path: [layers('crdt', 'composition', 'control', 'cli'), '^src/protocols/(?!pbft/)', top] },
-    ),
-    rule(
-      'mesh-knows-no-faces',
-      'The composition root must work without a command line.',
-      { path: '^src/(mesh\\.ts$|composition/)' },
-      { path: [layers('control', 'cli'), `^src/${entry}`] },
+      { path: [layers('crdt'), '^src/protocols/(?!pbft/)'] },
     ),
     rule(
       'faces-use-the-public-api',
-      'Use the public API: applications may need whatever the command line needs.',
+      'Use the public API: applications may need whatever the command line and the integrations need.',
+      { path: layers('cli', 'integrations') },
+      { path: internals, pathNot: '^src/node/options\\.ts$' },
+    ),
+    rule(
+      'integrations-know-no-commands',
+      'Move what both need into src/control.',
+      { path: layers('integrations') },
       { path: layers('cli') },
-      { path: [layers('crdt', 'p2p', 'protocols', 'composition'), '^src/mesh\\.ts$'] },
     ),
     rule(
       'control-attaches-to-a-mesh',
       'The control socket serves an assembled mesh, and must not import its internals.',
       { path: layers('control') },
-      { path: [layers('crdt', 'p2p', 'protocols', 'composition', 'cli'), `^src/${entry}`] },
+      { path: [internals, layers('storage', 'cli', 'integrations'), top], pathNot: '^src/node/(mesh|options)\\.ts$' },
     ),
     rule(
       'libp2p-only-in-p2p',
@@ -167,7 +165,7 @@ export default {
       'page-shows-the-overview',
       'The dashboard gets all its data from operations.',
       { path: layers('page') },
-      { path: '^src/', pathNot: ['^src/(page|control/overview)/', leaf] },
+      { path: '^src/', pathNot: [layers('page', 'control/overview', 'base')] },
     ),
     rule(
       'sources-ship-alone',

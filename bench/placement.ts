@@ -2,15 +2,11 @@
  * Places 1,000 agents of ten kinds on 100 nodes that each host seven kinds, and lets each node leave once.
  * `npm run bench -- placement [--json]`
  */
-import type { NodeId } from '../src/node-id.ts';
-import type {
-  HostNode,
-  PlacementRules,
-  PlacementView,
-  SupervisedAgent,
-} from '../src/protocols/agents/placement/placement.ts';
-import { plan } from '../src/protocols/agents/placement/plan.ts';
-import { rebalance } from '../src/protocols/agents/placement/rebalance.ts';
+
+import type { HostNode, PlacementRules, PlacementView, SupervisedAgent } from '../src/agents/placement/placement.ts';
+import { plan } from '../src/agents/placement/plan.ts';
+import { rebalance } from '../src/agents/placement/rebalance.ts';
+import type { NodeId } from '../src/base/identity/node-id.ts';
 import { benchArguments, quantile, report } from './harness.ts';
 
 const { json } = benchArguments({});

@@ -2,10 +2,11 @@
  * Measures reads and writes of the registry in one process, compared with a raw `Map` in the same run.
  * `npm run bench -- registry [--json]`
  */
-import { realClock, realRng } from '../src/clock.ts';
-import type { AgentMetadata, AgentRecord } from '../src/crdt/registry-record.ts';
-import { HybridClock } from '../src/hlc.ts';
-import { createIdentity } from '../src/identity.ts';
+
+import { createIdentity } from '../src/base/identity/identity.ts';
+import { realClock, realRng } from '../src/base/runtime/clock.ts';
+import { HybridClock } from '../src/base/runtime/hlc.ts';
+import type { AgentMetadata, AgentRecord } from '../src/crdt/registry/record.ts';
 import { LocalRegistry } from '../src/protocols/registry/local-registry.ts';
 import { benchArguments, heapBytesOf, nanosecondsPerCall, report } from './harness.ts';
 

@@ -8,10 +8,10 @@
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { dashboard } from '../src/cli/web/dashboard.ts';
-import { measured } from '../src/cli/web/metrics.ts';
-import { serveSites } from '../src/cli/web/sites.ts';
 import { createMesh, type Mesh } from '../src/index.ts';
+import { dashboard } from '../src/integrations/web/dashboard.ts';
+import { measured } from '../src/integrations/web/metrics.ts';
+import { serveSites } from '../src/integrations/web/sites.ts';
 import type { FromSide } from './calls/side.ts';
 import { benchArguments, quantile, report } from './harness.ts';
 import type { FromHost, ToHost } from './mesh/host.ts';

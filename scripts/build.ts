@@ -43,7 +43,7 @@ const ownYjs: Plugin = {
 };
 
 /**
- * A mesh must load the application's copy of the OpenTelemetry API (`src/composition/telemetry/load-api.ts`).
+ * A mesh must load the application's copy of the OpenTelemetry API (`src/node/telemetry/load-api.ts`).
  * `quorate up --metrics` uses a bundled copy.
  */
 const apiOfApplication: Plugin = {
@@ -58,12 +58,12 @@ const apiOfApplication: Plugin = {
 const source = join(root, 'src');
 const forBrowsers = join(source, 'browser');
 
-/** Replaces files of src with those at the same path in src/browser, and `node:os` with src/browser/node/os.ts. */
+/** Replaces files of src with those at the same path in src/browser, and `node:os` with src/browser/builtins/os.ts. */
 const filesForBrowsers: Plugin = {
   name: 'files-for-browsers',
   setup({ onResolve }) {
     onResolve({ filter: /^node:/ }, ({ path }) => {
-      const file = join(forBrowsers, `${path.replace(':', '/')}.ts`);
+      const file = join(forBrowsers, `${path.replace('node:', 'builtins/')}.ts`);
       if (existsSync(file)) return { path: file };
       return {
         errors: [
@@ -105,7 +105,7 @@ export async function buildForBrowsers(folder: string): Promise<number> {
     format: 'esm',
     platform: 'browser',
     target: 'es2024',
-    inject: ['src/browser/node/globals.ts'],
+    inject: ['src/browser/builtins/globals.ts'],
     // Some browsers lack the symbols that `using` needs. Any file may be the first to run, so each defines them.
     banner: {
       js: `Symbol.dispose??=Symbol.for('Symbol.dispose');Symbol.asyncDispose??=Symbol.for('Symbol.asyncDispose');`,

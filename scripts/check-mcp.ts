@@ -12,12 +12,12 @@ import { join } from 'node:path';
 import type { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import type { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { serveControl } from '../src/admin.ts';
-import { type HttpOptions, serveHttp } from '../src/cli/mcp/http.ts';
-import { Session } from '../src/cli/mcp/session.ts';
-import type { WebServer } from '../src/cli/web/server.ts';
 import { connectControl } from '../src/control/client.ts';
 import { createMesh } from '../src/index.ts';
-import { fixtureServer } from '../test/cli/mcp/fixture-server.ts';
+import { type HttpOptions, serveHttp } from '../src/integrations/mcp/http.ts';
+import { Session } from '../src/integrations/sessions/session.ts';
+import type { WebServer } from '../src/integrations/web/server.ts';
+import { fixtureServer } from '../test/integrations/mcp/fixture-server.ts';
 
 const peers = ['@modelcontextprotocol/sdk@1.32.3', '@modelcontextprotocol/conformance@0.1.16'];
 /**

@@ -10,7 +10,7 @@ import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { benchArguments, quantile } from '../bench/harness.ts';
-import { seededRng } from '../src/clock.ts';
+import { seededRng } from '../src/base/runtime/clock.ts';
 import { Cluster, validatorCount } from '../test/linearizability/cluster/cluster.ts';
 import type { Results } from '../test/linearizability/cluster/protocol.ts';
 import type { WorkerProcess } from '../test/linearizability/cluster/worker-process.ts';

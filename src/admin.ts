@@ -2,26 +2,34 @@
  * `quorate/admin`: for operators and authors of tools. It creates keys, serves the control socket for the command line
  * and backs up data directories, which needs Node.js. It also has the types of statuses and other diagnostic results.
  */
-export { backupDataDir, type RestoredNode, type RestoreOptions, restoreDataDir } from './composition/backup.ts';
-export { ensureNodeKey } from './composition/node-key.ts';
-export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './composition/recover.ts';
-export type { FeedStatus, MeshStatus, PeerStatus } from './composition/status.ts';
-export { checkStoredFiles } from './composition/stored-files.ts';
+
+export type { AgentState, AgentStatus, RebalanceOptions } from './agents/agents.ts';
+export type { OutboxEntry } from './agents/outbox/outbox.ts';
+export type { Placement, Rebalancing } from './agents/placement/placement.ts';
+export type { WorkflowEvent } from './agents/workflows/workflows.ts';
+export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
-export type { Finding, NodeHealth } from './finding.ts';
-export type { AgentState, AgentStatus, RebalanceOptions } from './protocols/agents/agents.ts';
-export type { Placement, Rebalancing } from './protocols/agents/placement/placement.ts';
-export type { AuctionSummary } from './protocols/coordination/auctions/auctions.ts';
-export type { BarrierStatus } from './protocols/coordination/barrier/barrier.ts';
+export { backupDataDir, type RestoredNode, type RestoreOptions, restoreDataDir } from './node/backup/backup.ts';
+export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './node/backup/recover.ts';
+export { checkStoredFiles } from './node/backup/stored-files.ts';
+export { ensureNodeKey } from './node/files/node-key.ts';
+export type { FeedStatus, MeshStatus, PeerStatus } from './node/health/status.ts';
 export type {
   CoordinationStatus,
   OrderingStatus,
   ReplicaHealth,
   RivalGroup,
 } from './protocols/coordination/coordination.ts';
-export type { GrantHolder, GrantInspection, GrantSort, GrantWaiter } from './protocols/coordination/grants/grants.ts';
 export type { FoundingStatus } from './protocols/coordination/group/founding.ts';
-export type { TaskQuestion, TaskQueueStatus } from './protocols/coordination/tasks/tasks.ts';
+export type { AuctionSummary } from './protocols/coordination/primitives/auctions/auctions.ts';
+export type { BarrierStatus } from './protocols/coordination/primitives/barrier/barrier.ts';
+export type {
+  GrantHolder,
+  GrantInspection,
+  GrantSort,
+  GrantWaiter,
+} from './protocols/coordination/primitives/grants/grants.ts';
+export type { TaskQuestion, TaskQueueStatus } from './protocols/coordination/primitives/tasks/tasks.ts';
 export type {
   ValidatorChange,
   ValidatorChangeOptions,
@@ -35,11 +43,9 @@ export type { RateLimiterStatus, SharedLimit } from './protocols/infrastructure/
 export type { MonitorStatus } from './protocols/infrastructure/monitor/monitor.ts';
 export type { Accusation, Checkup } from './protocols/membership/membership.ts';
 export type { MailboxStatus } from './protocols/messaging/messaging.ts';
-export type { OutboxEntry } from './protocols/outbox/outbox.ts';
 export type {
   AnnouncedVariable,
   ObservedVariable,
   VariableExplanation,
   VariableStatus,
 } from './protocols/variables/variables.ts';
-export type { WorkflowEvent } from './protocols/workflows/workflows.ts';

@@ -1,5 +1,5 @@
 /** `quorate/certificates`: stores and verifies the signed results of votes and auctions. Needs no running mesh. */
-export { type AuctionStatement, verifyAuction } from './protocols/coordination/auctions/statement.ts';
+
 export type { Certificate } from './protocols/coordination/certificates/certificate.ts';
 export {
   type CertificateJson,
@@ -17,4 +17,5 @@ export {
   type LocalTrust,
   verifyCertificate,
 } from './protocols/coordination/certificates/verify.ts';
-export { type CertifiedDecision, verifyDecision } from './protocols/coordination/proposals/decisions.ts';
+export { type AuctionStatement, verifyAuction } from './protocols/coordination/primitives/auctions/statement.ts';
+export { type CertifiedDecision, verifyDecision } from './protocols/coordination/primitives/proposals/decisions.ts';

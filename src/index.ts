@@ -2,24 +2,6 @@
 
 // These two lines export nothing. They let the compiler name the types of those entries in a user's declarations.
 export type {} from './admin.ts';
-export type {} from './certificates.ts';
-
-export type { Criteria, CriteriaObject, Criterion } from './crdt/registry-criteria.ts';
-export type { QueryOptions, ResolveContext, ResolveOptions, ResolveStrategy } from './crdt/registry-queries.ts';
-export type {
-  AgentMetadata,
-  AgentRecord,
-  Health,
-  JsonSchema,
-  MethodMetadata,
-  StrongClaim,
-} from './crdt/registry-record.ts';
-export * from './deprecated/exports.ts';
-export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './errors.ts';
-export type { Logger, LogLevel, LogLevels, LogPart } from './log.ts';
-export { createMesh, type Mesh, type MeshEvents } from './mesh.ts';
-export { isNodeId, type NodeId } from './node-id.ts';
-export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './options.ts';
 export type {
   AgentContext,
   AgentFactory,
@@ -30,9 +12,45 @@ export type {
   FailedAgent,
   StartedAgent,
   StartOptions,
-} from './protocols/agents/agents.ts';
-export type { PlacementRules, PlacementStrategy } from './protocols/agents/placement/placement.ts';
-export type { AskAllOptions, Team, TeamOptions, TeamRole } from './protocols/agents/team.ts';
+} from './agents/agents.ts';
+export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
+export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
+export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
+export type {
+  Approval,
+  Flow,
+  ListRunsOptions,
+  StartRunOptions,
+  StepContext,
+  StepOptions,
+  Workflow,
+  WorkflowOptions,
+  WorkflowRun,
+  WorkflowStatus,
+  Workflows,
+  WorkflowWait,
+} from './agents/workflows/workflows.ts';
+export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
+export { isNodeId, type NodeId } from './base/identity/node-id.ts';
+export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';
+export type { TraceContext } from './base/reporting/telemetry.ts';
+export type { AgentId, Value } from './base/value.ts';
+export type {} from './certificates.ts';
+export type { Criteria, CriteriaObject, Criterion } from './crdt/registry/criteria.ts';
+export type { QueryOptions, ResolveContext, ResolveOptions, ResolveStrategy } from './crdt/registry/queries.ts';
+export type {
+  AgentMetadata,
+  AgentRecord,
+  Health,
+  JsonSchema,
+  MethodMetadata,
+  StrongClaim,
+} from './crdt/registry/record.ts';
+export * from './deprecated/exports.ts';
+export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
+export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
+export type { OrderingOptions, ReadOptions } from './protocols/coordination/client/ordering.ts';
+export type { Coordination } from './protocols/coordination/coordination.ts';
 export type {
   Counter,
   MapChange,
@@ -44,7 +62,7 @@ export type {
   Versioned,
   WatchOptions,
   WriteOptions,
-} from './protocols/coordination/atoms/atoms.ts';
+} from './protocols/coordination/primitives/atoms/atoms.ts';
 export type {
   Auction,
   AuctionMechanism,
@@ -58,15 +76,19 @@ export type {
   BidOptions,
   BidQuestion,
   BidReceipt,
-} from './protocols/coordination/auctions/auctions.ts';
+} from './protocols/coordination/primitives/auctions/auctions.ts';
 export type {
   ArriveOptions,
   Barrier,
   BarrierOptions,
   BarrierPassage,
-} from './protocols/coordination/barrier/barrier.ts';
-export type { Claim, ClaimOptions, ClaimStatus, ClaimsOptions } from './protocols/coordination/claims/claims.ts';
-export type { Coordination } from './protocols/coordination/coordination.ts';
+} from './protocols/coordination/primitives/barrier/barrier.ts';
+export type {
+  Claim,
+  ClaimOptions,
+  ClaimStatus,
+  ClaimsOptions,
+} from './protocols/coordination/primitives/claims/claims.ts';
 export type {
   CampaignOptions,
   Election,
@@ -77,9 +99,8 @@ export type {
   LockOptions,
   Permit,
   SemaphoreOptions,
-} from './protocols/coordination/grants/grants.ts';
-export { TokenGuard } from './protocols/coordination/grants/token-guard.ts';
-export type { OrderingOptions, ReadOptions } from './protocols/coordination/ordering.ts';
+} from './protocols/coordination/primitives/grants/grants.ts';
+export { TokenGuard } from './protocols/coordination/primitives/grants/token-guard.ts';
 export type {
   Ballot,
   Decision,
@@ -92,14 +113,14 @@ export type {
   Tally,
   Vote,
   Voter,
-} from './protocols/coordination/proposals/proposals.ts';
-export { defineStateMachine } from './protocols/coordination/state-machines/define.ts';
+} from './protocols/coordination/primitives/proposals/proposals.ts';
+export { defineStateMachine } from './protocols/coordination/primitives/state-machines/define.ts';
 export type {
   StateMachine,
   StateMachineContext,
   StateMachineDefinition,
   StateMachineOptions,
-} from './protocols/coordination/state-machines/state-machines.ts';
+} from './protocols/coordination/primitives/state-machines/state-machines.ts';
 export type {
   NewTask,
   TakeOptions,
@@ -108,7 +129,7 @@ export type {
   TaskState,
   Tasks,
   WorkerOptions,
-} from './protocols/coordination/tasks/tasks.ts';
+} from './protocols/coordination/primitives/tasks/tasks.ts';
 export type {
   BreakerChange,
   BreakerOptions,
@@ -166,7 +187,6 @@ export type {
   Unanswered,
 } from './protocols/messaging/messaging.ts';
 export type { AgentRef } from './protocols/messaging/ref.ts';
-export type { Kept, Outbox, OutboxOptions, Undelivered } from './protocols/outbox/outbox.ts';
 export type {
   BatchOperation,
   BatchResult,
@@ -198,19 +218,3 @@ export type {
   Variables,
   VariableWrite,
 } from './protocols/variables/variables.ts';
-export type {
-  Approval,
-  Flow,
-  ListRunsOptions,
-  StartRunOptions,
-  StepContext,
-  StepOptions,
-  Workflow,
-  WorkflowOptions,
-  WorkflowRun,
-  WorkflowStatus,
-  Workflows,
-  WorkflowWait,
-} from './protocols/workflows/workflows.ts';
-export type { TraceContext } from './telemetry.ts';
-export type { AgentId, Value } from './value.ts';

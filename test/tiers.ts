@@ -14,7 +14,7 @@ export const tier = (['fast', 'quick', 'slow', 'large'] as const).find((name) =>
 /** Tests of real processes, hosts, attackers and releases, and whole meshes on real connections. */
 const slow = [
   'test/{adversary,mesh,network,process,releases}/**/*.test.ts',
-  'test/docs-programs.test.ts',
+  'test/docs/programs.test.ts',
   'test/**/*.slow.test.ts',
 ];
 

@@ -1,6 +1,6 @@
 /** Generators of everything that may travel, with what is easily lost on the way. */
 import fc from 'fast-check';
-import type { Value } from '../src/value.ts';
+import type { Value } from '../src/base/value.ts';
 
 export const oddTexts = [
   '',

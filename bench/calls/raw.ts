@@ -5,10 +5,10 @@ import { tcp } from '@libp2p/tcp';
 import { tls } from '@libp2p/tls';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
-import { realClock } from '../../src/clock.ts';
-import { Allowance } from '../../src/p2p/allowance.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
 import { FrameParser, writeHeader } from '../../src/p2p/libp2p/frames.ts';
 import { asMuxed, hardenedYamux } from '../../src/p2p/libp2p/muxer.ts';
+import { Allowance } from '../../src/p2p/limits/allowance.ts';
 import { payload, serveParent, tell } from './side.ts';
 
 const [side, address] = process.argv.slice(2);

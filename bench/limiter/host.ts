@@ -1,6 +1,6 @@
 /** A process of the benchmark `limiter`: hosts some of the nodes. Requests arrive at each as a Poisson process. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { seededRng } from '../../src/clock.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
 
 export interface HostConfig {

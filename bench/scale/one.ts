@@ -1,12 +1,13 @@
 /** One real node joins a mesh whose members do not run: a peer serves the feeds that they would have written. */
-import { FeedStore } from '../../src/crdt/feed-store.ts';
-import { entryOfRecord } from '../../src/crdt/registry-record.ts';
-import type { Identity } from '../../src/identity.ts';
-import type { Mesh } from '../../src/mesh.ts';
+
+import type { Identity } from '../../src/base/identity/identity.ts';
+import { version } from '../../src/base/version.ts';
+import { FeedStore } from '../../src/crdt/feeds/feed-store.ts';
+import { entryOfRecord } from '../../src/crdt/registry/record.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { selfKey, selfValue } from '../../src/protocols/membership/entries.ts';
 import { SignatureVerifier } from '../../src/protocols/pbft/driver/verifier.ts';
 import { Replication } from '../../src/protocols/replication/replication.ts';
-import { version } from '../../src/version.ts';
 import { heapBytesOf } from '../harness.ts';
 import { cpuMsOf, meshName, ScaleWorld } from './world.ts';
 

@@ -1,10 +1,11 @@
 /** Complete nodes without disks in a simulated network. Unlike in `simulateMesh`, the benchmark advances the time. */
-import { assemble } from '../../src/composition/assemble.ts';
-import { ClusterPlatform } from '../../src/composition/cluster.ts';
-import { validatorFiles } from '../../src/composition/validator-files.ts';
-import { createIdentity, type Identity } from '../../src/identity.ts';
-import { type Mesh, startNode } from '../../src/mesh.ts';
-import { type ResolvedOptions, resolveOptions } from '../../src/options.ts';
+
+import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
+import { assemble } from '../../src/node/assemble.ts';
+import { validatorFiles } from '../../src/node/files/validator-files.ts';
+import { type Mesh, startNode } from '../../src/node/mesh.ts';
+import { ClusterPlatform } from '../../src/node/modes/cluster.ts';
+import { type ResolvedOptions, resolveOptions } from '../../src/node/options.ts';
 import type { SimulatedNetwork } from '../../src/p2p/simulated/network.ts';
 import { SimulatedWorld } from '../../src/p2p/simulated/world.ts';
 import type { SignatureVerifier } from '../../src/protocols/pbft/driver/verifier.ts';

@@ -1,7 +1,7 @@
 /** Measures how much of a model's context the names, descriptions and schemas of the `quorate mcp` tools take. */
 import { Client, InMemoryTransport } from '@modelcontextprotocol/client';
-import { mcpServer } from '../../src/cli/mcp/server.ts';
-import { Session } from '../../src/cli/mcp/session.ts';
+import { mcpServer } from '../../src/integrations/mcp/server.ts';
+import { Session } from '../../src/integrations/sessions/session.ts';
 
 /** The tokenizer o200k counts 718 tokens where this gives 739. */
 const charactersPerToken = 4;

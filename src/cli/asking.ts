@@ -1,14 +1,15 @@
 /** Turns an operation into a command that sends it to a running node and prints the replies. */
+
+import { isQuorateError } from '../base/errors.ts';
 import { toJson } from '../control/json.ts';
 import type { Operation } from '../control/operation.ts';
+import { readable, readableReply } from '../control/shell/readable.ts';
+import { chooseNode } from '../control/shell/running-node.ts';
 import { paint } from '../control/text.ts';
-import { isQuorateError } from '../errors.ts';
 import type { Value } from '../index.ts';
 import { writeCertificate } from './certificate-file.ts';
 import type { CliCommand } from './command.ts';
 import { exitCodes } from './exit-codes.ts';
-import { readable, readableReply } from './readable.ts';
-import { chooseNode } from './running-node.ts';
 
 /** The notice is printed only if no reply or error has arrived within this time. */
 const noticeAfterMs = 200;

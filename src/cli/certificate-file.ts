@@ -1,8 +1,8 @@
 /** Reads and writes certificate files. Writes JSON, and reads both JSON and the bytes of `encodeCertificate`. */
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { messageOf, QuorateError } from '../base/errors.ts';
 import type { Certificate } from '../certificates.ts';
 import { parseMessage } from '../control/json.ts';
-import { messageOf, QuorateError } from '../errors.ts';
 import type { Value } from '../index.ts';
 
 /** Larger than any certificate, in either format. */

@@ -1,18 +1,13 @@
 /**
  * Defines commands. One declaration provides the flags, their help texts and their types. Commander does the parsing.
  */
-import { type Command, Option } from 'commander';
-import { checkInput, type Fields, type Input, type Signature, type Typed } from '../control/operation.ts';
-import { isQuorateError, QuorateError } from '../errors.ts';
-import { exitCodes } from './exit-codes.ts';
-import { reportError, type Terminal } from './output.ts';
 
-/** The terminal that a command runs in. */
-export interface Shell {
-  readonly terminal: Terminal;
-  /** Aborts on Ctrl-C. */
-  readonly interrupted: AbortSignal;
-}
+import { type Command, Option } from 'commander';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
+import { checkInput, type Fields, type Input, type Signature, type Typed } from '../control/operation.ts';
+import type { Shell } from '../control/shell/terminal.ts';
+import { exitCodes } from './exit-codes.ts';
+import { reportError } from './output.ts';
 
 export interface CommandContext extends Shell {
   /** Whether to print JSON (`--json`). */

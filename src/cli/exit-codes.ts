@@ -1,5 +1,5 @@
 /** The exit codes, as `quorate --help` lists them. Append only: scripts rely on the numbers. */
-import { type ErrorCode, isQuorateError } from '../errors.ts';
+import { type ErrorCode, isQuorateError } from '../base/errors.ts';
 
 export const exitCodes = {
   ok: 0,

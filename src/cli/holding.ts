@@ -1,13 +1,15 @@
 /** Runs a command while a node holds a lock or a claim for it. */
+
+import { isQuorateError, messageOf, QuorateError } from '../base/errors.ts';
 import type { ControlClient } from '../control/client.ts';
 import { numberFrom, option } from '../control/field.ts';
+import { acquire, type Wanted } from '../control/shell/acquire.ts';
+import { chooseNode } from '../control/shell/running-node.ts';
+import type { Shell } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
-import { isQuorateError, messageOf, QuorateError } from '../errors.ts';
-import { acquire, type Wanted } from './acquire.ts';
-import type { CommandContext, Shell } from './command.ts';
+import type { CommandContext } from './command.ts';
 import { exitCodes } from './exit-codes.ts';
 import { NodeLease } from './node-lease.ts';
-import { chooseNode } from './running-node.ts';
 
 const defaultKillAfterMs = 2_000;
 

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { QuorateError } from '../errors.ts';
+import { QuorateError } from '../base/errors.ts';
 import type { Mesh, MeshOptions } from '../index.ts';
 
 /** A module given with `--load`. */

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** The entry point of `quorate`. It must stay loadable by old versions of Node.js, to report that they are too old. */
-import { tooOld } from '../version.ts';
+import { tooOld } from '../base/version.ts';
 
 const problem = tooOld(process.versions.node);
 if (problem === undefined) await import('./run.ts');

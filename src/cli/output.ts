@@ -1,26 +1,12 @@
 /** Where commands print, and how they report errors. */
-import { emitKeypressEvents, type Key } from 'node:readline';
-import { toJson } from '../control/json.ts';
-import { paint } from '../control/text.ts';
-import { isQuorateError, messageOf } from '../errors.ts';
-import { printableLines } from '../printable.ts';
-import { exitCodeOf } from './exit-codes.ts';
 
-/** The output of a command. Tests replace it to capture the text. */
-export interface Terminal {
-  readonly out: (text: string) => void;
-  readonly err: (text: string) => void;
-  /** Whether the output supports redrawing and colours. */
-  readonly isTty: boolean;
-  readonly columns: number;
-  /** Default: 24. */
-  readonly rows?: number;
-  /**
-   * Calls `listener` for each key (`q`, `down`, `ctrl-c`) until the returned function is called. Absent if standard
-   * input is not a terminal.
-   */
-  readonly onKey?: ((listener: (key: string) => void) => () => void) | undefined;
-}
+import { emitKeypressEvents, type Key } from 'node:readline';
+import { isQuorateError, messageOf } from '../base/errors.ts';
+import { printableLines } from '../base/reporting/printable.ts';
+import { toJson } from '../control/json.ts';
+import type { Terminal } from '../control/shell/terminal.ts';
+import { paint } from '../control/text.ts';
+import { exitCodeOf } from './exit-codes.ts';
 
 export function processTerminal(): Terminal {
   return {

@@ -1,9 +1,12 @@
 /** Assembles all commands into one program, and runs it. */
+
 import { Command, CommanderError } from 'commander';
+import { version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
+import { networkKeyVariable } from '../control/shell/network-key.ts';
+import type { Terminal } from '../control/shell/terminal.ts';
 import { currentLine } from '../deprecated/command-line.ts';
-import { version } from '../version.ts';
 import { asking } from './asking.ts';
 import { addCommand, type CliCommand } from './command.ts';
 import { backup, recover, restore } from './commands/backup.ts';
@@ -19,8 +22,7 @@ import { up } from './commands/up.ts';
 import { verify } from './commands/verify.ts';
 import { errorHelp } from './error-help.ts';
 import { exitCodes, exitCodesHelp } from './exit-codes.ts';
-import { networkKeyVariable } from './network-key.ts';
-import { reportError, type Terminal } from './output.ts';
+import { reportError } from './output.ts';
 
 /** Commands that do more than send their operation and print the reply. */
 const special: readonly CliCommand[] = [doctor, lock, claim, top];

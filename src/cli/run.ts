@@ -1,8 +1,8 @@
 /** Runs the command line of this process, on a Node.js that is new enough. */
 import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { controlDirectory, prepareControlDirectory } from '../control/directory.ts';
-import { isQuorateError, QuorateError } from '../errors.ts';
 import { exitCodes } from './exit-codes.ts';
 
 /** Enables the compile cache. Cached code is executed, so only this user may be able to write to the directory. */

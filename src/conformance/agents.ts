@@ -1,6 +1,6 @@
 /** Conformance suite for `Agents`. */
 import assert from 'node:assert/strict';
-import type { AgentContext, AgentFactory, AgentKindOptions, AgentStatus, Agents } from '../protocols/agents/agents.ts';
+import type { AgentContext, AgentFactory, AgentKindOptions, AgentStatus, Agents } from '../agents/agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import {
   type AgentNode,

@@ -1,6 +1,6 @@
 /** Conformance suite for `Atoms`. */
 import assert from 'node:assert/strict';
-import type { Atoms, MapChange } from '../protocols/coordination/atoms/atoms.ts';
+import type { Atoms, MapChange } from '../protocols/coordination/primitives/atoms/atoms.ts';
 import { failure, type MeshSubject, nodeAt, numbers, suite, three } from './suite.ts';
 
 async function take(changes: AsyncIterator<MapChange<number>>): Promise<string> {

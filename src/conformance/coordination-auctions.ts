@@ -1,8 +1,13 @@
 /** Conformance suite for auctions. */
 import assert from 'node:assert/strict';
-import type { NodeId } from '../node-id.ts';
-import type { Auction, AuctionOptions, AuctionState, Auctions } from '../protocols/coordination/auctions/auctions.ts';
-import { readAuctionCertificate } from '../protocols/coordination/auctions/statement.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type {
+  Auction,
+  AuctionOptions,
+  AuctionState,
+  Auctions,
+} from '../protocols/coordination/primitives/auctions/auctions.ts';
+import { readAuctionCertificate } from '../protocols/coordination/primitives/auctions/statement.ts';
 import { type AgentNode, failure, generousMs, type MeshSubject, suite, three, wrongFields } from './suite.ts';
 
 export interface AuctionNode extends AgentNode {

@@ -1,6 +1,6 @@
 /** Conformance suite for `Barriers`. */
 import assert from 'node:assert/strict';
-import type { Barrier, BarrierOptions, Barriers } from '../protocols/coordination/barrier/barrier.ts';
+import type { Barrier, BarrierOptions, Barriers } from '../protocols/coordination/primitives/barrier/barrier.ts';
 import { eventually, failure, generousMs, type MeshSubject, suite, three } from './suite.ts';
 
 /** A node under test. It must have no registered agents. */

@@ -1,7 +1,7 @@
 /** Conformance suite for claims. */
 import assert from 'node:assert/strict';
-import type { NodeId } from '../node-id.ts';
-import type { ClaimStatus, Claims } from '../protocols/coordination/claims/claims.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { ClaimStatus, Claims } from '../protocols/coordination/primitives/claims/claims.ts';
 import { eventually, failure, generousMs, type MeshSubject, suite, three, wrongFields } from './suite.ts';
 
 export interface ClaimsNode {

@@ -1,9 +1,9 @@
 /** Conformance suite for locks, semaphores and elections. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { QuorateError } from '../errors.ts';
-import type { NodeId } from '../node-id.ts';
-import type { Grants, Leader } from '../protocols/coordination/grants/grants.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { Grants, Leader } from '../protocols/coordination/primitives/grants/grants.ts';
 import {
   type Cases,
   eventually,

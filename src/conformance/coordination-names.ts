@@ -1,6 +1,6 @@
 /** Conformance suite for names with one owner. */
 import assert from 'node:assert/strict';
-import type { NodeId } from '../node-id.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 import { failure, type MeshSubject, nodeAt, numbers, suite, three } from './suite.ts';
 
 /** Names that have one owner in the mesh. */

@@ -1,6 +1,6 @@
 /** Conformance suite for `Proposals`. */
 import assert from 'node:assert/strict';
-import type { NodeId } from '../node-id.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 import {
   certificateFromJson,
   certificateToJson,
@@ -8,8 +8,8 @@ import {
   encodeCertificate,
 } from '../protocols/coordination/certificates/certificate-codec.ts';
 import type { CertificateTrust } from '../protocols/coordination/certificates/verify.ts';
-import { verifyDecision } from '../protocols/coordination/proposals/decisions.ts';
-import type { Decision, Proposals, Voter } from '../protocols/coordination/proposals/proposals.ts';
+import { verifyDecision } from '../protocols/coordination/primitives/proposals/decisions.ts';
+import type { Decision, Proposals, Voter } from '../protocols/coordination/primitives/proposals/proposals.ts';
 import { type AgentNode, failure, type MeshSubject, nodeAt, suite } from './suite.ts';
 
 export interface ProposalNode extends AgentNode {

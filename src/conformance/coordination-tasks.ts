@@ -1,7 +1,7 @@
 /** Conformance suite for task queues. */
 import assert from 'node:assert/strict';
-import { QuorateError } from '../errors.ts';
-import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/tasks/tasks.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/primitives/tasks/tasks.ts';
 import {
   type AgentNode,
   type Cases,

@@ -6,16 +6,16 @@
  * The check covers only the code that the commands reach. Include commands for every branch, including rejected ones.
  */
 import assert from 'node:assert/strict';
-import { type Rng, seededRng } from '../clock.ts';
-import { freezeAll } from '../frozen.ts';
-import type { NodeId } from '../node-id.ts';
-import { decodePayload, encodePayload } from '../payload.ts';
+import { freezeAll } from '../base/collections/frozen.ts';
+import { decodePayload, encodePayload } from '../base/encoding/payload.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import { type Rng, seededRng } from '../base/runtime/clock.ts';
+import type { Value } from '../base/value.ts';
 import type { Answer } from '../protocols/coordination/machine/context.ts';
 import type {
   RunningMachine,
   StateMachineDefinition,
-} from '../protocols/coordination/state-machines/state-machines.ts';
-import type { Value } from '../value.ts';
+} from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 
 export interface DeterminismOptions<QueryInput> {
   /** Seeds the choice of times, clients and restore points. The same seed repeats a run. Default 1. */

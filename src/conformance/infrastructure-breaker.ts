@@ -1,6 +1,6 @@
 /** Conformance suite for circuit breakers. */
 import assert from 'node:assert/strict';
-import { isQuorateError } from '../errors.ts';
+import { isQuorateError } from '../base/errors.ts';
 import type { BreakerOptions, CircuitBreaker } from '../protocols/infrastructure/breaker/breaker.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { AnsweredBy } from '../protocols/messaging/call-policy.ts';

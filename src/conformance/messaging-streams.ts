@@ -1,8 +1,8 @@
 /** Streams: items in order, both ways, backpressure, leaving early, failures. */
 import assert from 'node:assert/strict';
-import type { ErrorCode, QuorateError } from '../errors.ts';
+import type { ErrorCode, QuorateError } from '../base/errors.ts';
+import type { Value } from '../base/value.ts';
 import type { CallContext } from '../protocols/messaging/messaging.ts';
-import type { Value } from '../value.ts';
 import { aborted, type MessagingCases } from './messaging-subject.ts';
 import { failure, numbers } from './suite.ts';
 

@@ -1,7 +1,7 @@
 /** The subject of the messaging suite. */
 import { once } from 'node:events';
-import type { AgentMetadata } from '../crdt/registry-record.ts';
-import type { NodeId } from '../node-id.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentLimits } from '../protocols/messaging/limits.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import type { Cases, ConformanceSubject } from './suite.ts';

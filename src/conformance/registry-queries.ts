@@ -1,6 +1,6 @@
 /** Criteria, order, limits and scopes. */
 import assert from 'node:assert/strict';
-import type { Criteria } from '../crdt/registry-criteria.ts';
+import type { Criteria } from '../crdt/registry/criteria.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import { handler, ids, type RegistryCases } from './registry-subject.ts';
 import { failure, numbers } from './suite.ts';

@@ -1,6 +1,6 @@
 /** Cases for `resolve` and `watch`. */
 import assert from 'node:assert/strict';
-import { builtInStrategies } from '../crdt/registry-queries.ts';
+import { builtInStrategies } from '../crdt/registry/queries.ts';
 import type { Registry, RegistryEvent } from '../protocols/registry/registry.ts';
 import { handler, ids, type RegistryCases, take, words } from './registry-subject.ts';
 import { failure, numbers } from './suite.ts';

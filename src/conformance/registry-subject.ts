@@ -1,7 +1,7 @@
 /** The subject of the registry suite, and helpers for its cases. */
 import assert from 'node:assert/strict';
-import type { AgentRecord } from '../crdt/registry-record.ts';
-import type { NodeId } from '../node-id.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { AgentRecord } from '../crdt/registry/record.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { Registry, RegistryEvent } from '../protocols/registry/registry.ts';
 import type { Cases, ConformanceSubject } from './suite.ts';

@@ -1,7 +1,7 @@
 /** Helpers shared by all conformance suites: declaring cases, waiting for conditions, and expecting errors. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ErrorCode, type ErrorData, QuorateError } from '../errors.ts';
+import { type ErrorCode, type ErrorData, QuorateError } from '../base/errors.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 
 /** Connects a suite to a test runner and to the implementation under test. */

@@ -1,6 +1,6 @@
 /** Conformance suite for `Variables`. */
 import assert from 'node:assert/strict';
-import type { NodeId } from '../node-id.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 import type { NumberOptions } from '../protocols/variables/variable-options.ts';
 import type { Variable, VariableChange, Variables } from '../protocols/variables/variables.ts';
 import { eventually, failure, type MeshSubject, suite, wrongFields } from './suite.ts';

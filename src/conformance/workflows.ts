@@ -1,7 +1,7 @@
 /** Conformance suite for `Workflows`. */
 import assert from 'node:assert/strict';
-import { QuorateError } from '../errors.ts';
-import type { Flow, StepContext, WorkflowRun, Workflows } from '../protocols/workflows/workflows.ts';
+import type { Flow, StepContext, WorkflowRun, Workflows } from '../agents/workflows/workflows.ts';
+import { QuorateError } from '../base/errors.ts';
 import {
   type Cases,
   eventually,

@@ -1,9 +1,9 @@
 /** The control socket client. It finds the nodes on this machine and sends requests to them. */
 import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../errors.ts';
-import { endOfId } from '../node-id.ts';
-import type { Value } from '../value.ts';
+import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../base/errors.ts';
+import { endOfId } from '../base/identity/node-id.ts';
+import type { Value } from '../base/value.ts';
 import { controlDirectory, controlSockets } from './directory.ts';
 import {
   asGreeting,

@@ -7,7 +7,7 @@
 import { chmodSync, lstatSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, QuorateError } from '../errors.ts';
+import { messageOf, QuorateError } from '../base/errors.ts';
 
 /** Returns the user id, as a user may have no name. Undefined on Windows, where the temporary directory is private. */
 const userId = (): number | undefined => process.getuid?.();

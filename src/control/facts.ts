@@ -1,5 +1,5 @@
 /** The context that operations need besides the mesh: the node's startup options and its recent events. */
-import type { Mesh } from '../mesh.ts';
+import type { Mesh } from '../node/mesh.ts';
 import type { DiagnosisFacts } from './diagnosis/diagnosis.ts';
 import { EventLog } from './overview/event-log.ts';
 

@@ -1,8 +1,8 @@
 /** Input fields of operations: their types, their command-line syntax and their help texts. */
 import * as v from 'valibot';
-import { QuorateError } from '../errors.ts';
-import type { Mesh } from '../mesh.ts';
-import type { Value } from '../value.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Value } from '../base/value.ts';
+import type { Mesh } from '../node/mesh.ts';
 import { parseMessage } from './json.ts';
 import { parseTerms } from './terms.ts';
 

@@ -1,7 +1,7 @@
 /** Finds the node that a user means by a name, an id, or the beginning or end of an id. */
-import { QuorateError } from '../errors.ts';
-import type { Mesh } from '../mesh.ts';
-import { endOfId, type NodeId } from '../node-id.ts';
+import { QuorateError } from '../base/errors.ts';
+import { endOfId, type NodeId } from '../base/identity/node-id.ts';
+import type { Mesh } from '../node/mesh.ts';
 import { few } from './text.ts';
 
 /** The number of members listed in an error. The rest are only counted. */

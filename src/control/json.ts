@@ -2,7 +2,7 @@
  * Formats values as JSON, for `--json` and for display. Types that JSON lacks are converted without loss: bytes to
  * base64, big integers to strings, dates to ISO strings, and maps to lists of pairs.
  */
-import type { Value } from '../value.ts';
+import type { Value } from '../base/value.ts';
 
 export function toJson(value: unknown, indent?: number): string {
   const text = JSON.stringify(plain(value), undefined, indent) ?? 'null';

@@ -3,8 +3,8 @@
  * the command `quorate <name>` and the control socket request. `operations.ts` lists all operations.
  */
 import * as v from 'valibot';
-import { QuorateError } from '../errors.ts';
-import type { Mesh } from '../mesh.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Mesh } from '../node/mesh.ts';
 import type { Facts } from './facts.ts';
 import type { Field } from './field.ts';
 

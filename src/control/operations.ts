@@ -2,8 +2,8 @@
  * The table of all operations of a running node, used by both the command line and the control socket. To add an
  * operation, declare it in the `operations` folder. If it is in a new file, also list it here.
  */
-import { QuorateError } from '../errors.ts';
-import type { Mesh } from '../mesh.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Mesh } from '../node/mesh.ts';
 import { checkInput, type Operation, type OperationContext } from './operation.ts';
 import { agents } from './operations/agents.ts';
 import { atoms } from './operations/atoms.ts';

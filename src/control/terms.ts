@@ -2,9 +2,9 @@
  * Parses criteria from the command line: `capabilities=index-text zone=eu-1,eu-2 'capacity.cpu>=0.5'`. An agent must
  * match every term, and a list matches any of its values. A single JSON argument can express other criteria.
  */
-import { QuorateError } from '../errors.ts';
-import type { Mesh } from '../mesh.ts';
-import type { Value } from '../value.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Value } from '../base/value.ts';
+import type { Mesh } from '../node/mesh.ts';
 
 type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
 

@@ -1,7 +1,7 @@
 /** Formats tables, numbers and times, with colours if the output is a terminal that supports them. */
 import { stripVTControlCharacters, styleText } from 'node:util';
-import { duration } from '../duration.ts';
-import type { Mesh } from '../mesh.ts';
+import { duration } from '../base/reporting/duration.ts';
+import type { Mesh } from '../node/mesh.ts';
 
 const style =
   (format: Parameters<typeof styleText>[0]) =>

@@ -5,10 +5,10 @@
  * as items, followed by one end or error frame. An invalid frame closes the connection, and never stops the node.
  */
 import * as v from 'valibot';
-import { decodeValue } from '../codec.ts';
-import { QuorateError } from '../errors.ts';
-import { encodePayload } from '../payload.ts';
-import type { Value } from '../value.ts';
+import { decodeValue } from '../base/encoding/codec.ts';
+import { encodePayload } from '../base/encoding/payload.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Value } from '../base/value.ts';
 
 export const controlVersion = 2;
 /** Room for the largest message that the mesh carries by default (4 MiB), and its envelope. */

@@ -1,6 +1,6 @@
 /** Translates deprecated commands and flags into today's. The help does not list them. */
-import { contradiction } from '../deprecated.ts';
-import type { QuorateError } from '../errors.ts';
+import { contradiction } from '../base/deprecated.ts';
+import type { QuorateError } from '../base/errors.ts';
 
 /** The command, its deprecated flag, and today's. Each of these flags takes one value. */
 const flags = [

@@ -1,4 +1,6 @@
 /** The conformance suites whose subjects had other field names. They take a subject in either form. */
+
+import { current } from '../base/deprecated.ts';
 import * as auctions from '../conformance/coordination-auctions.ts';
 import * as barrier from '../conformance/coordination-barrier.ts';
 import * as grants from '../conformance/coordination-grants.ts';
@@ -11,7 +13,6 @@ import type { MessagingSubject } from '../conformance/messaging-subject.ts';
 import type { ConformanceOptions, ConformanceSubject } from '../conformance/suite.ts';
 import * as variables from '../conformance/variables.ts';
 import * as agreed from '../conformance/variables-agreed.ts';
-import { current } from '../deprecated.ts';
 import type * as earlier from './subjects.ts';
 
 export type * from './subjects.ts';

@@ -1,10 +1,11 @@
 /** The functions that `quorate` has exported, and that are in other entry points now. */
+
+import { current, merged } from '../base/deprecated.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { Value } from '../base/value.ts';
 import * as certificates from '../certificates.ts';
-import { current, merged } from '../deprecated.ts';
-import type { Mesh } from '../mesh.ts';
-import type { NodeId } from '../node-id.ts';
-import * as statement from '../protocols/coordination/auctions/statement.ts';
-import type { Value } from '../value.ts';
+import type { Mesh } from '../node/mesh.ts';
+import * as statement from '../protocols/coordination/primitives/auctions/statement.ts';
 import type {
   Certificate,
   CertificateTrust,

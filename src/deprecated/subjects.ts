@@ -1,5 +1,6 @@
 /** The deprecated types of `quorate/conformance`: subjects with other field names, and an options type for each suite. */
 
+import type { NodeId } from '../base/identity/node-id.ts';
 import type { AuctionNode } from '../conformance/coordination-auctions.ts';
 import type { BarrierNode } from '../conformance/coordination-barrier.ts';
 import type { GrantNode } from '../conformance/coordination-grants.ts';
@@ -10,10 +11,9 @@ import type { MonitorNode } from '../conformance/infrastructure-monitor.ts';
 import type { MessagingSubject } from '../conformance/messaging-subject.ts';
 import type { RegistrySubject } from '../conformance/registry-subject.ts';
 import type { ConformanceOptions, ConformanceSubject, MeshSubject } from '../conformance/suite.ts';
-import type { NodeId } from '../node-id.ts';
-import type { Atoms } from '../protocols/coordination/atoms/atoms.ts';
-import type { Proposals } from '../protocols/coordination/proposals/proposals.ts';
-import type { StateMachines } from '../protocols/coordination/state-machines/state-machines.ts';
+import type { Atoms } from '../protocols/coordination/primitives/atoms/atoms.ts';
+import type { Proposals } from '../protocols/coordination/primitives/proposals/proposals.ts';
+import type { StateMachines } from '../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { Messaging, MethodHandler } from '../protocols/messaging/messaging.ts';
 import type { Variables } from '../protocols/variables/variables.ts';
 import type { CertificateTrust } from './types.ts';

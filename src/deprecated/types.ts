@@ -1,18 +1,18 @@
 /** The types of `quorate` that have moved or have another name now, and the deprecated members of its interfaces. */
 
 import type * as admin from '../admin.ts';
+import type { Page } from '../base/deprecated.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { AgentId, Value } from '../base/value.ts';
 import type * as certificates from '../certificates.ts';
-import type * as criteria from '../crdt/registry-criteria.ts';
-import type * as queries from '../crdt/registry-queries.ts';
-import type { Page } from '../deprecated.ts';
-import type { NodeId } from '../node-id.ts';
-import type * as atoms from '../protocols/coordination/atoms/atoms.ts';
-import type * as barrier from '../protocols/coordination/barrier/barrier.ts';
-import type * as grants from '../protocols/coordination/grants/grants.ts';
-import type * as ordering from '../protocols/coordination/ordering.ts';
+import type * as criteria from '../crdt/registry/criteria.ts';
+import type * as queries from '../crdt/registry/queries.ts';
+import type * as ordering from '../protocols/coordination/client/ordering.ts';
+import type * as atoms from '../protocols/coordination/primitives/atoms/atoms.ts';
+import type * as barrier from '../protocols/coordination/primitives/barrier/barrier.ts';
+import type * as grants from '../protocols/coordination/primitives/grants/grants.ts';
 import type * as membership from '../protocols/membership/membership.ts';
 import type { Scope } from '../protocols/sharing/shared-entries.ts';
-import type { AgentId, Value } from '../value.ts';
 
 /** @deprecated Import it from `quorate/admin`. */
 export type Accusation = admin.Accusation;
@@ -132,7 +132,7 @@ export type CertificateTrust = GroupTrust | certificates.CertificateTrust;
 
 // Overloads cannot be added this way: they would come last, and `Parameters` would describe the deprecated form.
 
-declare module '../protocols/coordination/atoms/atoms.ts' {
+declare module '../protocols/coordination/primitives/atoms/atoms.ts' {
   interface Counter {
     /** @deprecated Use `get`. */
     value(options?: ordering.ReadOptions): Promise<number>;
@@ -141,7 +141,7 @@ declare module '../protocols/coordination/atoms/atoms.ts' {
   interface MapEntries<V> extends Promise<Page<MapEntry<V>> & AsyncIterable<MapEntry<V>>> {}
 }
 
-declare module '../protocols/coordination/grants/grants.ts' {
+declare module '../protocols/coordination/primitives/grants/grants.ts' {
   interface Election {
     /** @deprecated Use `watch`. */
     observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;

@@ -1,6 +1,6 @@
 /** The errors of a `Network`, shared by the real and the simulated implementation. */
-import { QuorateError } from '../errors.ts';
-import type { NodeId } from '../node-id.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 
 export function stopped(): QuorateError {
   return new QuorateError('STOPPED', 'This network is not running.');

@@ -3,8 +3,8 @@
  * There are two implementations: libp2p, and a seeded simulated network for tests.
  * A network has no notion of agents or proposals.
  */
-import type { ErrorCode } from '../errors.ts';
-import type { NodeId } from '../node-id.ts';
+import type { ErrorCode } from '../base/errors.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
 
 /** The result of validating a broadcast message: forward it, drop it silently, or drop it and penalise the sender. */
 export type Verdict = 'accept' | 'ignore' | 'reject';

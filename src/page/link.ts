@@ -1,6 +1,7 @@
 /** The connection to the node: one stream of changes, and single requests. The token is stored only for this tab. */
+
+import { printable } from '../base/reporting/printable.ts';
 import type { Overview } from '../control/overview/overview.ts';
-import { printable } from '../printable.ts';
 
 export type LinkState = 'opening' | 'open' | 'lost' | 'refused';
 

@@ -1,5 +1,5 @@
 /** An in-memory disk for the logs of simulated nodes. It survives simulated restarts and never fails. */
-import type { LogFile, LogFiles } from '../p2p/log-files.ts';
+import type { LogFile, LogFiles } from '../storage/log-files.ts';
 
 export class MemoryFiles implements LogFiles {
   readonly #files = new Map<string, { bytes: Uint8Array }>();

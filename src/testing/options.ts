@@ -1,15 +1,15 @@
 /** The options of `simulateMesh`, and their defaults. */
 import * as v from 'valibot';
-import { numberFrom, problemsIn, wholeFrom, wrongOptions } from '../arguments.ts';
-import { type OptionNames, refuseUnknown } from '../known-names.ts';
-import type { Logger } from '../log.ts';
+import { numberFrom, problemsIn, wholeFrom, wrongOptions } from '../base/checks/arguments.ts';
+import { type OptionNames, refuseUnknown } from '../base/checks/known-names.ts';
+import type { Logger } from '../base/reporting/log.ts';
 import {
   type CoordinationOptions,
   defaultLogger,
   type MeshOptions,
   type ResolvedOptions,
   resolveOptions,
-} from '../options.ts';
+} from '../node/options.ts';
 
 /** The `createMesh` options for one simulated node, except those that need a real machine or network. */
 export type SimulatedNodeOptions = Pick<

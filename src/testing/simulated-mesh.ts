@@ -4,22 +4,23 @@
  * Time advances only while the test awaits something. It jumps from event to event, so a minute takes milliseconds.
  * A test that awaits only simulated nodes is deterministic.
  */
-import { type Clock, pause, type Rng } from '../clock.ts';
-import { assemble } from '../composition/assemble.ts';
-import { ClusterPlatform } from '../composition/cluster.ts';
-import type { ValidatorFiles } from '../composition/validator-files.ts';
-import { messageOf, QuorateError } from '../errors.ts';
-import { createIdentity, type Identity } from '../identity.ts';
-import { type Mesh, startNode } from '../mesh.ts';
-import type { NodeId } from '../node-id.ts';
-import type { ResolvedOptions } from '../options.ts';
+
+import { messageOf, QuorateError } from '../base/errors.ts';
+import { createIdentity, type Identity } from '../base/identity/identity.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import { type Clock, pause, type Rng } from '../base/runtime/clock.ts';
+import { version } from '../base/version.ts';
+import { assemble } from '../node/assemble.ts';
+import type { ValidatorFiles } from '../node/files/validator-files.ts';
+import { type Mesh, startNode } from '../node/mesh.ts';
+import { ClusterPlatform } from '../node/modes/cluster.ts';
+import type { ResolvedOptions } from '../node/options.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
 import type { GroupDefinition } from '../protocols/coordination/group/definition.ts';
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
-import { version } from '../version.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
 

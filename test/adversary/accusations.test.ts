@@ -1,6 +1,6 @@
 /** A member that says of others that they are dead. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { NodeId } from '../../src/node-id.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { accusationValue, accuseKey } from '../../src/protocols/membership/entries.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';

@@ -1,6 +1,6 @@
 /** Entries that claim what is not theirs, or too much, or nonsense. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Value } from '../../src/value.ts';
+import type { Value } from '../../src/base/value.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { registryEntry } from './claims.ts';

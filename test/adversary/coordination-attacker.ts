@@ -6,10 +6,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { ensureNodeKey } from '../../src/composition/node-key.ts';
-import { createIdentity, type Identity } from '../../src/identity.ts';
-import type { NodeId } from '../../src/node-id.ts';
-import { decodePayload, encodePayload } from '../../src/payload.ts';
+import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
+import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import type { Value } from '../../src/base/value.ts';
+import { ensureNodeKey } from '../../src/node/files/node-key.ts';
 import { defineGroup, type GroupDefinition } from '../../src/protocols/coordination/group/definition.ts';
 import {
   decodeGroupFrame,
@@ -21,7 +22,6 @@ import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts'
 import { decodeMessage, encodeMessage, requestBody, requestBytes } from '../../src/protocols/pbft/encoding.ts';
 import { bodyBytes, type Message, type Operation, type Request } from '../../src/protocols/pbft/messages.ts';
 import { type CommandResult, decodeOutcome } from '../../src/protocols/pbft/outcome.ts';
-import type { Value } from '../../src/value.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { HonestMesh, type HonestNode } from './honest-mesh.ts';

@@ -1,10 +1,10 @@
 /** Bytes on the channels of coordination that mean nothing, or something else than they should. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type Rng, seededRng } from '../../src/clock.ts';
-import { encodePayload } from '../../src/payload.ts';
-import { zoneProtocol } from '../../src/protocols/coordination/barrier/network-zone-link.ts';
+import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import { encodeGroupFrame, groupProtocol, maxGroupFrameBytes } from '../../src/protocols/coordination/group/frames.ts';
 import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
+import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { encodeMessage } from '../../src/protocols/pbft/encoding.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';

@@ -1,8 +1,8 @@
 /** What is said of the group by those who have no say in it, and by the one validator in four that may lie. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { encodeValue } from '../../src/codec.ts';
-import { createIdentity } from '../../src/identity.ts';
-import { encodePayload } from '../../src/payload.ts';
+import { encodeValue } from '../../src/base/encoding/codec.ts';
+import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
 import { statementBytes } from '../../src/protocols/coordination/certificates/certificate.ts';
 import { verifyCertificate } from '../../src/protocols/coordination/certificates/verify.ts';
 import { defineGroup, encodeDefinition, idOf } from '../../src/protocols/coordination/group/definition.ts';

@@ -1,8 +1,8 @@
 /** Requests as a hostile member makes them: in the name of others, forged, repeated, too many, and malformed for every part of the machine. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
-import { createIdentity } from '../../src/identity.ts';
-import { encodePayload } from '../../src/payload.ts';
+import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { orderedRead } from '../../src/protocols/coordination/machine/machine.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';

@@ -1,10 +1,10 @@
 /** How much one member can make every validator keep: each part of the machine filled by one client until it is refused. */
 import { describe, expect, it } from 'vitest';
-import { createIdentity } from '../../src/identity.ts';
-import { decodePayload, encodePayload } from '../../src/payload.ts';
+import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import type { Value } from '../../src/base/value.ts';
 import { coordinationParameters } from '../../src/protocols/coordination/machine/limits.ts';
 import { createMachine } from '../../src/protocols/coordination/primitives.ts';
-import type { Value } from '../../src/value.ts';
 
 const client = createIdentity().id;
 /** As long in bytes as 256 characters can be. */

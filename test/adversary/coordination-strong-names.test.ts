@@ -1,16 +1,16 @@
 /** Strong claims in a hostile feed, and forged words in a zone of a barrier. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
-import { encodeValue } from '../../src/codec.ts';
-import { encodePayload } from '../../src/payload.ts';
-import { zoneProtocol } from '../../src/protocols/coordination/barrier/network-zone-link.ts';
-import { encodeZoneFrame, type ZoneFrame } from '../../src/protocols/coordination/barrier/zone-frames.ts';
+import { encodeValue } from '../../src/base/encoding/codec.ts';
+import { encodePayload } from '../../src/base/encoding/payload.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
+import type { Value } from '../../src/base/value.ts';
 import { statementBytes } from '../../src/protocols/coordination/certificates/certificate.ts';
 import {
   decodeCertificate,
   encodeCertificate,
 } from '../../src/protocols/coordination/certificates/certificate-codec.ts';
-import type { Value } from '../../src/value.ts';
+import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
+import { encodeZoneFrame, type ZoneFrame } from '../../src/protocols/coordination/primitives/barrier/zone-frames.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { registryEntry } from './claims.ts';
 import { BesiegedMesh, type Besieger } from './coordination-attacker.ts';

@@ -1,10 +1,10 @@
 /** An author that signs two histories, or nonsense. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
-import type { Envelope } from '../../src/crdt/envelope.ts';
-import type { NodeId } from '../../src/node-id.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
+import type { Envelope } from '../../src/crdt/feeds/envelope.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
-import { snapshotPayload } from '../crdt/feed-harness.ts';
+import { snapshotPayload } from '../crdt/feeds/feed-harness.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { registryEntry } from './claims.ts';

@@ -1,10 +1,10 @@
 /** Too much of everything: of what is valid, and of what is not. Others go on, the flood is bounded, counted and ended. */
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
-import { defaultFeedLimits } from '../../src/crdt/limits.ts';
-import { createIdentity } from '../../src/identity.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
+import { defaultFeedLimits } from '../../src/crdt/feeds/limits.ts';
+import { encodeHelloFrame } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol, encodeControlFrame } from '../../src/p2p/detector/frames.ts';
-import { encodeHelloFrame } from '../../src/p2p/handshake.ts';
 import {
   callProtocol,
   decodeFrame,
@@ -13,7 +13,7 @@ import {
   encodeRequest,
 } from '../../src/protocols/messaging/frames.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
-import { snapshotPayload } from '../crdt/feed-harness.ts';
+import { snapshotPayload } from '../crdt/feeds/feed-harness.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { authorOf } from './attacker.ts';
 import { registryEntry } from './claims.ts';

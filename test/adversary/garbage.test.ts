@@ -1,12 +1,12 @@
 /** Bytes that are nothing, on every protocol: counted, answered by the end of the stream, and by a ban when it goes on. */
 import { describe, expect, it } from 'vitest';
-import { type Rng, seededRng } from '../../src/clock.ts';
-import { encodeValue } from '../../src/codec.ts';
+import { encodeValue } from '../../src/base/encoding/codec.ts';
+import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
+import { encodeHelloFrame, helloProtocol } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol } from '../../src/p2p/detector/frames.ts';
-import { encodeHelloFrame, helloProtocol } from '../../src/p2p/handshake.ts';
-import { zoneProtocol } from '../../src/protocols/coordination/barrier/network-zone-link.ts';
 import { groupProtocol } from '../../src/protocols/coordination/group/frames.ts';
 import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
+import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { bulkProtocol, callProtocol, encodeRequest, streamProtocol } from '../../src/protocols/messaging/frames.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
 import { pollUntil } from '../mesh/poll.ts';

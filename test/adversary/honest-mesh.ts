@@ -3,9 +3,9 @@
  * somebody else sends.
  */
 import { expect } from 'vitest';
-import { createMesh, type Mesh } from '../../src/mesh.ts';
-import type { NodeId } from '../../src/node-id.ts';
-import type { MeshOptions } from '../../src/options.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
 import { pollUntil } from '../mesh/poll.ts';
 
 /** Exceptions that nobody caught in this process; every node here is honest, so each is a crash. */

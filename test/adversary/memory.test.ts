@@ -2,10 +2,10 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Rng, seededRng } from '../../src/clock.ts';
+import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import { encodeControlFrame } from '../../src/p2p/detector/frames.ts';
 import { encodeOpen, encodeReply, encodeRequest } from '../../src/protocols/messaging/frames.ts';
-import { snapshotPayload } from '../crdt/feed-harness.ts';
+import { snapshotPayload } from '../crdt/feeds/feed-harness.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { registryEntry } from './claims.ts';

@@ -3,7 +3,7 @@
  * The memory is looked at while the attack stands, not after it.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import { createIdentity } from '../../src/identity.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
 import { controlProtocol } from '../../src/p2p/detector/frames.ts';
 import { maxHeaderBytes, writeHeader } from '../../src/p2p/libp2p/frames.ts';
 import { groupProtocol } from '../../src/protocols/coordination/group/frames.ts';

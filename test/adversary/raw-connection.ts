@@ -5,8 +5,13 @@
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { createIdentity, type Identity } from '../../src/identity.ts';
-import { decodeHelloFrame, encodeHelloFrame, type HelloFrame, helloProtocol } from '../../src/p2p/handshake.ts';
+import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
+import {
+  decodeHelloFrame,
+  encodeHelloFrame,
+  type HelloFrame,
+  helloProtocol,
+} from '../../src/p2p/admission/handshake.ts';
 import { createCertificate } from '../../src/p2p/libp2p/certificate.ts';
 import { FrameParser } from '../../src/p2p/libp2p/frames.ts';
 import { frameFlags, frameTypes } from '../../src/p2p/libp2p/muxed-stream.ts';

@@ -1,11 +1,12 @@
 /** A member that writes what it likes into the stores of variables, breakers, limits, monitors and alerts, while honest nodes use all of them. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { realClock } from '../../src/clock.ts';
-import { defaultFeedLimits } from '../../src/crdt/limits.ts';
-import { isQuorateError } from '../../src/errors.ts';
-import type { Mesh } from '../../src/mesh.ts';
-import { Allowance } from '../../src/p2p/allowance.ts';
+import { isQuorateError } from '../../src/base/errors.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
+import type { Value } from '../../src/base/value.ts';
+import { defaultFeedLimits } from '../../src/crdt/feeds/limits.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
+import { Allowance } from '../../src/p2p/limits/allowance.ts';
 import { encodeReport, silentReport } from '../../src/protocols/infrastructure/breaker/report.ts';
 import { encodeLimitEntry } from '../../src/protocols/infrastructure/limiter/limit-entries.ts';
 import { DDSketch } from '../../src/protocols/infrastructure/monitor/ddsketch.ts';
@@ -17,7 +18,6 @@ import type { CallContext } from '../../src/protocols/messaging/messaging.ts';
 import { digestOf } from '../../src/protocols/variables/definition.ts';
 import { writeContribution, writeDefinition } from '../../src/protocols/variables/entries.ts';
 import type { AnnouncedVariable } from '../../src/protocols/variables/variables.ts';
-import type { Value } from '../../src/value.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
 import { HonestMesh } from './honest-mesh.ts';

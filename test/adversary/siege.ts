@@ -1,6 +1,6 @@
 /** Three honest nodes for the tests of a file, and a new attacker for each test, after which the nodes must be well. */
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
-import type { NodeId } from '../../src/node-id.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { Attacker } from './attacker.ts';
 import { HonestMesh } from './honest-mesh.ts';
 

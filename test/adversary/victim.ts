@@ -3,8 +3,8 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { NodeId } from '../../src/node-id.ts';
-import type { MeshOptions } from '../../src/options.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
 import { execArgv } from '../programs.ts';
 
 interface Report {

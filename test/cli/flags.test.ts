@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
+import { QuorateError } from '../../src/base/errors.ts';
 import { withFlags } from '../../src/cli/command.ts';
-import { QuorateError } from '../../src/errors.ts';
 
 const command = new Command('barrier')
   .option('--timeout <ms>')

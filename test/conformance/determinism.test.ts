@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { checkDeterminism } from '../../src/conformance/determinism.ts';
-import { defineStateMachine } from '../../src/protocols/coordination/state-machines/define.ts';
-import { accounts, store } from '../protocols/coordination/state-machines/machines.ts';
+import { defineStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
+import { accounts, store } from '../protocols/coordination/primitives/state-machines/machines.ts';
 
 test('machines that are deterministic pass, refused commands included', () => {
   const transfers = Array.from({ length: 60 }, (_, n) => ({ to: `a${n % 5}`, amount: ((n * 37) % 50) - 25 }));

@@ -1,13 +1,13 @@
 import { describe, test } from 'vitest';
-import { realClock } from '../../src/clock.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
 import { barrierConformance } from '../../src/conformance/coordination-barrier.ts';
-import { createIdentity } from '../../src/identity.ts';
-import { OrderedBarriers } from '../../src/protocols/coordination/barrier/ordered-barriers.ts';
-import { BarrierReducer } from '../../src/protocols/coordination/barrier/reducer.ts';
-import { LocalOrdering } from '../../src/protocols/coordination/local-ordering.ts';
+import { LocalOrdering } from '../../src/protocols/coordination/client/local-ordering.ts';
 import { CoordinationMachine } from '../../src/protocols/coordination/machine/machine.ts';
-import { verify } from '../protocols/coordination/barrier/table.ts';
+import { OrderedBarriers } from '../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
+import { BarrierReducer } from '../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { rethrow, toolsOver } from '../protocols/coordination/local-tools.ts';
+import { verify } from '../protocols/coordination/primitives/barrier/table.ts';
 
 describe('barriers in one process', () => {
   barrierConformance({

@@ -1,11 +1,14 @@
 import { describe, test } from 'vitest';
-import { realClock } from '../../src/clock.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
 import { conformanceMachines, stateMachinesConformance } from '../../src/conformance/coordination-machines.ts';
-import { createIdentity } from '../../src/identity.ts';
-import { LocalOrdering } from '../../src/protocols/coordination/local-ordering.ts';
+import { LocalOrdering } from '../../src/protocols/coordination/client/local-ordering.ts';
 import { CoordinationMachine } from '../../src/protocols/coordination/machine/machine.ts';
-import { declareMachines, stateMachinesOver } from '../../src/protocols/coordination/state-machines/machine-handle.ts';
-import { StateMachinesReducer } from '../../src/protocols/coordination/state-machines/reducer.ts';
+import {
+  declareMachines,
+  stateMachinesOver,
+} from '../../src/protocols/coordination/primitives/state-machines/machine-handle.ts';
+import { StateMachinesReducer } from '../../src/protocols/coordination/primitives/state-machines/reducer.ts';
 import { rethrow, toolsOver } from '../protocols/coordination/local-tools.ts';
 
 describe('state machines in one process', () => {

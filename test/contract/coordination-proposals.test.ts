@@ -1,11 +1,11 @@
 import { describe, test } from 'vitest';
-import { realClock } from '../../src/clock.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
 import { proposalConformance } from '../../src/conformance/coordination-proposals.ts';
-import { createIdentity } from '../../src/identity.ts';
-import { LocalOrdering } from '../../src/protocols/coordination/local-ordering.ts';
+import { LocalOrdering } from '../../src/protocols/coordination/client/local-ordering.ts';
 import { CoordinationMachine } from '../../src/protocols/coordination/machine/machine.ts';
-import { OrderedProposals } from '../../src/protocols/coordination/proposals/ordered-proposals.ts';
-import { ProposalsReducer } from '../../src/protocols/coordination/proposals/reducer.ts';
+import { OrderedProposals } from '../../src/protocols/coordination/primitives/proposals/ordered-proposals.ts';
+import { ProposalsReducer } from '../../src/protocols/coordination/primitives/proposals/reducer.ts';
 import { rethrow, toolsOver } from '../protocols/coordination/local-tools.ts';
 
 describe('proposals in one process', () => {

@@ -1,9 +1,9 @@
 /** What every `Network` must do; run on the simulated and on the libp2p implementation. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { isQuorateError, QuorateError } from '../../src/errors.ts';
-import type { NodeId } from '../../src/node-id.ts';
+import { isQuorateError, QuorateError } from '../../src/base/errors.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { reach } from '../../src/p2p/channels/outbound-channel.ts';
 import type { Channel, Network, NetworkEvents, Verdict } from '../../src/p2p/network.ts';
-import { reach } from '../../src/p2p/outbound-channel.ts';
 
 export interface NodeSettings {
   /** Nodes with equal `identity` numbers have the same key. Default: a key of its own. */

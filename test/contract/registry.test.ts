@@ -1,9 +1,9 @@
 /** Every implementation of `Registry` keeps the published rules. */
 import { describe, test } from 'vitest';
-import { realClock, seededRng } from '../../src/clock.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { realClock, seededRng } from '../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../src/base/runtime/hlc.ts';
 import { registryConformance } from '../../src/conformance.ts';
-import { HybridClock } from '../../src/hlc.ts';
-import { createIdentity } from '../../src/identity.ts';
 import { ClusterRegistry } from '../../src/protocols/registry/cluster-registry.ts';
 import { LocalRegistry } from '../../src/protocols/registry/local-registry.ts';
 import { createClusterDependencies, rethrow } from '../protocols/registry/harness.ts';

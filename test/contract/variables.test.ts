@@ -1,10 +1,10 @@
 /** Variables keep the published rules in one process, over simulated entries of several nodes, and over real meshes. */
 import { describe, test } from 'vitest';
-import { realClock } from '../../src/clock.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../src/base/runtime/hlc.ts';
 import { variablesConformance } from '../../src/conformance/variables.ts';
 import { agreedVariablesConformance } from '../../src/conformance/variables-agreed.ts';
-import { HybridClock } from '../../src/hlc.ts';
-import { createIdentity } from '../../src/identity.ts';
 import { LocalEntries } from '../../src/protocols/sharing/local-entries.ts';
 import { MeshVariables } from '../../src/protocols/variables/mesh-variables.ts';
 import { forMeshes } from './meshes.ts';

@@ -2,8 +2,8 @@ import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync, symlink
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { isQuorateError } from '../../src/base/errors.ts';
 import { controlDirectory, controlSockets, prepareControlDirectory, socketPath } from '../../src/control/directory.ts';
-import { isQuorateError } from '../../src/errors.ts';
 
 /** The user id that owns nothing. */
 const nobody = 65_534;

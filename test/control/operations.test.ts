@@ -1,8 +1,8 @@
 /** What holds for every operation of the table, also for those that come. */
 import { describe, expect, it } from 'vitest';
+import { isQuorateError } from '../../src/base/errors.ts';
 import { checkInput } from '../../src/control/operation.ts';
 import { groups, operationsByHeading } from '../../src/control/operations.ts';
-import { isQuorateError } from '../../src/errors.ts';
 
 const all = Object.values(operationsByHeading).flat();
 const names = all.map(({ name }) => name);

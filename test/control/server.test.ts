@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
+import { isQuorateError } from '../../src/base/errors.ts';
 import { type ControlClient, connectControl, findNodes } from '../../src/control/client.ts';
 import { socketPath } from '../../src/control/directory.ts';
 import { encodeFrame, maxRequestBytes } from '../../src/control/wire.ts';
-import { isQuorateError } from '../../src/errors.ts';
 import { type CallContext, createMesh, type Mesh, type Value } from '../../src/index.ts';
 
 let directory: string;

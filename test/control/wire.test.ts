@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { isQuorateError } from '../../src/base/errors.ts';
 import {
   asClientFrame,
   asGreeting,
@@ -10,7 +11,6 @@ import {
   maxRequestBytes,
   type ServerFrame,
 } from '../../src/control/wire.ts';
-import { isQuorateError } from '../../src/errors.ts';
 
 /** A field of that name cannot be sent. */
 const field = fc.string().filter((name) => name !== '__proto__');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { checkHistory } from './checker.ts';
 import { failed, info, ok } from './histories.ts';
 import type { History } from './history.ts';

@@ -1,13 +1,13 @@
 /** A hierarchical barrier whose zones talk over libp2p on loopback; the order of commands is one machine in this process. */
 import { afterEach, expect, it } from 'vitest';
-import { realClock } from '../../src/clock.ts';
+import { realClock } from '../../src/base/runtime/clock.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
-import { NetworkZoneLink } from '../../src/protocols/coordination/barrier/network-zone-link.ts';
-import { OrderedBarriers } from '../../src/protocols/coordination/barrier/ordered-barriers.ts';
-import { BarrierReducer } from '../../src/protocols/coordination/barrier/reducer.ts';
-import { identityOf, verify } from '../protocols/coordination/barrier/table.ts';
-import { check } from '../protocols/coordination/barrier/zones.ts';
+import { NetworkZoneLink } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
+import { OrderedBarriers } from '../../src/protocols/coordination/primitives/barrier/ordered-barriers.ts';
+import { BarrierReducer } from '../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { SharedOrder } from '../protocols/coordination/local-tools.ts';
+import { identityOf, verify } from '../protocols/coordination/primitives/barrier/table.ts';
+import { check } from '../protocols/coordination/primitives/barrier/zones.ts';
 import { pollUntil } from './poll.ts';
 
 const networks: Libp2pNetwork[] = [];

@@ -1,9 +1,9 @@
 /** Atoms and state machines as an application has them: four validators on real nodes, and a member that is none. */
 import { describe, test } from 'vitest';
-import { ensureNodeKey } from '../../src/composition/node-key.ts';
 import { atomsConformance } from '../../src/conformance/coordination-atoms.ts';
 import { conformanceMachines, stateMachinesConformance } from '../../src/conformance/coordination-machines.ts';
-import type { Mesh } from '../../src/mesh.ts';
+import { ensureNodeKey } from '../../src/node/files/node-key.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import type { Coordination } from '../../src/protocols/coordination/coordination.ts';
 import { beside, directory } from './mesh-nodes.ts';
 

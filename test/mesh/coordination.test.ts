@@ -1,9 +1,9 @@
 /** Coordination as an application sees it: real nodes, a real group of validators with logs on disk. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ensureNodeKey } from '../../src/composition/node-key.ts';
-import { isQuorateError } from '../../src/errors.ts';
-import type { Mesh } from '../../src/mesh.ts';
-import type { NodeId } from '../../src/node-id.ts';
+import { isQuorateError } from '../../src/base/errors.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { ensureNodeKey } from '../../src/node/files/node-key.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { beside, directory, eventsOf, node } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 

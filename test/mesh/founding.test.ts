@@ -1,6 +1,6 @@
 /** Real hosts, each with a state directory of its own, whose list names hosts that do not run. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { MeshOptions } from '../../src/options.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
 import { directory, failure, node, quiet, socketOf } from './mesh-nodes.ts';
 
 it("a host founds without the others only with found: 'now', and is told to remove that afterwards", async () => {

@@ -1,6 +1,6 @@
 /** An agent whose handlers hang is passed over by the whole mesh, until they answer again. */
 import { expect, it } from 'vitest';
-import type { Mesh } from '../../src/mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { beside, meet, node } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 

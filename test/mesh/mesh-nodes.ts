@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { MeshEvents } from '../../src/composition/parts.ts';
-import { type ErrorCode, QuorateError } from '../../src/errors.ts';
-import { createMesh, type Mesh } from '../../src/mesh.ts';
-import type { MeshOptions } from '../../src/options.ts';
+import { type ErrorCode, QuorateError } from '../../src/base/errors.ts';
+import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
+import type { MeshEvents } from '../../src/node/parts.ts';
 import { afterEveryTest } from '../after-every-test.ts';
 import { pollUntil } from './poll.ts';
 

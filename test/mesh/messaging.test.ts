@@ -1,11 +1,11 @@
 /** The conformance suite of messaging between two nodes on real libp2p over loopback, with TLS. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { realClock, realRng } from '../../src/clock.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { realClock, realRng } from '../../src/base/runtime/clock.ts';
 import { messagingConformance } from '../../src/conformance/messaging.ts';
 import type { MessagingSubject } from '../../src/conformance/messaging-subject.ts';
-import type { AgentRecord } from '../../src/crdt/registry-record.ts';
-import { createIdentity } from '../../src/identity.ts';
-import type { NodeId } from '../../src/node-id.ts';
+import type { AgentRecord } from '../../src/crdt/registry/record.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 import { ClusterMessaging } from '../../src/protocols/messaging/cluster.ts';
 import type { AgentHandler, InputSchemas } from '../../src/protocols/messaging/messaging.ts';

@@ -1,7 +1,7 @@
 /** Nodes have names that people read, also in errors. Two nodes with one name are told apart. */
 import { expect, it } from 'vitest';
-import { ensureNodeKey } from '../../src/composition/node-key.ts';
-import type { Mesh } from '../../src/mesh.ts';
+import { ensureNodeKey } from '../../src/node/files/node-key.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { beside, directory, failure, meet } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 

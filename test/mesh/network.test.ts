@@ -8,8 +8,8 @@ import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { afterEach, describe, expect, it } from 'vitest';
-import { createIdentity } from '../../src/identity.ts';
-import type { NodeId } from '../../src/node-id.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../src/p2p/libp2p/network.ts';
 import type { Channel, NetworkEvents } from '../../src/p2p/network.ts';
 import { pollUntil } from './poll.ts';
@@ -331,7 +331,7 @@ describe('a killed process', () => {
   it('is noticed at once, and is not taken for one that left', async () => {
     const a = await start();
     const source = new URL('../../src/p2p/libp2p/network.ts', import.meta.url).href;
-    const identity = new URL('../../src/identity.ts', import.meta.url).href;
+    const identity = new URL('../../src/base/identity/identity.ts', import.meta.url).href;
     const script = `
       const { Libp2pNetwork } = await import(${JSON.stringify(source)});
       const { createIdentity } = await import(${JSON.stringify(identity)});

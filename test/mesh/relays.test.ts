@@ -1,7 +1,7 @@
 /** Nodes that listen on nothing, so that nobody can dial them. */
 import { describe, expect, it } from 'vitest';
-import type { Mesh } from '../../src/mesh.ts';
-import { relayOf } from '../../src/relayed-address.ts';
+import { relayOf } from '../../src/base/identity/relayed-address.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { addressOf, beside, directory, failure, meet, node, socketOf } from './mesh-nodes.ts';
 import { pollUntil } from './poll.ts';
 

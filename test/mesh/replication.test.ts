@@ -1,8 +1,8 @@
 /** Replication over real libp2p connections on loopback. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { realClock, realRng } from '../../src/clock.ts';
-import { FeedStore } from '../../src/crdt/feed-store.ts';
-import { createIdentity } from '../../src/identity.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
+import { realClock, realRng } from '../../src/base/runtime/clock.ts';
+import { FeedStore } from '../../src/crdt/feeds/feed-store.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 import { Replication } from '../../src/protocols/replication/replication.ts';
 import { pollUntil } from './poll.ts';

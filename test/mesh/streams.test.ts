@@ -1,6 +1,6 @@
 /** Streams over real libp2p connections: every frame arrives whole and in order. */
 import { afterEach, beforeAll, describe, it } from 'vitest';
-import { createIdentity } from '../../src/identity.ts';
+import { createIdentity } from '../../src/base/identity/identity.ts';
 import { Libp2pNetwork } from '../../src/p2p/libp2p/network.ts';
 
 const networks: Libp2pNetwork[] = [];

@@ -1,5 +1,5 @@
 /** An agent that notes what it is told of variables. */
-import type { Mesh } from '../../src/mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import type { VariableNotice } from '../../src/protocols/variables/variables.ts';
 
 export async function toldAgent(

@@ -1,9 +1,9 @@
 /** Whoever misspells an option of any call hears of it, and which one was probably meant. */
 import * as v from 'valibot';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isQuorateError } from '../../src/errors.ts';
-import { createMesh, type Mesh } from '../../src/mesh.ts';
-import { defineStateMachine } from '../../src/protocols/coordination/state-machines/define.ts';
+import { isQuorateError } from '../../src/base/errors.ts';
+import { createMesh, type Mesh } from '../../src/node/mesh.ts';
+import { defineStateMachine } from '../../src/protocols/coordination/primitives/state-machines/define.ts';
 
 const hits = defineStateMachine({
   name: 'hits',

@@ -1,10 +1,10 @@
 /** Telling affected agents, and agreeing, over real nodes: libp2p on loopback, validators with logs on disk. */
 import { expect, test } from 'vitest';
-import { realClock, seededRng } from '../../src/clock.ts';
-import { ensureNodeKey } from '../../src/composition/node-key.ts';
-import { HybridClock } from '../../src/hlc.ts';
-import type { Mesh } from '../../src/mesh.ts';
-import type { NodeId } from '../../src/node-id.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import { realClock, seededRng } from '../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../src/base/runtime/hlc.ts';
+import { ensureNodeKey } from '../../src/node/files/node-key.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { ownerOf } from '../../src/protocols/sharing/owner.ts';
 import { Audience } from '../../src/protocols/variables/affected/audience.ts';
 import type { News } from '../../src/protocols/variables/affected/notice-queue.ts';

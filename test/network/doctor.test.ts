@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
-import type { Finding } from '../../src/finding.ts';
+import type { Finding } from '../../src/base/reporting/finding.ts';
 import { cli } from '../programs.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';
 

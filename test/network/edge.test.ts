@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import type { MeshOptions } from '../../src/options.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
 import { execArgv } from '../programs.ts';
 import type { Question, Report } from './edge-worker.ts';
 import { Hosts, whyNoHosts } from './hosts.ts';

@@ -1,9 +1,9 @@
 /** Pages in a real browser as members of a mesh. */
 import type { Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { Mesh } from '../../src/mesh.ts';
-import type { NodeId } from '../../src/node-id.ts';
-import type { MeshOptions } from '../../src/options.ts';
+import type { NodeId } from '../../src/base/identity/node-id.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
 import { beside, eventsOf, node } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { MeshProcess } from './mesh-process.ts';

@@ -7,8 +7,8 @@ import { registerHooks } from 'node:module';
 const wireVersions = process.env['TEST_WIRE_VERSIONS'] ?? '{ min: 1, max: 2 }';
 
 const changes: Readonly<Record<string, readonly (readonly [old: string, next: string])[]>> = {
-  'src/version.ts': [["version = '0.1.0'", "version = '9.0.0'"]],
-  'src/p2p/handshake.ts': [
+  'src/base/version.ts': [["version = '0.1.0'", "version = '9.0.0'"]],
+  'src/p2p/admission/handshake.ts': [
     ['wireVersions = { min: 1, max: 1 }', `wireVersions = ${wireVersions}`],
     ['epoch, ...optional }]', "epoch, ...optional, later: ['new'] }]"],
   ],

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import type { MeshOptions } from '../../src/options.ts';
+import type { MeshOptions } from '../../src/node/options.ts';
 import { afterEveryTest } from '../after-every-test.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { execArgv } from '../programs.ts';

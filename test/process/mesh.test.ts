@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { MeshProcess, together } from './mesh-process.ts';
 

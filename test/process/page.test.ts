@@ -1,9 +1,9 @@
 /** The page that a node serves, in a real browser. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { dashboard } from '../../src/cli/web/dashboard.ts';
-import { type SiteServer, serveSites } from '../../src/cli/web/sites.ts';
 import { createMesh, type Mesh } from '../../src/index.ts';
+import { dashboard } from '../../src/integrations/web/dashboard.ts';
+import { type SiteServer, serveSites } from '../../src/integrations/web/sites.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
 
 describe.skipIf(chromiumProgram === undefined)('the page of a node', () => {

@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { isAlive } from '../../src/cli/process-state.ts';
+import { isAlive } from '../../src/control/shell/process-state.ts';
 import { cli } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 

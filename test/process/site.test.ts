@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { lockDataDir } from '../../src/p2p/data-dir.ts';
+import { lockDataDir } from '../../src/storage/data-dir.ts';
 import { invocation } from '../programs.ts';
 import { QuorateProcess } from './quorate-process.ts';
 

@@ -3,8 +3,8 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { createMesh } from '../../src/mesh.ts';
-import { TokenGuard } from '../../src/protocols/coordination/grants/token-guard.ts';
+import { createMesh } from '../../src/node/mesh.ts';
+import { TokenGuard } from '../../src/protocols/coordination/primitives/grants/token-guard.ts';
 import { execArgv } from '../programs.ts';
 import type { Effect } from './workflow-worker.ts';
 

@@ -1,4 +1,4 @@
-import type { LogFile } from '../../src/p2p/log-files.ts';
+import type { LogFile } from '../../src/storage/log-files.ts';
 import { MemoryFiles } from '../../src/testing/memory-files.ts';
 
 /** A disk that can be full. */

@@ -2,9 +2,9 @@
  * Every part of every node fails now and then, before or after it has done something. No process ends by that, no loop stops, and once it is over the mesh works as before.
  */
 import { afterEach, expect, it, vi } from 'vitest';
-import type { Clock } from '../../src/clock.ts';
-import { seededRng } from '../../src/clock.ts';
-import { Supervisor } from '../../src/supervisor.ts';
+import type { Clock } from '../../src/base/runtime/clock.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
+import { Supervisor } from '../../src/base/runtime/supervisor.ts';
 import { simulateMesh } from '../../src/testing.ts';
 
 afterEach(() => vi.restoreAllMocks());

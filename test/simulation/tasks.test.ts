@@ -1,7 +1,7 @@
 /** Workers crash, stand still for longer than their lease, and start again: every task is done, its effect stands once, and none waits for a dead worker longer than its lease. */
 import { expect, test, vi } from 'vitest';
-import { seededRng } from '../../src/clock.ts';
-import { isQuorateError } from '../../src/errors.ts';
+import { isQuorateError } from '../../src/base/errors.ts';
+import { seededRng } from '../../src/base/runtime/clock.ts';
 import { type Mesh, type Task, TokenGuard } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { seeds } from './seeds.ts';

@@ -3,10 +3,10 @@
  * No lock has two holders, nothing acknowledged is lost, and an outcome tells the truth. When the faults end, all nodes agree again.
  */
 import { expect, test } from 'vitest';
-import { type Rng, seededRng } from '../../src/clock.ts';
-import { isQuorateError } from '../../src/errors.ts';
-import type { Mesh } from '../../src/mesh.ts';
-import type { Lock } from '../../src/protocols/coordination/grants/grants.ts';
+import { isQuorateError } from '../../src/base/errors.ts';
+import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
+import type { Lock } from '../../src/protocols/coordination/primitives/grants/grants.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 import { seeds } from './seeds.ts';
 

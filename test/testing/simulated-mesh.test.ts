@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { Mesh } from '../../src/mesh.ts';
+import type { Mesh } from '../../src/node/mesh.ts';
 import { type SimulatedMesh, simulateMesh } from '../../src/testing.ts';
 
 const echo = async (text: string): Promise<string> => `${text}!`;

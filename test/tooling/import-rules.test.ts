@@ -46,13 +46,13 @@ async function brokenRules(files: Record<string, readonly string[]>): Promise<st
 describe('import rules', () => {
   it('accept the layers as drawn', async () => {
     const files = {
-      'src/leaf.ts': [],
-      'src/crdt/feed.ts': ['../leaf.ts', 'yjs'],
-      'src/p2p/network.ts': ['../leaf.ts', 'libp2p'],
+      'src/base/leaf.ts': [],
+      'src/crdt/feed.ts': ['../base/leaf.ts', 'yjs'],
+      'src/p2p/network.ts': ['../base/leaf.ts', 'libp2p'],
       'src/protocols/registry/registry.ts': ['../../crdt/feed.ts', '../../p2p/network.ts'],
-      'src/mesh.ts': ['./protocols/registry/registry.ts'],
-      'src/control/server.ts': ['../mesh.ts'],
-      'src/index.ts': ['./mesh.ts', './control/server.ts'],
+      'src/node/mesh.ts': ['../protocols/registry/registry.ts'],
+      'src/control/server.ts': ['../node/mesh.ts'],
+      'src/index.ts': ['./node/mesh.ts', './control/server.ts'],
       'src/cli/main.ts': ['../index.ts', '../control/server.ts', 'commander'],
     };
     expect(await brokenRules(files)).toEqual([]);
@@ -74,20 +74,27 @@ describe('import rules', () => {
   });
 
   it.each([
-    ['leaves-know-nobody', 'src/leaf.ts', './crdt/other.ts', 'src/crdt/other.ts'],
-    ['leaves-know-nobody', 'src/leaf.ts', './mesh.ts', 'src/mesh.ts'],
+    ['leaves-know-nobody', 'src/base/leaf.ts', '../crdt/other.ts', 'src/crdt/other.ts'],
+    ['leaves-know-nobody', 'src/base/leaf.ts', '../node/mesh.ts', 'src/node/mesh.ts'],
+    ['only-entries-at-the-top', 'src/cli/a.ts', '../loose.ts', 'src/loose.ts'],
+    ['storage-keeps-bytes', 'src/storage/a.ts', '../crdt/other.ts', 'src/crdt/other.ts'],
+    ['p2p-moves-bytes', 'src/p2p/a.ts', '../storage/other.ts', 'src/storage/other.ts'],
+    ['protocols-know-no-faces', 'src/protocols/x/a.ts', '../../agents/a.ts', 'src/agents/a.ts'],
+    ['agents-stand-on-protocols', 'src/agents/a.ts', '../node/a.ts', 'src/node/a.ts'],
+    ['integrations-know-no-commands', 'src/integrations/a.ts', '../cli/a.ts', 'src/cli/a.ts'],
+    ['faces-use-the-public-api', 'src/integrations/a.ts', '../node/a.ts', 'src/node/a.ts'],
     ['crdt-is-pure', 'src/crdt/a.ts', '../p2p/other.ts', 'src/p2p/other.ts'],
     ['p2p-moves-bytes', 'src/p2p/a.ts', '../crdt/other.ts', 'src/crdt/other.ts'],
     ['p2p-moves-bytes', 'src/p2p/a.ts', '../protocols/x/x.ts', 'src/protocols/x/x.ts'],
-    ['protocols-know-no-faces', 'src/protocols/x/a.ts', '../../mesh.ts', 'src/mesh.ts'],
+    ['protocols-know-no-faces', 'src/protocols/x/a.ts', '../../node/mesh.ts', 'src/node/mesh.ts'],
     ['protocols-in-order', 'src/protocols/messaging/a.ts', '../variables/a.ts', 'src/protocols/variables/a.ts'],
     ['protocols-in-order', 'src/protocols/membership/a.ts', '../sharing/a.ts', 'src/protocols/sharing/a.ts'],
     ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../../p2p/other.ts', 'src/p2p/other.ts'],
     ['pbft-core-is-pure', 'src/protocols/pbft/a.ts', '../x/x.ts', 'src/protocols/x/x.ts'],
-    ['mesh-knows-no-faces', 'src/mesh.ts', './control/a.ts', 'src/control/a.ts'],
+    ['mesh-knows-no-faces', 'src/node/mesh.ts', '../control/a.ts', 'src/control/a.ts'],
     ['faces-use-the-public-api', 'src/cli/a.ts', '../protocols/x/x.ts', 'src/protocols/x/x.ts'],
     ['control-attaches-to-a-mesh', 'src/control/a.ts', '../p2p/a.ts', 'src/p2p/a.ts'],
-    ['examples-use-the-package', 'examples/a.ts', '../src/mesh.ts', 'src/mesh.ts'],
+    ['examples-use-the-package', 'examples/a.ts', '../src/node/mesh.ts', 'src/node/mesh.ts'],
     ['browser-takes-places', 'src/crdt/a.ts', '../browser/a.ts', 'src/browser/a.ts'],
     ['page-shows-the-overview', 'src/page/a.ts', '../control/a.ts', 'src/control/a.ts'],
     ['sources-ship-alone', 'src/a.ts', '../bench/a.ts', 'bench/a.ts'],
@@ -98,10 +105,10 @@ describe('import rules', () => {
   it.each([
     ['libp2p-only-in-p2p', 'src/protocols/a.ts', 'libp2p'],
     ['yjs-only-in-crdt', 'src/p2p/a.ts', 'yjs'],
-    ['arguments-only-in-cli', 'src/mesh.ts', 'commander'],
-    ['public-types-stand-alone', 'src/protocols/coordination/proposals/proposals.ts', 'valibot'],
-    ['no-tools-at-run-time', 'src/mesh.ts', 'vitest'],
-    ['everything-resolves', 'src/mesh.ts', './nowhere.ts'],
+    ['arguments-only-in-cli', 'src/node/mesh.ts', 'commander'],
+    ['public-types-stand-alone', 'src/protocols/coordination/primitives/proposals/proposals.ts', 'valibot'],
+    ['no-tools-at-run-time', 'src/node/mesh.ts', 'vitest'],
+    ['everything-resolves', 'src/node/mesh.ts', './nowhere.ts'],
   ])('%s: %s may not import %s', async (name, from, to) => {
     expect(await brokenRules({ [from]: [to] })).toEqual([name]);
   });

@@ -17,7 +17,7 @@ describe('the tiers', () => {
     expect(testFiles('quick')).toEqual(expect.arrayContaining([...simulations, 'test/process/cli.test.ts']));
     expect(testFiles('quick')).not.toContain('test/process/site.test.ts');
     expect(testFiles('slow')).toContain('test/simulation/tasks.test.ts');
-    expect(testFiles('slow')).not.toContain('test/backoff.test.ts');
+    expect(testFiles('slow')).not.toContain('test/base/runtime/backoff.test.ts');
     expect(testFiles('large')).toContain('test/simulation/hybrid/reconnect.test.ts');
   });
 
@@ -36,9 +36,9 @@ describe('the tiers', () => {
 
 describe('the tests of a change', () => {
   it('are the quick ones that import it, however indirectly', async () => {
-    const tests = await testsOf(root, ['src/mesh.ts']);
-    expect(tests).toEqual(expect.arrayContaining(['test/mesh-start.test.ts', 'test/simulation/tasks.test.ts']));
-    expect(tests).not.toContain('test/backoff.test.ts');
+    const tests = await testsOf(root, ['src/node/mesh.ts']);
+    expect(tests).toEqual(expect.arrayContaining(['test/node/mesh-start.test.ts', 'test/simulation/tasks.test.ts']));
+    expect(tests).not.toContain('test/base/runtime/backoff.test.ts');
     expect(tests).not.toContain('test/mesh/hybrid.test.ts');
   });
 

@@ -3,15 +3,15 @@
  * `quorate recover` continues a mesh that has lost its validators.
  */
 import { resolve } from 'node:path';
+import { QuorateError } from '../../base/errors.ts';
 import { argument, oneOf, option, requiredOption, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given } from '../../control/operation.ts';
-import { QuorateError } from '../../errors.ts';
+import { quote, upWords } from '../../control/shell/join-line.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { quote, upWords } from '../join-line.ts';
 import { load } from '../load.ts';
-import { chooseNode } from '../running-node.ts';
 
 export const backup = command({
   name: 'backup',

@@ -1,6 +1,7 @@
 /** `quorate claim`: holds a claim on files or other resources while a command runs. */
+
+import { QuorateError } from '../../base/errors.ts';
 import { claim as operation } from '../../control/operations/claims.ts';
-import { QuorateError } from '../../errors.ts';
 import { command } from '../command.ts';
 import { heldHelp, killAfterMs, runHolding } from '../holding.ts';
 

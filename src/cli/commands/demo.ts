@@ -1,17 +1,18 @@
 /** `quorate demo`, which is `npm start`. */
+
 import { once } from 'node:events';
 import type { MeshStatus } from '../../admin.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { argument, flag, milliseconds, numberFrom, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
+import { invocation } from '../../control/shell/join-line.ts';
+import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint } from '../../control/text.ts';
-import { QuorateError } from '../../errors.ts';
 import { type CommandContext, command } from '../command.ts';
 import type { DemoOptions } from '../demo/demo.ts';
 import { printPlan, printSummary } from '../demo/summary.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { invocation } from '../join-line.ts';
-import type { Terminal } from '../output.ts';
 
 const input = {
   folder: argument('[folder]', 'folder of text to index (default: this one)', text),

@@ -1,19 +1,19 @@
 /** `quorate doctor`: checks a running node, or this machine if no node runs, and prints advice. */
 import { statSync } from 'node:fs';
+import { isQuorateError, type QuorateError } from '../../base/errors.ts';
+import { type Finding, fail, ok } from '../../base/reporting/finding.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { checkDataDir, checkNodeVersion, dial } from '../../control/diagnosis/diagnosis.ts';
 import { option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { doctor as operation } from '../../control/operations/doctor.ts';
+import { readable } from '../../control/shell/readable.ts';
+import { chooseNode, type NodeChoice } from '../../control/shell/running-node.ts';
 import { ago, paint, plural } from '../../control/text.ts';
-import { isQuorateError, type QuorateError } from '../../errors.ts';
-import { type Finding, fail, ok } from '../../finding.ts';
 import { addresses } from '../addresses.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { readable } from '../readable.ts';
-import { chooseNode, type NodeChoice } from '../running-node.ts';
 
 const input = {
   dataDir: option('--data-dir <dir>', 'check whether a node can start with this data directory', text),

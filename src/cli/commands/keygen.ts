@@ -2,9 +2,9 @@
  * `quorate keygen`: generates a node key or a network key. Secrets go to files with mode 0600, or to standard output.
  */
 import { writeFileSync } from 'node:fs';
+import { messageOf, QuorateError } from '../../base/errors.ts';
 import { flag, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
-import { messageOf, QuorateError } from '../../errors.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
 

@@ -1,8 +1,8 @@
 /** `quorate lock`: holds a lock of the mesh while a command runs, as flock(1) does for one machine. */
 import { isDeepStrictEqual } from 'node:util';
+import { QuorateError } from '../../base/errors.ts';
 import { argument, words } from '../../control/field.ts';
 import { lock as operation } from '../../control/operations/locks.ts';
-import { QuorateError } from '../../errors.ts';
 import { command } from '../command.ts';
 import { heldHelp, killAfterMs, runHolding } from '../holding.ts';
 

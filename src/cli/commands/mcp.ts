@@ -1,10 +1,10 @@
 /** `quorate mcp`: serves the mesh's tools to coding agents over the Model Context Protocol. */
 import { once } from 'node:events';
+import { QuorateError } from '../../base/errors.ts';
 import { option, text, wholeFrom } from '../../control/field.ts';
-import { QuorateError } from '../../errors.ts';
+import type { Session } from '../../integrations/sessions/session.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import type { Session } from '../mcp/session.ts';
 
 export const mcp = command({
   name: 'mcp',
@@ -28,8 +28,8 @@ export const mcp = command({
     }
     // Imported lazily, so that other commands start faster.
     const [{ serveTools, sessionOf }, { Checkout, realPath }] = await Promise.all([
-      import('../mcp/serve.ts'),
-      import('../repo/checkout.ts'),
+      import('../../integrations/mcp/serve.ts'),
+      import('../../integrations/sessions/checkout.ts'),
     ]);
     if (http === undefined) {
       const session = sessionOf({ node, queue }, agent, owner);
@@ -50,7 +50,7 @@ export const mcp = command({
 async function serveHost(session: Session, interrupted: AbortSignal): Promise<void> {
   const [{ serveStdio }, { mcpServer }] = await Promise.all([
     import('@modelcontextprotocol/server/stdio'),
-    import('../mcp/server.ts'),
+    import('../../integrations/mcp/server.ts'),
   ]);
   const over = Promise.withResolvers<void>();
   interrupted.addEventListener('abort', () => over.resolve(), { once: true });

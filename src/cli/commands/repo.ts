@@ -1,20 +1,22 @@
 /** `quorate repo`: lets several coding agents work in one repository without overwriting each other's changes. */
+
 import { resolve } from 'node:path';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { directOnes } from '../../base/identity/relayed-address.ts';
 import { argument, oneOf, option, text } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given } from '../../control/operation.ts';
+import { invocation, isLoopback } from '../../control/shell/join-line.ts';
+import type { Shell } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
-import { isQuorateError, QuorateError } from '../../errors.ts';
-import { directOnes } from '../../relayed-address.ts';
+import { alone } from '../../integrations/repo/alone.ts';
+import type { Background } from '../../integrations/repo/background.ts';
+import { describeBoard, readBoard } from '../../integrations/repo/board.ts';
+import { Checkouts, type SetUp } from '../../integrations/repo/checkouts.ts';
+import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
 import { addresses } from '../addresses.ts';
-import { command, type Shell } from '../command.ts';
+import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { invocation, isLoopback } from '../join-line.ts';
-import { alone } from '../repo/alone.ts';
-import type { Background } from '../repo/background.ts';
-import { describeBoard, readBoard } from '../repo/board.ts';
-import { Checkout, realPath } from '../repo/checkout.ts';
-import { Checkouts, type SetUp } from '../repo/checkouts.ts';
 
 const help = `
 Sets up the coding agents in this repository to check before each edit. An edit
@@ -46,7 +48,7 @@ export const repo = command({
         `${process.cwd()} is not in a git repository. Go to one, or make it one: git init`,
       );
     }
-    const { Background: InBackground } = await import('../repo/background.ts');
+    const { Background: InBackground } = await import('../../integrations/repo/background.ts');
     const background = new InBackground();
     const checkouts = new Checkouts(background.folder);
     const shell = { terminal, interrupted };
@@ -66,7 +68,7 @@ export const repo = command({
       if (!json) terminal.out(describeSetUp(here, setUp, isNew));
       if (!json) terminal.out(await describeMesh(started, isNew || setUp.isChanged));
       if (terminal.isTty && process.stdin.isTTY === true && !json) {
-        const { showLive } = await import('../repo/live.ts');
+        const { showLive } = await import('../../integrations/repo/live.ts');
         await showLive(client, here, terminal, interrupted);
         return exitCodes.ok;
       }

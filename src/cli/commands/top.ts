@@ -2,11 +2,11 @@
 import { toJson } from '../../control/json.ts';
 import { top as operation } from '../../control/operations/top.ts';
 import type { Overview } from '../../control/overview/overview.ts';
+import { readable } from '../../control/shell/readable.ts';
+import { chooseNode } from '../../control/shell/running-node.ts';
 import { paint } from '../../control/text.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { readable } from '../readable.ts';
-import { chooseNode } from '../running-node.ts';
 import { screenOf } from '../top/screen.ts';
 
 /** Switches to the alternate screen and hides the cursor. `end` restores the terminal. */

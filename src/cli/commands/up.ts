@@ -1,26 +1,27 @@
 /** `quorate up`: one node in the foreground, until Ctrl-C. */
+
 import { join } from 'node:path';
 import * as v from 'valibot';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { type NodeHealth, unready } from '../../base/reporting/finding.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
 import { flag, flagOrText, type Kind, names, oneOf, option, text, wholeFrom, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given, type Input } from '../../control/operation.ts';
 import { describeEvent, type WatchEvent } from '../../control/operations/watch.ts';
+import { invocation, isLoopback, joinLine } from '../../control/shell/join-line.ts';
+import { networkKeyVariable, readNetworkKey } from '../../control/shell/network-key.ts';
+import { readable } from '../../control/shell/readable.ts';
+import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
-import { isQuorateError, QuorateError } from '../../errors.ts';
-import { type NodeHealth, unready } from '../../finding.ts';
 import type { CallContext, Logger, Mesh, MeshOptions } from '../../index.ts';
-import { untilAborted } from '../../waiting.ts';
+import type { Own, ToolServer } from '../../integrations/mcp/serve.ts';
+import type { Measured } from '../../integrations/web/metrics.ts';
+import { anyPlace, place, type Site, type SiteServer, serveSites } from '../../integrations/web/sites.ts';
 import { addresses } from '../addresses.ts';
 import { type CommandContext, command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { invocation, isLoopback, joinLine } from '../join-line.ts';
 import { type Loaded, load } from '../load.ts';
-import type { Own, ToolServer } from '../mcp/serve.ts';
-import { networkKeyVariable, readNetworkKey } from '../network-key.ts';
-import type { Terminal } from '../output.ts';
-import { readable } from '../readable.ts';
-import type { Measured } from '../web/metrics.ts';
-import { anyPlace, place, type Site, type SiteServer, serveSites } from '../web/sites.ts';
 
 /** Log levels, written as `info` or `membership=debug,rest=warn`. `createMesh` validates them. */
 const levels: Kind<NonNullable<MeshOptions['logLevel']>> = {
@@ -170,7 +171,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
   };
   const modules = await Promise.all((options.load ?? []).map(load));
   const settings = meshOptions(options, logger);
-  const measured = options.metrics && (await import('../web/metrics.ts')).measured();
+  const measured = options.metrics && (await import('../../integrations/web/metrics.ts')).measured();
   const machines = modules.flatMap((module) => module.machines ?? []);
   const coordination = { ...settings.coordination, machines };
   const { bootstrap = [] } = settings;
@@ -233,7 +234,7 @@ async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefi
   if (health !== undefined) sites.push({ at: health, routes: {} });
   if (metrics !== undefined) sites.push({ at: metrics, routes: { ...measured?.routes } });
   if (dashboard !== undefined) {
-    const page = await import('../web/dashboard.ts');
+    const page = await import('../../integrations/web/dashboard.ts');
     sites.push(await page.dashboard(dashboard, mesh, { started: given({ bootstrap }), mayChange: dashboardChanges }));
   }
   return sites;
@@ -241,7 +242,7 @@ async function sitesOf(options: Options, mesh: Mesh, measured: Measured | undefi
 
 /** Serves the tools for coding agents. Imports them lazily, because most nodes do not need them. */
 async function serveTools(port: number, mesh: Mesh, control: Own['control']): Promise<ToolServer> {
-  const server = await import('../mcp/serve.ts');
+  const server = await import('../../integrations/mcp/serve.ts');
   const { dataDir } = mesh.status();
   return server.serveTools(port, { node: mesh.id }, { control, file: dataDir && join(dataDir, 'sessions.json') });
 }

@@ -1,19 +1,19 @@
 /** `quorate verify`: verifies a certificate file offline, against the validators that the user trusts. */
 
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { endOfId, isNodeId } from '../../base/identity/node-id.ts';
 import type { Certificate, CertificateTrust } from '../../certificates.ts';
 import { argument, names, option, text, wholeFrom } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import type { Input } from '../../control/operation.ts';
 import { describeResult } from '../../control/operations/auctions.ts';
 import { describeDecision } from '../../control/operations/proposals.ts';
+import { readable } from '../../control/shell/readable.ts';
 import { paint, plural } from '../../control/text.ts';
-import { isQuorateError, QuorateError } from '../../errors.ts';
 import type { NodeId } from '../../index.ts';
-import { endOfId, isNodeId } from '../../node-id.ts';
 import { readCertificate } from '../certificate-file.ts';
 import { command } from '../command.ts';
 import { exitCodes } from '../exit-codes.ts';
-import { readable } from '../readable.ts';
 
 const input = {
   file: argument('<file>', 'a certificate, from --certificate or encodeCertificate', text),

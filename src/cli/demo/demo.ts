@@ -2,15 +2,16 @@
  * The demo (`npm start`): a mesh of real processes indexes a folder. Halfway through, one process is killed, and the
  * mesh restarts its agent in another process. The result must equal that of a single process.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Accusation, type ControlServer, serveControl } from '../../admin.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
 import { createMesh, isQuorateError, type Logger, type Mesh } from '../../index.ts';
-import { printable } from '../../printable.ts';
+import { dashboard } from '../../integrations/web/dashboard.ts';
+import { type SiteServer, serveSites } from '../../integrations/web/sites.ts';
 import { exitCodes } from '../exit-codes.ts';
-import type { Terminal } from '../output.ts';
-import { dashboard } from '../web/dashboard.ts';
-import { type SiteServer, serveSites } from '../web/sites.ts';
 import { kind, library } from './contract.ts';
 import { type Batch, type Corpus, cutIntoBatches, readCorpus } from './corpus.ts';
 import { IndexJob, type SearchResult } from './job.ts';

@@ -1,6 +1,6 @@
 /** Displays the running job. On a terminal, it redraws the progress below the messages. Otherwise it prints lines. */
+import type { Terminal } from '../../control/shell/terminal.ts';
 import { paint } from '../../control/text.ts';
-import type { Terminal } from '../output.ts';
 
 export interface WorkerLine {
   readonly agent: string;

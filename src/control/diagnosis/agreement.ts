@@ -1,7 +1,7 @@
 /** The validator checks of `quorate doctor`: whether a quorum answers, and whether any validator lags. */
-import { isQuorateError } from '../../errors.ts';
-import { type Finding, fail, needed, ok, warn } from '../../finding.ts';
-import type { Mesh } from '../../mesh.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { type Finding, fail, needed, ok, warn } from '../../base/reporting/finding.ts';
+import type { Mesh } from '../../node/mesh.ts';
 
 type Validators = Mesh['coordination']['validators'];
 type ValidatorSet = ReturnType<Validators['list']>;

@@ -5,12 +5,12 @@
 import { type Stats, statSync } from 'node:fs';
 import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { duration } from '../../duration.ts';
-import { type Finding, fail, ok, warn } from '../../finding.ts';
-import type { Mesh } from '../../mesh.ts';
-import type { MeshOptions } from '../../options.ts';
-import { directOnes } from '../../relayed-address.ts';
-import { tooOld } from '../../version.ts';
+import { directOnes } from '../../base/identity/relayed-address.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
+import { tooOld } from '../../base/version.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import type { MeshOptions } from '../../node/options.ts';
 import { diagnoseAgreement } from './agreement.ts';
 import { checkRefusals } from './refusals.ts';
 import { diagnoseTuning } from './tuning.ts';

@@ -1,6 +1,6 @@
 /** Explains the input that a node has refused. It accuses a peer only of what no honest peer sends. */
-import { type Finding, ok, warn } from '../../finding.ts';
-import type { Mesh } from '../../mesh.ts';
+import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { ago } from '../text.ts';
 
 type Refusals = Pick<ReturnType<Mesh['status']>, 'refused' | 'lastRefused'>;

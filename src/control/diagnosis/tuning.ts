@@ -3,9 +3,9 @@
  * and the announced variables.
  */
 
-import { duration } from '../../duration.ts';
-import { type Finding, fail, ok, warn } from '../../finding.ts';
-import type { Mesh } from '../../mesh.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { figure, usedOf } from '../text.ts';
 
 type Status = ReturnType<Mesh['status']>;

@@ -1,7 +1,8 @@
 /** Lists the agents of the mesh, or those that match criteria, or shows one. */
-import { QuorateError } from '../../errors.ts';
-import { didYouMean } from '../../known-names.ts';
-import type { Mesh } from '../../mesh.ts';
+
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, criteria, flag, oneOf, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, operation, type Reader } from '../operation.ts';

@@ -1,5 +1,5 @@
 /** Operations on shared counters and maps. */
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';

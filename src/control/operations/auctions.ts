@@ -1,7 +1,7 @@
 /** Auctions among the agents of the mesh. */
 import * as v from 'valibot';
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import {
   argument,
   certificate,

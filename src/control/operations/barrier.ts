@@ -1,8 +1,8 @@
 /** Arrives at a barrier and waits for the other participants. */
 import * as v from 'valibot';
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
-import { isNodeId } from '../../node-id.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { isNodeId } from '../../base/identity/node-id.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, counts, flag, names, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
 import { paint, plural } from '../text.ts';

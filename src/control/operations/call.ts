@@ -1,7 +1,7 @@
 /** Calls one agent, chosen by id or by criteria, or all matching agents, and returns the replies. */
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
-import type { Value } from '../../value.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Value } from '../../base/value.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, criteria, flag, json, milliseconds, oneOf, option, parseJson, text } from '../field.ts';
 import { toJson } from '../json.ts';
 import { operation } from '../operation.ts';

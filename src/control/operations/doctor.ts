@@ -1,7 +1,7 @@
 /** The checks that run inside a node. `quorate doctor` adds those that must run outside it. */
-import { messageOf } from '../../errors.ts';
-import { type Finding, warn } from '../../finding.ts';
-import type { Mesh } from '../../mesh.ts';
+import { messageOf } from '../../base/errors.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import { operation } from '../operation.ts';
 import { readHeld } from '../overview/agreed.ts';

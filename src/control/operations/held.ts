@@ -3,8 +3,8 @@
  * acquired it. The node releases it when the client cancels that request or disconnects.
  */
 import { once } from 'node:events';
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 
 interface Held {
   readonly token: number;

@@ -1,8 +1,9 @@
 /** Operations that show and control the breakers, limits and monitors of the queried node. */
-import { duration } from '../../duration.ts';
-import { QuorateError } from '../../errors.ts';
-import { didYouMean } from '../../known-names.ts';
-import type { Mesh } from '../../mesh.ts';
+
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, option, text, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { few, figure, paint, paintState, seconds, table, usedOf } from '../text.ts';

@@ -1,5 +1,5 @@
 /** Locks for shell scripts. `quorate lock` runs a command while the operation `lock` holds the lock. */
-import type { Mesh } from '../../mesh.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, milliseconds, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { few, paint, plural, table, until } from '../text.ts';

@@ -1,7 +1,7 @@
 /** The members of the mesh and their states; with `--why`, the members that accuse one of them. */
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
-import { relayOf } from '../../relayed-address.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { relayOf } from '../../base/identity/relayed-address.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { findNodes } from '../client.ts';
 import { argument, option, text } from '../field.ts';
 import { findNode } from '../find-node.ts';

@@ -1,5 +1,5 @@
 /** `--scope zone`: runs a coordination operation within the zone of the queried node. */
-import type { Mesh } from '../../mesh.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { oneOf, option } from '../field.ts';
 import type { Fields, Input, Operation } from '../operation.ts';
 

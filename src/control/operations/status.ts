@@ -1,6 +1,6 @@
 /** One screen about a node, its mesh, and the validators. */
-import { isQuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';

@@ -1,6 +1,6 @@
 /** Operations that start, stop, move and place supervised agents. `agents` lists them. */
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';

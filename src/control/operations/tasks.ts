@@ -1,6 +1,6 @@
 /** Operations on task queues. */
-import { QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, names, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';

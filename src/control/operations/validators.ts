@@ -1,6 +1,7 @@
 /** Operations that show the validators and their health, and vote on changes to the group. */
-import type { Mesh } from '../../mesh.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { founding, inFlight } from '../diagnosis/agreement.ts';
 import { argument, type Field, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';

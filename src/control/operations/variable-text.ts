@@ -1,6 +1,7 @@
 /** Formats variables as text. */
-import type { Mesh } from '../../mesh.ts';
-import type { Value } from '../../value.ts';
+
+import type { Value } from '../../base/value.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { plainValue } from '../json.ts';
 import type { Reader } from '../operation.ts';
 import { few, paint, plural, table } from '../text.ts';

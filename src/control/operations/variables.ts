@@ -2,9 +2,9 @@
  * Operations on variables. Reading a variable has no side effects. Writing one that the node's application has not
  * defined makes the node adopt the other nodes' definition, until it is withdrawn or the node stops.
  */
-import { isQuorateError, QuorateError } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
-import type { Value } from '../../value.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { Value } from '../../base/value.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, numberFrom, option, parseJson, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';

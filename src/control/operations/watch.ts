@@ -1,6 +1,7 @@
 /** Changes in the mesh as they happen: members, agents, and the events that an operator acts on. */
-import type { Mesh, MeshEvents } from '../../mesh.ts';
-import { runnerOf } from '../../node-name.ts';
+
+import { runnerOf } from '../../base/identity/node-name.ts';
+import type { Mesh, MeshEvents } from '../../node/mesh.ts';
 import { argument, criteria, flag, option } from '../field.ts';
 import { operation } from '../operation.ts';
 import { type NameOf, paint, paintState } from '../text.ts';

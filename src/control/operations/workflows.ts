@@ -1,7 +1,7 @@
 /** Operations that show and control workflow runs. */
 import { userInfo } from 'node:os';
-import { didYouMean } from '../../known-names.ts';
-import type { Mesh } from '../../mesh.ts';
+import { didYouMean } from '../../base/checks/known-names.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';

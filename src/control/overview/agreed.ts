@@ -1,8 +1,8 @@
 /**
  * The parts of the overview that are read from the validators: their health, and the locks, claims, queues and runs.
  */
-import { messageOf } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { plainValue } from '../json.ts';
 import { act } from './acts.ts';
 import { short } from './known.ts';

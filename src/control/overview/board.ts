@@ -2,10 +2,11 @@
  * Polls the mesh for the overview. All watchers share one poller, which runs only while there is a watcher. Local state
  * is read every second. The validators are queried again two seconds after each reply.
  */
-import { pause, realClock } from '../../clock.ts';
-import { messageOf } from '../../errors.ts';
-import { type Finding, warn } from '../../finding.ts';
-import type { Mesh } from '../../mesh.ts';
+
+import { messageOf } from '../../base/errors.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
+import { pause, realClock } from '../../base/runtime/clock.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
 import { toJson } from '../json.ts';

@@ -2,8 +2,8 @@
  * Statistics of the calls that a node sends while the overview is watched: rate and latency by agent, and the slowest
  * calls. Pure.
  */
-import { isQuorateError, messageOf } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import type { Calls } from './overview.ts';
 
 type EndedCall = Parameters<Parameters<Mesh['infrastructure']['onCall']>[0]>[0];

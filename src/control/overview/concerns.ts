@@ -1,6 +1,7 @@
 /** Derives the concerns: pending decisions, failures and stuck work, each with a reason and advice. Pure. */
-import type { Finding } from '../../finding.ts';
-import { endOfId } from '../../node-id.ts';
+
+import { endOfId } from '../../base/identity/node-id.ts';
+import type { Finding } from '../../base/reporting/finding.ts';
 import { few, plural } from '../text.ts';
 import { act } from './acts.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';

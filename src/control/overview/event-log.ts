@@ -1,5 +1,5 @@
 /** Records the most recent mesh events that this node has seen, for the overview. It does no polling. */
-import type { Mesh } from '../../mesh.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import type { Happening } from './overview.ts';
 
 /** An estimate of more events than anyone will read. */

@@ -1,6 +1,6 @@
 /** The parts of the overview that come from the node's local state. */
-import { messageOf } from '../../errors.ts';
-import type { Mesh } from '../../mesh.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
 import { toJson } from '../json.ts';
 import { usedOf } from '../text.ts';
 import type { CallLog } from './call-log.ts';

@@ -2,7 +2,7 @@
  * The reply of the `top` operation, which the dashboard page and `quorate top` display. Nodes are identified by id, and
  * `members` has their names.
  */
-import type { Value } from '../../value.ts';
+import type { Value } from '../../base/value.ts';
 
 /** All parts of the overview. The first reply has every part, and later replies have only the changed ones. */
 export interface Overview {

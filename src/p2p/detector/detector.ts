@@ -15,7 +15,7 @@
  * - An accusation is retracted as soon as a frame arrives from the accused node.
  * - Timers, memory and traffic are O(subjects). Effects come in the order they must happen.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { DetectorEffect, DetectorInput, Evidence, PeerFrame } from './io.ts';
 import { LocalHealth } from './local-health.ts';
 import { Probes } from './probes.ts';

@@ -11,7 +11,7 @@
  * A frame of another length or number is refused; numbers are append only.
  */
 import { hash } from 'node:crypto';
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 export const controlProtocol = '/quorate/control/1';
 /** No control frame is longer. Bytes. */

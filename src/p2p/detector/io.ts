@@ -1,5 +1,5 @@
 /** The inputs and effects of the failure detector. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Subject } from './watch.ts';
 
 /** A control frame as the core sees it: targets are node ids, undefined for one that is not known here. */

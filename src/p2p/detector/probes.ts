@@ -2,8 +2,8 @@
  * The detector's probes: those that it sends directly, those that it requests from other nodes (SWIM's ping-req),
  * and those that other nodes request from it. All are bounded. `detector.ts` decides what a silence means.
  */
-import { keepNewest } from '../../newest.ts';
-import type { NodeId } from '../../node-id.ts';
+import { keepNewest } from '../../base/collections/newest.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { DetectorEffect } from './io.ts';
 import type { LocalHealth } from './local-health.ts';
 import { type DetectorTimings, helperCount, maxRelays, minMisses } from './timings.ts';

@@ -14,7 +14,7 @@
  * - `subjectsOf` is its exact inverse over the members.
  */
 import { createHash } from 'node:crypto';
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 /**
  * The number of rings, and so of observers per node. Rapid uses 10.

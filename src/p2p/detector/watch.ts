@@ -1,5 +1,5 @@
 /** The detector's state for one watched node, and the timeouts computed from it. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import {
   type DetectorTimings,
   flapMemoryMs,

@@ -6,8 +6,8 @@
  * That is most of the cost of a connection. Here the certificate is created once per network, and OpenSSL verifies.
  */
 import { generateKeyPairSync, type KeyObject, randomBytes, sign, verify, type X509Certificate } from 'node:crypto';
-import type { Identity } from '../../identity.ts';
-import { type NodeId, nodeIdFromPublicKey, verifyKeyFromPublicKey } from '../../node-id.ts';
+import type { Identity } from '../../base/identity/identity.ts';
+import { type NodeId, nodeIdFromPublicKey, verifyKeyFromPublicKey } from '../../base/identity/node-id.ts';
 
 const signedPrefix = Buffer.from('libp2p-tls-handshake:');
 /** 1.3.6.1.4.1.53594.1.1 */

@@ -12,10 +12,10 @@
  */
 
 import type { StreamCloseEvent } from '@libp2p/interface';
-import type { Clock, Timer } from '../../clock.ts';
-import { asError, QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { DrainWaiters } from '../drain-waiters.ts';
+import { asError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { DrainWaiters } from '../channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import type { FrameRoom } from './frame-room.ts';

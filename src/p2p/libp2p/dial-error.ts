@@ -1,7 +1,7 @@
 /** Turns the details of a failed dial into one coded error that explains what happened and what to do. */
 import { InvalidPeerIdError } from '@libp2p/interface';
-import { isQuorateError, messageOf, QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { ownAddress, refused, unanswered, unreachable } from '../network-errors.ts';
 import type { SocketConnection } from './connection.ts';
 import { nonceBytes } from './network-key.ts';

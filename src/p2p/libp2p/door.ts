@@ -1,11 +1,11 @@
 /** Limits the rate and the number of inbound connections that are not admitted yet, per origin (waiting-room.ts). */
 import { tryGetNetConfig } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
-import type { Clock } from '../../clock.ts';
-import { relayOf } from '../../relayed-address.ts';
-import { subnetOf } from '../../subnet.ts';
-import { Allowances } from '../allowance.ts';
-import { WaitingRoom } from '../waiting-room.ts';
+import { relayOf } from '../../base/identity/relayed-address.ts';
+import { subnetOf } from '../../base/identity/subnet.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { WaitingRoom } from '../admission/waiting-room.ts';
+import { Allowances } from '../limits/allowance.ts';
 import type { Session } from './session.ts';
 
 /**

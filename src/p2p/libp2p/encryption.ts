@@ -1,6 +1,7 @@
 /** The encryption protocols that a node offers, in order of preference. */
-import type { Clock } from '../../clock.ts';
-import type { Identity } from '../../identity.ts';
+
+import type { Identity } from '../../base/identity/identity.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import { loadedWhenUsed, notingWrongPeer, withEarlyMuxer } from './encrypters.ts';
 import { withoutEmptyFrames } from './noise-frames.ts';
 import { directTls } from './tls.ts';

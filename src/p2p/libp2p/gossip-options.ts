@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { type GossipsubOpts, StrictNoSign } from '@libp2p/gossipsub';
 import { createTopicScoreParams } from '@libp2p/gossipsub/score';
-import { rejectionsTolerated } from '../reputation.ts';
+import { rejectionsTolerated } from '../limits/reputation.ts';
 
 /** Several messages can travel in one packet; gossipsub's default. */
 export const maxPacketBytes = 4_194_304;

@@ -24,12 +24,12 @@ import {
 } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { Uint8ArrayList } from 'uint8arraylist';
-import type { Clock, Timer } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
-import { type Allowance, Allowances } from '../allowance.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { type Allowance, Allowances } from '../limits/allowance.ts';
+import { misbehaviourBanMs, Reputation } from '../limits/reputation.ts';
 import type { Verdict } from '../network.ts';
 import { stopped, topicFor } from '../network-errors.ts';
-import { misbehaviourBanMs, Reputation } from '../reputation.ts';
 import { FrameParser, maxHeaderBytes, plainBytes, writeHeader } from './frames.ts';
 import { gossipOptions, maxPacketBytes } from './gossip-options.ts';
 import { asMuxed } from './muxer.ts';

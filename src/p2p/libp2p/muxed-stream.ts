@@ -7,7 +7,7 @@
 import type { Logger, MessageStreamDirection } from '@libp2p/interface';
 import { AbstractStream, type SendResult } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
-import type { Allowance } from '../allowance.ts';
+import type { Allowance } from '../limits/allowance.ts';
 
 export const frameTypes = { data: 0, window: 1, ping: 2, goAway: 3 } as const;
 export const frameFlags = { open: 1, accept: 2, end: 4, reset: 8 } as const;

@@ -12,8 +12,8 @@
 import type { MessageStream, Stream, StreamMuxerFactory } from '@libp2p/interface';
 import { AbstractStreamMuxer } from '@libp2p/utils';
 import { Uint8ArrayList } from 'uint8arraylist';
-import type { Clock } from '../../clock.ts';
-import { Allowance } from '../allowance.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { Allowance } from '../limits/allowance.ts';
 import { plainBytes } from './frames.ts';
 import { frameFlags, frameTypes, MuxedStream, type StreamPort } from './muxed-stream.ts';
 import { ProtocolChoice } from './protocol-choice.ts';

@@ -17,8 +17,8 @@ import { createHmac, randomBytes } from 'node:crypto';
 import type { ConnectionProtector } from '@libp2p/interface';
 import { byteStream } from '@libp2p/utils';
 import { xsalsa20 } from '@noble/ciphers/salsa.js';
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { SocketConnection } from './connection.ts';
 import { judgeEncryption } from './protocol-choice.ts';
 

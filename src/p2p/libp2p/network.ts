@@ -2,13 +2,14 @@
 import type { Connection, Stream } from '@libp2p/interface';
 import { multiaddr } from '@multiformats/multiaddr';
 import type { Meter } from '@opentelemetry/api';
-import { type Clock, realClock, realRng } from '../../clock.ts';
-import { Emitter } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
-import type { Identity } from '../../identity.ts';
-import { isNodeId, type NodeId } from '../../node-id.ts';
-import { untilAborted } from '../../waiting.ts';
-import { type Hello, helloProtocol, maxNameLength, wireVersions } from '../handshake.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Identity } from '../../base/identity/identity.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import { type Clock, realClock, realRng } from '../../base/runtime/clock.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import { type Hello, helloProtocol, maxNameLength, wireVersions } from '../admission/handshake.ts';
+import { Bans } from '../limits/reputation.ts';
 import type {
   Channel,
   ChannelLimits,
@@ -20,7 +21,6 @@ import type {
 } from '../network.ts';
 import { notConnected, ownAddress, startedBefore, stopped } from '../network-errors.ts';
 import { reaches } from '../reach.ts';
-import { Bans } from '../reputation.ts';
 import { ConnectionLedger, progressOf, remoteHostOf, type SocketConnection } from './connection.ts';
 import { inboundFailure } from './dial-error.ts';
 import { Dialer } from './dialer.ts';

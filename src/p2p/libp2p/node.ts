@@ -4,10 +4,10 @@ import type { Connection, ConnectionProtector, Libp2p, Logger, PeerId } from '@l
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { Meter } from '@opentelemetry/api';
 import { createLibp2p } from 'libp2p';
-import type { Clock } from '../../clock.ts';
-import { QuorateError } from '../../errors.ts';
-import type { Identity } from '../../identity.ts';
-import { helloProtocol } from '../handshake.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Identity } from '../../base/identity/identity.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { helloProtocol } from '../admission/handshake.ts';
 import type { ByteSocket } from './connection.ts';
 import { withoutPeer } from './dialer.ts';
 import { encryptions } from './encryption.ts';

@@ -6,8 +6,8 @@
  * that it does not know. A coincidence can make one dial look like a self-dial, but the next dial corrects that.
  */
 
-import type { Clock } from '../../clock.ts';
-import { within } from '../../waiting.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { within } from '../../base/runtime/waiting.ts';
 
 /** How much later than the dialler the listener may fail. An estimate: both fail in the same handshake. */
 const waitMs = 300;

@@ -4,13 +4,12 @@
  */
 
 import type { Connection, Stream } from '@libp2p/interface';
-import { type Clock, pause } from '../../clock.ts';
-import { asError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { relayOf } from '../../relayed-address.ts';
-import { within } from '../../waiting.ts';
-import { Admission } from '../admission.ts';
-import type { Allowance } from '../allowance.ts';
+import { asError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { relayOf } from '../../base/identity/relayed-address.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
+import { within } from '../../base/runtime/waiting.ts';
+import { Admission } from '../admission/admission.ts';
 import {
   decodeHelloFrame,
   encodeHelloFrame,
@@ -19,7 +18,8 @@ import {
   maxHelloBytes,
   type RefusalCode,
   type Rival,
-} from '../handshake.ts';
+} from '../admission/handshake.ts';
+import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
 import { FrameRoom } from './frame-room.ts';
 import type { MuxedStream } from './muxed-stream.ts';

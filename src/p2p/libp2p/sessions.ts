@@ -6,10 +6,10 @@
  * other as soon as it has no channels. A direct connection is always preferred to a relayed one.
  */
 import type { Connection } from '@libp2p/interface';
-import { sameBytes } from '../../byte-fields.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Allowances } from '../allowance.ts';
-import { duplicate, type Rival } from '../handshake.ts';
+import { sameBytes } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { duplicate, type Rival } from '../admission/handshake.ts';
+import { Allowances } from '../limits/allowance.ts';
 import { Session, type SessionPort } from './session.ts';
 
 /** The rate and burst of streams that one peer may open. Each costs about as much as ten small calls. */

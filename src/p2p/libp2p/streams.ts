@@ -1,8 +1,8 @@
 /** A node's channels: which protocols it accepts, from which peers, and how many channels at a time. */
 import type { Connection, Libp2p, Stream } from '@libp2p/interface';
-import type { Clock } from '../../clock.ts';
-import { asError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import { asError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import type { Channel, ChannelLimits } from '../network.ts';
 import { unreachable } from '../network-errors.ts';
 import { type ChannelHooks, Libp2pChannel } from './channel.ts';

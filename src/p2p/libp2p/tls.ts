@@ -19,8 +19,8 @@ import type {
 } from '@libp2p/interface';
 import { UnexpectedPeerError } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
-import type { Clock } from '../../clock.ts';
-import type { Identity } from '../../identity.ts';
+import type { Identity } from '../../base/identity/identity.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
 import { createCertificate, nodeOfCertificate } from './certificate.ts';
 import { SocketConnection } from './connection.ts';
 import { encrypterOf } from './encrypters.ts';

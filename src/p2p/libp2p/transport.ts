@@ -16,8 +16,8 @@ import {
 import { getNetConfig, getThinWaistAddresses, ipPortToMultiaddr } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
 import { TCP, WebSockets, WebSocketsSecure } from '@multiformats/multiaddr-matcher';
-import { asError, isQuorateError, messageOf } from '../../errors.ts';
-import { relayOf } from '../../relayed-address.ts';
+import { asError, isQuorateError, messageOf } from '../../base/errors.ts';
+import { relayOf } from '../../base/identity/relayed-address.ts';
 import { connectTimeoutMs } from '../network.ts';
 import { unanswered, undialable, unreachable } from '../network-errors.ts';
 import { lookupOthers } from '../own-address.ts';

@@ -13,7 +13,7 @@ import { getNetConfig } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
 import { WebSocketsSecure } from '@multiformats/multiaddr-matcher';
 import { WebSocket, WebSocketServer } from 'ws';
-import { asError } from '../../errors.ts';
+import { asError } from '../../base/errors.ts';
 import { connectTimeoutMs } from '../network.ts';
 import { MessageSocket } from './message-socket.ts';
 

@@ -1,8 +1,8 @@
 /** One end of a simulated channel. Each frame is one event. The receiver returns credit in batches as it reads. */
 
-import { asError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { DrainWaiters } from '../drain-waiters.ts';
+import { asError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { DrainWaiters } from '../channels/drain-waiters.ts';
 import type { Channel, ChannelReceiver } from '../network.ts';
 import { channelEnded, frameTooLong } from '../network-errors.ts';
 import type { Endpoint } from './connection.ts';

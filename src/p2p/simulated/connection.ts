@@ -4,9 +4,9 @@
  * continues. Broadcasts travel separately from the ordered frames and may be reordered, because gossip uses several
  * hops and streams.
  */
-import type { NodeId } from '../../node-id.ts';
-import { Admission, type AdmissionPort } from '../admission.ts';
-import type { Hello } from '../handshake.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Admission, type AdmissionPort } from '../admission/admission.ts';
+import type { Hello } from '../admission/handshake.ts';
 import type { ConnectedNode, Medium } from './medium.ts';
 
 /** The part of a channel that its connection uses. */

@@ -1,5 +1,5 @@
 /** A binary heap of events by time, and by order of scheduling where times are equal. */
-import type { Timer } from '../../clock.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
 
 export interface ScheduledEvent extends Timer {
   readonly at: number;

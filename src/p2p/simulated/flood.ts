@@ -1,10 +1,10 @@
 /** The broadcast of one simulated node. It floods its connections, which approximates gossipsub's visible behaviour. */
 import { hash } from 'node:crypto';
-import type { Clock, Rng } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { misbehaviourBanMs, Reputation } from '../limits/reputation.ts';
 import type { NetworkCounters, Verdict } from '../network.ts';
 import { topicFor } from '../network-errors.ts';
-import { misbehaviourBanMs, Reputation } from '../reputation.ts';
 import type { Surroundings } from './medium.ts';
 
 type Validator = (data: Uint8Array, from: NodeId) => Verdict | Promise<Verdict>;

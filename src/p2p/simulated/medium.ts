@@ -1,6 +1,7 @@
 /** The interfaces through which connections and nodes use the world. `SimulatedWorld` implements them. */
-import type { Clock, Rng } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
 import type { NetworkCounters } from '../network.ts';
 import type { ScheduledEvent } from './event-queue.ts';
 

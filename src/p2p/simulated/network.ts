@@ -1,13 +1,14 @@
 /** The simulated `Network` of one node: the same contract as the libp2p one, on a world's virtual time. */
 
-import type { Clock, Rng } from '../../clock.ts';
-import { seededRng } from '../../clock.ts';
-import { Emitter } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
-import type { Identity } from '../../identity.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Deadline, firstOf, untilAborted, within } from '../../waiting.ts';
-import { type Hello, refusalError, wireVersions } from '../handshake.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Identity } from '../../base/identity/identity.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { seededRng } from '../../base/runtime/clock.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
+import { type Hello, refusalError, wireVersions } from '../admission/handshake.ts';
+import { Bans } from '../limits/reputation.ts';
 import {
   type Channel,
   type ChannelLimits,
@@ -27,7 +28,6 @@ import {
   unanswered,
   unreachable,
 } from '../network-errors.ts';
-import { Bans } from '../reputation.ts';
 import { admissionOf, type Endpoint as ConnectionEnd, connectEndpoints } from './connection.ts';
 import { Flood, type Neighbour } from './flood.ts';
 import { type ClockFaults, nodeClock, type SimulatedProcess, type Surroundings } from './medium.ts';

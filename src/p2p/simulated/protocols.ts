@@ -1,6 +1,6 @@
 /** The protocols that a simulated node speaks, and the channels opened for them. */
-import { asError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import { asError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Channel, ChannelLimits } from '../network.ts';
 import { notConnected, unreachable } from '../network-errors.ts';
 import { SimulatedChannel } from './channel.ts';

@@ -1,6 +1,6 @@
 /** How a dial finds the process that listens at a host, as TCP does. */
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { connectTimeoutMs } from '../network.ts';
 import type { SimulatedProcess, Surroundings } from './medium.ts';
 

@@ -8,10 +8,11 @@
  * Invariants. Time never goes back. Events of equal time run in the order they were scheduled. A paused
  * node (SIGSTOP) runs nothing, and its events are queued in order. A crashed node (kill -9) never runs again.
  */
-import type { Clock, Rng } from '../../clock.ts';
-import { seededRng } from '../../clock.ts';
-import type { Identity } from '../../identity.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { Identity } from '../../base/identity/identity.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { seededRng } from '../../base/runtime/clock.ts';
 import { EventQueue, type ScheduledEvent } from './event-queue.ts';
 import type { SimulatedProcess, Surroundings } from './medium.ts';
 import { SimulatedNetwork, type SimulatedNetworkOptions } from './network.ts';

@@ -6,16 +6,16 @@
  * Every operation has a deadline and takes an `AbortSignal`. Errors distinguish a command that has certainly not run
  * (`NO_QUORUM`) from one that may have run (`UNKNOWN_OUTCOME`).
  */
-import type { NodeId } from '../../node-id.ts';
-import type { Atoms } from './atoms/atoms.ts';
-import type { Auctions } from './auctions/auctions.ts';
-import type { BarrierCounters, Barriers } from './barrier/barrier.ts';
-import type { Claims } from './claims/claims.ts';
-import type { Grants } from './grants/grants.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { FoundingStatus } from './group/founding.ts';
-import type { Proposals } from './proposals/proposals.ts';
-import type { StateMachines } from './state-machines/state-machines.ts';
-import type { TaskQueues } from './tasks/tasks.ts';
+import type { Atoms } from './primitives/atoms/atoms.ts';
+import type { Auctions } from './primitives/auctions/auctions.ts';
+import type { BarrierCounters, Barriers } from './primitives/barrier/barrier.ts';
+import type { Claims } from './primitives/claims/claims.ts';
+import type { Grants } from './primitives/grants/grants.ts';
+import type { Proposals } from './primitives/proposals/proposals.ts';
+import type { StateMachines } from './primitives/state-machines/state-machines.ts';
+import type { TaskQueues } from './primitives/tasks/tasks.ts';
 import type { Progress, Validators } from './validators.ts';
 
 export interface Coordination extends Grants, Claims, Barriers, Proposals, Auctions, Atoms, StateMachines, TaskQueues {

@@ -6,13 +6,13 @@
  * link to the rest of the mesh is down.
  */
 
-import type { Rng } from '../../clock.ts';
-import { merged } from '../../deprecated.ts';
-import { QuorateError } from '../../errors.ts';
+import { merged } from '../../base/deprecated.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Rng } from '../../base/runtime/clock.ts';
 import type { ExclusiveNames } from '../registry/exclusive-names.ts';
+import type { InScope } from './client/ordering.ts';
+import { newId } from './client/tools.ts';
 import type { Coordination } from './coordination.ts';
-import type { InScope } from './ordering.ts';
-import { newId } from './tools.ts';
 
 export interface Scopes {
   readonly zone: string;

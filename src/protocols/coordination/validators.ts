@@ -1,9 +1,9 @@
 /** The validators of this mesh, and how they are changed while it runs. */
-import { checkCall } from '../../arguments.ts';
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { orderingArguments } from './arguments.ts';
-import type { OrderingOptions } from './ordering.ts';
+import { checkCall } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { orderingArguments } from './client/arguments.ts';
+import type { OrderingOptions } from './client/ordering.ts';
 
 /** The progress of a replica. */
 export interface Progress {

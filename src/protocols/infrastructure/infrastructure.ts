@@ -3,7 +3,7 @@
  * Breakers and limits apply to the calls that this node sends. Each calling node creates its own with the same id,
  * and those in the same scope act as one.
  */
-import type { AgentId } from '../../value.ts';
+import type { AgentId } from '../../base/value.ts';
 import type { BreakerOptions, BreakerStatus, CircuitBreaker } from './breaker/breaker.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, SharedLimit } from './limiter/limiter.ts';
 import type { Monitor, MonitorOptions, MonitorStatus } from './monitor/monitor.ts';

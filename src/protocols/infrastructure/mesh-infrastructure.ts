@@ -1,8 +1,8 @@
 /** Combines a node's breakers, limits and monitors into the public interface and the policy applied to every call. */
 
-import type { Clock } from '../../clock.ts';
-import { current } from '../../deprecated.ts';
-import { tell } from '../../emitter.ts';
+import { current } from '../../base/deprecated.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { tell } from '../../base/runtime/emitter.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds, type CallPolicy } from '../messaging/call-policy.ts';
 import type { BreakerOptions, CircuitBreaker } from './breaker/breaker.ts';
 import type { Breakers } from './breaker/breakers.ts';

@@ -1,11 +1,11 @@
 /** The agents that a breaker or a limit protects: one agent by id, or all agents that match criteria. */
 import * as v from 'valibot';
-import { custom, text } from '../../arguments.ts';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import { compileCriteria } from '../../crdt/registry-criteria.ts';
-import type { AgentRecord } from '../../crdt/registry-record.ts';
-import { isQuorateError } from '../../errors.ts';
-import type { AgentId } from '../../value.ts';
+import { custom, text } from '../../base/checks/arguments.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import { compileCriteria } from '../../crdt/registry/criteria.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
 
 export const agents = custom<AgentId | Criteria>((given) => {
   if (typeof given === 'string' && v.is(text(256), given)) return undefined;

@@ -1,7 +1,7 @@
-import type { AgentRecord } from '../../crdt/registry-record.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId } from '../../value.ts';
-import type { Quotas } from '../coordination/quotas/quotas.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
+import type { Quotas } from '../coordination/primitives/quotas/quotas.ts';
 import type { NotifierTools } from '../sharing/agent-notifier.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 

@@ -1,7 +1,8 @@
 /** Publishes the failure detector's findings as accusations in this node's feed, and retracts them. */
-import type { Clock } from '../../clock.ts';
-import type { Feeds } from '../../crdt/feeds.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { Feeds } from '../../crdt/feeds/feeds.ts';
 import type { FailureDetector } from '../../p2p/detector/detector.ts';
 import type { Evidence } from '../../p2p/detector/io.ts';
 import { accusationValue, accuseKey } from './entries.ts';

@@ -6,10 +6,11 @@
  * For the first join, the node id in an address must match. After that, any node that listens there is accepted.
  * Otherwise a first node that restarts without its key would stay alone: it has a new id and no bootstrap address.
  */
-import { Backoff } from '../../backoff.ts';
-import type { Clock, Rng, Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 import type { Network } from '../../p2p/network.ts';
 import { asQuorateError, dialTimeoutMs } from './dialer.ts';
 

@@ -3,7 +3,7 @@
  * have changed enough to affect placement, so a node under steady load sends nothing.
  */
 import { cpus } from 'node:os';
-import { type Clock, every } from '../../clock.ts';
+import { type Clock, every } from '../../base/runtime/clock.ts';
 
 /** The CPU times of the machine since it booted. */
 export interface CpuTimes {

@@ -6,14 +6,14 @@
  * gains nothing by asking.
  */
 import * as v from 'valibot';
-import type { Clock } from '../../clock.ts';
-import { decodeValue, encodeValue } from '../../codec.ts';
-import { isQuorateError, messageOf } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Allowances } from '../../p2p/allowance.ts';
+import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { directOnes } from '../../base/identity/relayed-address.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { Deadline } from '../../base/runtime/waiting.ts';
+import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import { directOnes } from '../../relayed-address.ts';
-import { Deadline } from '../../waiting.ts';
 import type { Checkup, Membership } from './membership.ts';
 
 const checkupProtocol = '/quorate/checkup/1';

@@ -2,8 +2,10 @@
  * Connects the pure failure detector to the clock and the network. It sends probes on the control channels, redials
  * lost connections, and passes findings to membership.
  */
-import type { Clock, Timer } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { type ChannelCounters, PeerChannels } from '../../p2p/channels/peer-channels.ts';
 import { FailureDetector } from '../../p2p/detector/detector.ts';
 import {
   type ControlFrame,
@@ -16,7 +18,6 @@ import {
 } from '../../p2p/detector/frames.ts';
 import type { DetectorEffect, DetectorInput, PeerFrame } from '../../p2p/detector/io.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import { type ChannelCounters, PeerChannels } from '../../p2p/peer-channels.ts';
 import type { Dialer } from './dialer.ts';
 import type { Member } from './membership.ts';
 

@@ -2,13 +2,13 @@
  * Connects to members by id, trying their addresses in turn. Concurrent requests for the same member share one dial.
  */
 
-import type { Clock } from '../../clock.ts';
-import { isQuorateError, messageOf, QuorateError, stopped } from '../../errors.ts';
-import { keepNewest } from '../../newest.ts';
-import type { NodeId } from '../../node-id.ts';
+import { keepNewest } from '../../base/collections/newest.ts';
+import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { relayOf, throughRelay } from '../../base/identity/relayed-address.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { within } from '../../base/runtime/waiting.ts';
 import type { Network } from '../../p2p/network.ts';
-import { relayOf, throughRelay } from '../../relayed-address.ts';
-import { within } from '../../waiting.ts';
 
 export type DialOutcome =
   | { readonly ok: true }

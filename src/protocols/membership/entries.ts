@@ -9,10 +9,10 @@
  */
 
 import * as v from 'valibot';
-import type { FormerFeed } from '../../crdt/feed-file.ts';
-import { isPlainObject } from '../../crdt/registry-record.ts';
-import { isNodeId, type NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import { isPlainObject } from '../../crdt/registry/record.ts';
 import type { Accusation, MemberInfo } from './membership.ts';
 
 export const selfKey = 'self';

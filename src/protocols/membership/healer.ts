@@ -2,10 +2,11 @@
  * Reconnects after a partition. While the node runs, it dials unreachable and removed members, two at a time, with a
  * growing delay. One success is enough, because the two sides then learn of all other members from each other.
  */
-import { Alarm } from '../../alarm.ts';
-import { Backoff } from '../../backoff.ts';
-import type { Clock, Rng } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
 
 /** Dials per round. */
 const perRound = 2;

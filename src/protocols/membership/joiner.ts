@@ -2,12 +2,13 @@
  * Joins a mesh by whichever way works first: a bootstrap address, a member from this node's previous run, or a member
  * that connects to this node. The join is complete when the first exchange of feeds with that member is done.
  */
-import type { Clock, Rng } from '../../clock.ts';
-import { type QuorateError, stopped } from '../../errors.ts';
-import type { Logger } from '../../log.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import { type QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Network } from '../../p2p/network.ts';
-import { untilAborted, within } from '../../waiting.ts';
 import { Bootstrap } from './bootstrap.ts';
 import type { Dialer } from './dialer.ts';
 import type { SelfEntry } from './entries.ts';

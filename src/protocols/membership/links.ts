@@ -4,7 +4,7 @@
  * Each connection has its own delay. A rule that waits for stable rings would close nothing in a large mesh, in which
  * some node is always joining or leaving.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 /** A connection is closed only if it has been surplus for this long. */
 const surplusMs = 10_000;

@@ -1,5 +1,5 @@
 /** The membership of a single-process mesh: only this node, which is always alive. */
-import { endOfId, type NodeId } from '../../node-id.ts';
+import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Accusation, Member, MemberInfo, Membership } from './membership.ts';
 
 export class LocalMembership implements Membership {

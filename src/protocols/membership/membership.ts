@@ -1,5 +1,5 @@
 /** Members of the mesh, the state of each, and the accusations behind it. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 /**
  * The state of a member, as seen by this node.

@@ -5,13 +5,14 @@
  * The view determines which nodes the detector watches and which connections are kept. All decisions are made in the
  * pure parts (`p2p/detector`, `view.ts`).
  */
-import type { Clock, Rng, Timer } from '../../clock.ts';
-import type { Feeds } from '../../crdt/feeds.ts';
-import { Emitter } from '../../emitter.ts';
-import { type QuorateError, stopped } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import { type QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { Feeds } from '../../crdt/feeds/feeds.ts';
 import type { Network } from '../../p2p/network.ts';
-import { untilAborted } from '../../waiting.ts';
 import { Accuser } from './accuser.ts';
 import type { BootstrapStatus } from './bootstrap.ts';
 import { askForCheckups } from './checkup.ts';

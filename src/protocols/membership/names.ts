@@ -1,6 +1,6 @@
 /** Display names of nodes. The end of the id is appended to a name that is not unique. */
 
-import { endOfId } from '../../node-id.ts';
+import { endOfId } from '../../base/identity/node-id.ts';
 
 /**
  * The names that members chose. If a malicious node copies a name, both are shown with the ends of their ids, which are

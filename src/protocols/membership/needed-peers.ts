@@ -1,7 +1,7 @@
 /** The peers to which a node must stay connected for gossip and for relaying. Pure. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { relayOf } from '../../base/identity/relayed-address.ts';
 import { Rings } from '../../p2p/detector/rings.ts';
-import { relayOf } from '../../relayed-address.ts';
 import { holdsAll } from './membership.ts';
 import type { MembershipView } from './view.ts';
 

@@ -1,7 +1,8 @@
 /** Holds this node's member information, and writes it to its `members` feed. */
-import type { Feeds } from '../../crdt/feeds.ts';
+
+import { directOnes, relayOf } from '../../base/identity/relayed-address.ts';
+import type { Feeds } from '../../crdt/feeds/feeds.ts';
 import type { Network } from '../../p2p/network.ts';
-import { directOnes, relayOf } from '../../relayed-address.ts';
 import { entryLimits, isAddress, selfKey, selfValue } from './entries.ts';
 import type { MemberInfo } from './membership.ts';
 

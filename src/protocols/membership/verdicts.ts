@@ -15,7 +15,7 @@
  * A verdict is kept while enough of its votes remain, even if the rings change or the accusers fail. Otherwise a second
  * crash could revive the node that crashed first.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { Rings } from '../../p2p/detector/rings.ts';
 import type { StandingAccusation } from './entries.ts';
 

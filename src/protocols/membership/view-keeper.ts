@@ -1,9 +1,10 @@
 /** Keeps the merged view up to date with the `members` feeds and the clock, and reports its changes. */
-import { Alarm } from '../../alarm.ts';
-import type { Clock } from '../../clock.ts';
-import { EntryPace } from '../../crdt/entry-pace.ts';
-import type { FeedChange, Feeds } from '../../crdt/feeds.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { EntryPace } from '../../crdt/feeds/entry-pace.ts';
+import type { FeedChange, Feeds } from '../../crdt/feeds/feeds.ts';
 import type { MembershipView, Moment, ViewChange } from './view.ts';
 
 /**

@@ -12,9 +12,9 @@
  * - If no accuser is itself accused, the states depend only on the set of entries, not on their order.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
 import type { Rings } from '../../p2p/detector/rings.ts';
-import type { Value } from '../../value.ts';
 import {
   accusedOfKey,
   parseAccusation,

@@ -7,8 +7,9 @@
  * In a forming mesh, every new member changes the neighbours of all nodes, and each new neighbour costs a connection.
  * So a few nodes are watched immediately, and the rest once the rings have been stable for a moment.
  */
-import type { Clock, Timer } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import { targetKey } from '../../p2p/detector/frames.ts';
 import { probePeriodMs } from '../../p2p/detector/timings.ts';
 import type { Subject } from '../../p2p/detector/watch.ts';

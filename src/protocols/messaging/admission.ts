@@ -5,9 +5,9 @@
  * the message. Once a fallback has run, or may have run, its result is final, even if it is a failure.
  */
 
-import { isQuorateError, QuorateError } from '../../errors.ts';
-import type { AgentId } from '../../value.ts';
-import { firstOf } from '../../waiting.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { firstOf } from '../../base/runtime/waiting.ts';
+import type { AgentId } from '../../base/value.ts';
 import type { CallPolicy } from './call-policy.ts';
 import type { Outgoing } from './outgoing.ts';
 

@@ -2,11 +2,12 @@
  * Functions that combine the answers of several agents into one. Each consumes the result of `mesh.callAll`, and stops
  * reading as soon as the outcome is certain.
  */
-import { encodeValue } from '../../codec.ts';
-import { QuorateError } from '../../errors.ts';
-import { refuseUnknown } from '../../known-names.ts';
-import type { AgentId, Value } from '../../value.ts';
-import { medianOf } from '../../weighted.ts';
+
+import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { medianOf } from '../../base/collections/weighted.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer, Unanswered } from './messaging.ts';
 
 /** The result of `mesh.callAll`, or any other iterable of answers. `agents` lists the agents that were called. */

@@ -2,13 +2,14 @@
  * Handles messages that may need more than one plain attempt: selecting an agent by criteria, retries and their budget,
  * this node's call policy, and fallbacks. The host does the actual sending.
  */
-import { Backoff } from '../../backoff.ts';
-import { type Clock, pause, type Rng } from '../../clock.ts';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import { tell } from '../../emitter.ts';
-import { isQuorateError, type QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId } from '../../value.ts';
+
+import { isQuorateError, type QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import { type Clock, pause, type Rng } from '../../base/runtime/clock.ts';
+import { tell } from '../../base/runtime/emitter.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import { admit, fallbacksOf, tryFallbacks } from './admission.ts';
 import type { RetryBudget } from './budget.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';

@@ -3,7 +3,7 @@
  * a service fails for all callers, retries multiply its load by at most 1 + ratio, not by 1 + retries (Google SRE book,
  * chapter 21; Finagle's RetryBudget). Pure.
  */
-import { TokenBucket } from '../../token-bucket.ts';
+import { TokenBucket } from '../../base/runtime/token-bucket.ts';
 
 export class RetryBudget {
   readonly #bucket: TokenBucket;

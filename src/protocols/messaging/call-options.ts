@@ -1,7 +1,8 @@
 /** The options of calls, casts and streams. */
-import type { ResolveOptions } from '../../crdt/registry-queries.ts';
-import type { TraceContext } from '../../telemetry.ts';
-import type { AgentId, Value } from '../../value.ts';
+
+import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { ResolveOptions } from '../../crdt/registry/queries.ts';
 import type { AnsweredBy } from './call-policy.ts';
 
 export interface CastOptions {

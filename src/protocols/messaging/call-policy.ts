@@ -3,8 +3,9 @@
  * before each attempt of a call, cast or stream, and reports the outcome to it. Without a policy, the overhead is one
  * comparison.
  */
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { AgentId } from '../../value.ts';
+
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 
 export interface AttemptInfo {
   readonly agent: AgentId;

@@ -1,7 +1,8 @@
 /** Describes calls as telemetry spans, following OpenTelemetry's conventions for remote procedure calls. */
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { Activity, Telemetry, TraceContext, Work } from '../../telemetry.ts';
-import type { AgentId } from '../../value.ts';
+
+import type { Activity, Telemetry, TraceContext, Work } from '../../base/reporting/telemetry.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { CastOptions } from './call-options.ts';
 import type { Invocation } from './invocation.ts';
 

@@ -5,7 +5,7 @@
  * device. The handler must not treat the forwarder as the author, or any member could use the forwarder's permissions.
  * Nor can it trust the forwarder's claim about the author. So such a caller is not equal to any node id.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 /** The id of the node that wrote a message, or `via <id>` if that node only forwarded it. */
 export type CallerNode = NodeId | `via ${NodeId}`;

@@ -3,13 +3,13 @@
  * to the node listed in the registry. The transport authenticates the caller, so the caller itself follows an agent
  * that moved, and no intermediate node forwards the call (decision record 0012).
  */
-import { QuorateError, stopped } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Allowances } from '../../p2p/allowance.ts';
+import { QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { within } from '../../base/runtime/waiting.ts';
+import type { AgentId } from '../../base/value.ts';
+import { type FrameOwner, reach } from '../../p2p/channels/outbound-channel.ts';
+import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import { type FrameOwner, reach } from '../../p2p/outbound-channel.ts';
-import type { AgentId } from '../../value.ts';
-import { within } from '../../waiting.ts';
 import type { MemberState, Membership } from '../membership/membership.ts';
 import type { StreamOptions } from './call-options.ts';
 import { FrameReader } from './frame-reader.ts';

@@ -4,15 +4,15 @@
  */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Clock } from '../../clock.ts';
-import { type Current, current } from '../../deprecated.ts';
-import { ignorePromise, isThenable } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
-import { type OptionNames, refuseUnknown } from '../../known-names.ts';
-import type { NodeId } from '../../node-id.ts';
-import { OwnContext } from '../../own-context.ts';
-import type { Activity } from '../../telemetry.ts';
-import type { AgentId } from '../../value.ts';
+import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { type Current, current } from '../../base/deprecated.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Activity } from '../../base/reporting/telemetry.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
+import { OwnContext } from '../../base/runtime/own-context.ts';
+import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
 import type { AgentBox, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';

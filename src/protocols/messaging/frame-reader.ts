@@ -3,10 +3,10 @@
  * distinct field names, can block the process for half a second. So decoding is timed, and the channel of a peer that
  * exceeds its budget is paused.
  */
-import type { Clock } from '../../clock.ts';
-import { InboundBudget } from '../../p2p/inbound-budget.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import { InboundBudget } from '../../p2p/limits/inbound-budget.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { AgentId } from '../../value.ts';
 import { decodeFrame, type Frame } from './frames.ts';
 
 /** Frames up to this size are not timed, because measuring would cost more than it saves. Bytes. */

@@ -30,12 +30,13 @@
  * and seq u64 of the sender's registry feed). The caller waits for that position to replicate before it settles the
  * call.
  */
-import { type ErrorCode, QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { MalformedFrame, PayloadReader } from '../../payload-reader.ts';
-import { PayloadWriter } from '../../payload-writer.ts';
-import type { TraceContext } from '../../telemetry.ts';
-import type { AgentId, Value } from '../../value.ts';
+
+import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
+import { PayloadWriter } from '../../base/encoding/payload-writer.ts';
+import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import type { AgentId, Value } from '../../base/value.ts';
 import type { MessageHeader } from './invocation.ts';
 import { maxAgentIdBytes, maxHeaderBytes, maxKeyBytes, maxMethodBytes, maxTraceBytes } from './limits.ts';
 import { wireCodes } from './outcome.ts';

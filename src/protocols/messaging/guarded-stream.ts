@@ -2,7 +2,7 @@
  * A stream that a policy must admit, and whose outcome is reported to that policy. It opens when the first item is
  * requested. Until that item arrives, the message may still be redirected to another agent.
  */
-import type { AgentId } from '../../value.ts';
+import type { AgentId } from '../../base/value.ts';
 import type { AttemptEnd } from './call-policy.ts';
 import { notDelivered, unknownOutcome } from './outcome.ts';
 

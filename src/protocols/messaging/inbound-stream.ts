@@ -1,9 +1,10 @@
 /** The callee's side of one stream. The first frame opens it, and then items flow both ways under flow control. */
-import type { Clock, Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { AgentId, Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { AgentId, Value } from '../../value.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { FrameReader } from './frame-reader.ts';
 import {

@@ -2,11 +2,11 @@
  * The callee's side of one channel. It turns a peer's requests into invocations, and their outcomes into frames. All
  * input is untrusted, and is charged to the peer's quotas.
  */
-import type { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { FrameOwner } from '../../p2p/outbound-channel.ts';
-import type { Value } from '../../value.ts';
 import { via } from './caller.ts';
 import {
   callProtocol,

@@ -8,10 +8,10 @@
  * so `concurrency` also bounds the number of hanging handlers.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Clock, Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { Activity, TraceContext } from '../../telemetry.ts';
-import type { AgentId, Value } from '../../value.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { AgentId, Value } from '../../base/value.ts';
 import type { CallerNode } from './caller.ts';
 import type { Mailbox, MailboxItem } from './mailbox.ts';
 import type { AgentHandler, CallContext, Messaging, MethodHandler } from './messaging.ts';

@@ -2,10 +2,11 @@
  * Handles messages to managed agents, which the mesh keeps running. A message waits while its agent is down, and is
  * resent if it certainly did not reach the agent.
  */
-import { type Clock, pause } from '../../clock.ts';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import { isQuorateError, type QuorateError } from '../../errors.ts';
-import type { AgentId } from '../../value.ts';
+
+import { isQuorateError, type QuorateError } from '../../base/errors.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 

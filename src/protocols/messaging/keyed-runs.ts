@@ -5,8 +5,8 @@
  * A lost connection does not abort the run, because the retry will need its result. The run's deadline is the latest
  * deadline of its callers.
  */
-import { decodeState, encoded } from '../../codec.ts';
-import type { QuorateError } from '../../errors.ts';
+import { decodeState, encoded } from '../../base/encoding/codec.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import { senderOf, via } from './caller.ts';
 import { type DedupEntry, DedupWindow } from './dedup.ts';
 import { Invocation, type InvocationHost, type TimedHeader } from './invocation.ts';

@@ -1,6 +1,7 @@
 /** Invocations whose caller is in the same process. Payloads are copied instead of encoded. */
-import type { QuorateError } from '../../errors.ts';
-import { copyPayload } from '../../payload-copy.ts';
+
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import type { QuorateError } from '../../base/errors.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { Invocation } from './invocation.ts';
 import { handlerFailed, isGone } from './outcome.ts';

@@ -2,10 +2,11 @@
  * A stream within one process. The caller pulls directly from the handler's iterator, which provides the backpressure.
  * A plain reply becomes a stream of one item. Items are copied, as they would be over the network.
  */
-import type { Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import { copyPayload } from '../../payload-copy.ts';
-import type { Value } from '../../value.ts';
+
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
 import type { StreamOptions } from './call-options.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { Invocation } from './invocation.ts';

@@ -6,18 +6,18 @@
  * caller is free to change its object meanwhile. The same holds for options and criteria.
  */
 
-import type { Clock, Rng } from '../../clock.ts';
-import { openedLater } from '../../closable.ts';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { ResolveOptions } from '../../crdt/registry-queries.ts';
-import { neverUnhandled } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { copyPayload } from '../../payload-copy.ts';
-import { snapshot } from '../../snapshot.ts';
-import { during, type Telemetry } from '../../telemetry.ts';
-import type { AgentId, Value } from '../../value.ts';
-import { untilAborted, within } from '../../waiting.ts';
+import { snapshot } from '../../base/collections/snapshot.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { during, type Telemetry } from '../../base/reporting/telemetry.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { openedLater } from '../../base/runtime/closable.ts';
+import { neverUnhandled } from '../../base/runtime/emitter.ts';
+import { untilAborted, within } from '../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { ResolveOptions } from '../../crdt/registry/queries.ts';
 import { Attempts } from './attempts.ts';
 import { RetryBudget } from './budget.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';

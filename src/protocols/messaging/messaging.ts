@@ -8,10 +8,10 @@
  * - `HANDLER_FAILED`: the handler ran and threw.
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { TraceContext } from '../../telemetry.ts';
-import type { AgentId, Value } from '../../value.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallerNode } from './caller.ts';
 import type { AgentRef } from './ref.ts';

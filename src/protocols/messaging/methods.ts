@@ -3,7 +3,7 @@
  * not.
  */
 import { EventEmitter } from 'node:events';
-import { isPlainObject } from '../../crdt/registry-record.ts';
+import { isPlainObject } from '../../crdt/registry/record.ts';
 import type { AgentHandler, MethodHandler } from './messaging.ts';
 
 const isPublic = (name: string): boolean => name !== '' && !name.startsWith('_') && !(name in Object.prototype);

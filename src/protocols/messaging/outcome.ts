@@ -1,11 +1,11 @@
 /** The errors with which a call can fail. They are created here so that all code paths use the same wording. */
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { duration } from '../../duration.ts';
-import { type ErrorCode, type ErrorData, isQuorateError, messageOf, QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { pathOf } from '../../schema-issues.ts';
-import type { AgentId } from '../../value.ts';
+import { pathOf } from '../../base/checks/schema-issues.ts';
+import { type ErrorCode, type ErrorData, isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import type { AgentId } from '../../base/value.ts';
 
 /** `data.reason` of `NOT_DELIVERED`: why the message never reached the handler, although it was not rejected. */
 export type NotDeliveredReason = 'unreachable' | 'connection-lost' | 'cancelled' | 'deadline' | 'stopped';

@@ -1,10 +1,10 @@
 /** An outgoing message with its options, and the validation of those options. */
-import { invalid, type Problems } from '../../arguments.ts';
-import { QuorateError } from '../../errors.ts';
-import { type OptionNames, refuseUnknown } from '../../known-names.ts';
-import { snapshot } from '../../snapshot.ts';
-import type { TraceContext } from '../../telemetry.ts';
-import type { AgentId } from '../../value.ts';
+import { invalid, type Problems } from '../../base/checks/arguments.ts';
+import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { snapshot } from '../../base/collections/snapshot.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import type { AgentId } from '../../base/value.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallerNode } from './caller.ts';
 import type { Invocation, TimedHeader } from './invocation.ts';

@@ -5,12 +5,13 @@
  * Neither side closes a connection as surplus while it has an open channel, because a request may be on its way. Only
  * the sender can rule that out, so it closes its channels when they are idle.
  */
-import type { Clock, Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
+import { type FrameOwner, OutboundChannel } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import { type FrameOwner, OutboundChannel } from '../../p2p/outbound-channel.ts';
-import type { Value } from '../../value.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { bulkProtocol, callProtocol, encodeCancel, type Frame, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';

@@ -1,5 +1,5 @@
 /** Per-peer quotas on a resource that is held until the peer's messages have been processed. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 /** The quota of one peer. */
 export interface Quota {

@@ -5,8 +5,8 @@
  * A node sends these messages to an agent one at a time, in the order of their numbers. So the receiver needs to store
  * only the last one, because all earlier ones have ended.
  */
-import type { QuorateError } from '../../errors.ts';
-import { isNodeId, type NodeId } from '../../node-id.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Invocation } from './invocation.ts';
 
 export type HandlerOutcome = { readonly value: unknown } | { readonly error: QuorateError };

@@ -1,7 +1,8 @@
 /** The types of `ref`, and the small proxy behind it. */
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import { snapshot } from '../../snapshot.ts';
-import type { AgentId } from '../../value.ts';
+
+import { snapshot } from '../../base/collections/snapshot.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
 
 type RefOptions<Options> = Omit<Options, 'method'>;

@@ -1,9 +1,10 @@
 /** A call or cast to an agent of another node, from sending until its promise is settled. */
-import type { Clock, Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { Value } from '../../value.ts';
 import { encodeRequest, frameType, type ReplyHead } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
 import type { PendingCounter } from './local.ts';

@@ -1,9 +1,10 @@
 /** The caller's side of one stream to a remote agent. It opens its channel immediately, not on the first `next`. */
-import type { Clock } from '../../clock.ts';
-import { isQuorateError, type QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import { isQuorateError, type QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { Value } from '../../value.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { encodeCredit, encodeFailed, encodeOpen, endFrame, frameType } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';

@@ -1,8 +1,9 @@
 /** The two ends of a flow of items over a channel: a reader that grants credit, and a pump that spends it. */
-import type { Clock, Timer } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import type { Value } from '../../value.ts';
 import { encodeItem, type Frame, itemCost } from './frames.ts';
 import type { Quota } from './peer-quotas.ts';
 import { ReceiveWindow, SendCredit } from './stream-flow.ts';

@@ -1,10 +1,11 @@
 /** Sends one message to many agents, as a call or a cast to each, with bounded concurrency. */
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { QueryOptions, ResolveOptions } from '../../crdt/registry-queries.ts';
-import { QuorateError } from '../../errors.ts';
-import { copyPayload } from '../../payload-copy.ts';
-import type { AgentId } from '../../value.ts';
-import { firstOf } from '../../waiting.ts';
+
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { firstOf } from '../../base/runtime/waiting.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { QueryOptions, ResolveOptions } from '../../crdt/registry/queries.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions } from './call-options.ts';
 import type { Answer, Answers, CastResult, Messaging, Unanswered } from './messaging.ts';
 import { checkMessageOptions, copyOptions } from './outgoing.ts';

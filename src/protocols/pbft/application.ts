@@ -1,5 +1,5 @@
 /** The replicated state machine, as the replica sees it. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 
 export interface CommandContext {
   /** Sequence number of the batch; the same at every replica. */

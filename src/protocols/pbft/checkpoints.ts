@@ -8,7 +8,7 @@
  * - A replica signs a checkpoint only after the executed batches are on disk. So every proof has f + 1 honest signers
  *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';

@@ -1,5 +1,5 @@
 /** A client's reads. They go to all validators at once, and are ordered if no quorum agrees. The proof is in reads.ts. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { ClientInput } from './client-contract.ts';
 import { agreed, type ClientTurn, type OutstandingRead, patienceOf, settle, silentSince } from './client-state.ts';
 import { quorumOf, weakQuorumOf } from './group.ts';

@@ -1,5 +1,5 @@
 /** The state of a client, and common queries on it. */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { type ClientEffect, type ClientOptions, type CommandOutcome, defaultClientOptions } from './client-contract.ts';
 import { type Group, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
 import type { Digest, Operation, Request } from './messages.ts';

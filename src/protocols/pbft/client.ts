@@ -13,7 +13,7 @@
  * - A command abandoned at its deadline is acknowledged, so it cannot run after the next request.
  *   Its outcome is reported as unknown.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { ClientEffect, ClientInput } from './client-contract.ts';
 import { expireReads, onReadReply, restartReads, startRead } from './client-reads.ts';
 import {

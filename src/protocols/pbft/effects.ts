@@ -12,7 +12,7 @@
  *    The driver may then rewrite its log.
  * 6. An exception means a broken invariant: stop this replica and keep its log.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Group } from './group.ts';
 import type { Digest, Message } from './messages.ts';
 import type { RequestResult } from './replicated.ts';

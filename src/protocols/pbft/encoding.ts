@@ -1,6 +1,6 @@
 /** Messages to bytes and back. Decoding checks size and shape only; validate.ts checks what they mean. */
-import { Reader, Writer } from '../../byte-fields.ts';
-import { type Field, list, record, type ValueOf } from '../../byte-records.ts';
+import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import { type Field, list, record, type ValueOf } from '../../base/encoding/byte-records.ts';
 import { type GroupParameters, idLength, nodeId } from './group.ts';
 import {
   type Batch,

@@ -2,7 +2,7 @@
  * Executes committed batches in order, without gaps, exactly once. Sends replies to clients, and answers reads that
  * were waiting for a sequence.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { noteAgreed } from './agreed-time.ts';
 import { makeCheckpoint } from './checkpoints.ts';
 import { encodeMessage } from './encoding.ts';

@@ -6,10 +6,10 @@
  * (epoch, node id) is never reused: a node that is removed and later added again inherits no earlier votes.
  */
 import { hash } from 'node:crypto';
-import { Writer } from '../../byte-fields.ts';
-import { list, record, text, uint, type ValueOf } from '../../byte-records.ts';
-import { QuorateError } from '../../errors.ts';
-import { isNodeId, type NodeId } from '../../node-id.ts';
+import { Writer } from '../../base/encoding/byte-fields.ts';
+import { list, record, text, uint, type ValueOf } from '../../base/encoding/byte-records.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { maxValidators, preparesNeeded, quorum, requireResilience, weakQuorum } from './quorum.ts';
 
 /** The maximum length of a node id. */

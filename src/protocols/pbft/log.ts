@@ -4,7 +4,7 @@
  * Bounds: at most L slots. Each holds one vote of each kind per validator (a newer view replaces an older one),
  * and the few batches that the proposal, the certificate and the decision refer to.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Batch, Digest, PrePrepare, Prepare, PreparedCertificate, Proposal } from './messages.ts';
 
 export interface Slot {

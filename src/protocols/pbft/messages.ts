@@ -7,9 +7,9 @@
  * which saves a signature. TOCS 2002 section 3 makes the same split between public-key signatures and authenticators.
  */
 import { hash } from 'node:crypto';
-import { Reader, Writer } from '../../byte-fields.ts';
-import { blob, bool, digest, type Field, list, record, uint, type ValueOf } from '../../byte-records.ts';
-import type { NodeId } from '../../node-id.ts';
+import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import { blob, bool, digest, type Field, list, record, uint, type ValueOf } from '../../base/encoding/byte-records.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { groupFields, nodeId } from './group.ts';
 import { maxValidators } from './quorum.ts';
 

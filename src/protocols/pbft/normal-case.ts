@@ -11,7 +11,7 @@
  *   so it never proposes twice in one slot.
  * - After a new-view message, the sequences that it covers get exactly its proposals. Fresh proposals go above them.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { isTimely, proposedTime } from './agreed-time.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
 import { accuse } from './evidence.ts';

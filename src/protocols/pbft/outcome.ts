@@ -1,5 +1,5 @@
 /** The outcome of a request, as encoded in a reply's `result`. */
-import { Reader, Writer } from '../../byte-fields.ts';
+import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
 
 export type CommandResult =
   | { readonly ok: true; readonly value: Uint8Array }

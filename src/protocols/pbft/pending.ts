@@ -9,7 +9,7 @@
  * cannot make a correct primary look slow (BFT-SMaRt 435333bb). Stray requests never count, since they are free to
  * invent.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { GroupParameters } from './group.ts';
 import type { Request } from './messages.ts';
 import { type SessionTable, type Standing, standingOf } from './sessions.ts';

@@ -15,7 +15,7 @@
  * f = 0 gives ⌊n / 2⌋ + 1, the majority: the same engine then tolerates ⌊(n − 1) / 2⌋ crashes and no malicious replica.
  * Liveness then needs only q running replicas, which may be fewer than n − f.
  */
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 
 /** More validators than this are refused: every batch costs n² messages and a certificate n signatures. */
 export const maxValidators = 64;

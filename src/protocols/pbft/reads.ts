@@ -14,7 +14,7 @@
  * Writes still need only f + 1 replies. The optimisation of OSDI '99 section 5.1.3 needs more, which lets a primary
  * block them (arXiv 2107.11144).
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { emptyStatus, type Read } from './messages.ts';
 import { answer, epochEnd, executedBy, parametersOf, type ReplicaState, type Turn, votes } from './state.ts';
 

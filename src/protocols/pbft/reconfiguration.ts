@@ -14,8 +14,8 @@
  * a newcomer from the founders to the current validators.
  */
 
-import { type Reader, Writer } from '../../byte-fields.ts';
-import type { NodeId } from '../../node-id.ts';
+import { type Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import {
   type Group,
   type GroupParameters,

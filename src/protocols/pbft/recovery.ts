@@ -2,7 +2,7 @@
  * Recovery from the log. A replica that was killed restarts in the same view, with exactly the same votes.
  * It learns everything else from its peers.
  */
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { restoreCheckpointVote } from './checkpoints.ts';
 import type { LogRecord } from './effects.ts';
 import { decodeCertificate, decodeMessage, decodeStable } from './encoding.ts';

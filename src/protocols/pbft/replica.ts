@@ -14,7 +14,7 @@
  *
  * No clock, randomness, timer or I/O. `state` is changed in place; equal states and inputs give equal effects.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { onCheckpoint, resumeCheckpoints } from './checkpoints.ts';
 import type { Effect, Input, Now } from './effects.ts';
 import { executeReady, onFetchBatch, onRequest } from './execution.ts';

@@ -3,8 +3,8 @@
  * Checkpoints are digests of this state. State transfer copies it in chunks that are verified one by one.
  */
 import { hash } from 'node:crypto';
-import { Reader, Writer } from '../../byte-fields.ts';
-import type { NodeId } from '../../node-id.ts';
+import { Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Application, FatalApplicationError } from './application.ts';
 import type { Group, GroupParameters } from './group.ts';
 import type { Batch, CheckpointHead, Digest, Request } from './messages.ts';

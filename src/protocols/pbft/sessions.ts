@@ -9,8 +9,8 @@
  * sequence.
  */
 
-import type { Reader, Writer } from '../../byte-fields.ts';
-import type { NodeId } from '../../node-id.ts';
+import type { Reader, Writer } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { GroupParameters } from './group.ts';
 import type { Request } from './messages.ts';
 import { encodeOutcome, type Outcome } from './outcome.ts';

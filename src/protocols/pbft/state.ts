@@ -1,6 +1,6 @@
 /** The state of a replica, its local options, and common queries on it. */
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Timekeeping } from './agreed-time.ts';
 import type { Application } from './application.ts';
 import type { Effect, Now, ReplicaEvent } from './effects.ts';

@@ -2,7 +2,7 @@
  * Retransmission on demand (TOCS 2002 section 5.2). Replicas report what they have, and a replica that has more sends
  * what is missing. Nothing else is sent twice. Any message may be lost, and the group still converges.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { fetchMissing } from './execution.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';

@@ -3,7 +3,7 @@
  * fetches that state in chunks. The certified digest covers the list of chunk digests, and each chunk is checked
  * against the list on arrival. So a malicious peer wastes one request, and is not asked again.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { makeStable } from './checkpoints.ts';
 import { headDigest } from './encoding.ts';
 import { type CatchUp, type CheckpointProof, digestOf, type FetchState } from './messages.ts';

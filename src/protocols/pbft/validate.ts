@@ -6,7 +6,7 @@
  * `inspect` checks everything except the signatures, which it returns as claims. So a driver can verify them on another
  * thread, in bulk, or from a cache.
  */
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Decoded, decodeMessage, foundingDigest, headDigest } from './encoding.ts';
 import { type Group, type GroupParameters, isValidator, preparesNeededBy, primaryOf, quorumOf } from './group.ts';
 import {

@@ -19,7 +19,7 @@
  * A view change includes everything prepared above the stable checkpoint, from any view.
  */
 
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { encodeMessage, newViewBody, viewChangeBody } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { isValidator, primaryOf, quorumOf, weakQuorumOf } from './group.ts';

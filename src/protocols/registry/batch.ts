@@ -1,6 +1,7 @@
 /** Applies several registry operations in order, with one of three ways to handle a failure. */
-import { asError, QuorateError } from '../../errors.ts';
-import { snapshot } from '../../snapshot.ts';
+
+import { snapshot } from '../../base/collections/snapshot.ts';
+import { asError, QuorateError } from '../../base/errors.ts';
 import type { BatchOperation, BatchResult } from './registry.ts';
 import type { Applied, Step, Writes } from './writes.ts';
 

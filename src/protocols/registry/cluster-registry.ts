@@ -5,18 +5,18 @@
  * previous value, so that all nodes reach the same view. A claim with a timestamp more than a minute ahead takes effect
  * only when the local clock is within a minute of it.
  */
-import { sameBytes } from '../../byte-fields.ts';
-import type { Clock } from '../../clock.ts';
-import type { PaceRates } from '../../crdt/entry-pace.ts';
-import type { Feeds } from '../../crdt/feeds.ts';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { ResolveOptions } from '../../crdt/registry-queries.ts';
-import { type AgentRecord, entryOfRecord, makeRecord, recordOfEntry } from '../../crdt/registry-record.ts';
-import type { Claim } from '../../crdt/registry-view.ts';
-import { stampToMs } from '../../hlc.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId, Value } from '../../value.ts';
-import { untilAborted } from '../../waiting.ts';
+import { sameBytes } from '../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { stampToMs } from '../../base/runtime/hlc.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { PaceRates } from '../../crdt/feeds/entry-pace.ts';
+import type { Feeds } from '../../crdt/feeds/feeds.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { ResolveOptions } from '../../crdt/registry/queries.ts';
+import { type AgentRecord, entryOfRecord, makeRecord, recordOfEntry } from '../../crdt/registry/record.ts';
+import type { Claim } from '../../crdt/registry/view.ts';
 import type { Membership } from '../membership/membership.ts';
 import { LivingFeeds } from '../sharing/living-feeds.ts';
 import { LocalRegistry, type RegistryDependencies } from './local-registry.ts';

@@ -1,7 +1,7 @@
 /** The part of coordination that the registry needs. It grants each exclusive name to one node at a time. */
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId } from '../../value.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId } from '../../base/value.ts';
 
 export interface ExclusiveName {
   /** A fencing token, higher than that of every earlier owner of the name. */

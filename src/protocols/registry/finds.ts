@@ -6,16 +6,16 @@
  * there. So the answering node can hide an agent, but cannot invent one.
  */
 import * as v from 'valibot';
-import type { Clock, Rng, Timer } from '../../clock.ts';
-import { decodeValue, encodeValue } from '../../codec.ts';
-import { type Criteria, compileCriteria } from '../../crdt/registry-criteria.ts';
-import type { AgentRecord } from '../../crdt/registry-record.ts';
-import { QuorateError } from '../../errors.ts';
-import { isNodeId, type NodeId } from '../../node-id.ts';
-import { Allowances } from '../../p2p/allowance.ts';
+import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
+import { Deadline } from '../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { type Criteria, compileCriteria } from '../../crdt/registry/criteria.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
+import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
-import type { AgentId, Value } from '../../value.ts';
-import { Deadline } from '../../waiting.ts';
 import type { Registry } from './registry.ts';
 
 const findProtocol = '/quorate/find/1';

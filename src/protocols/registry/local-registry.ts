@@ -2,8 +2,15 @@
  * The registry of a single-process mesh: a merged view with one author. `ClusterRegistry` adds replication to and from
  * other nodes.
  */
-import type { Rng } from '../../clock.ts';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
+
+import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Rng } from '../../base/runtime/clock.ts';
+import { ignorePromise } from '../../base/runtime/emitter.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import {
   compileCriteria,
   compilePath,
@@ -12,17 +19,11 @@ import {
   type Path,
   sortRecords,
   type Test,
-} from '../../crdt/registry-criteria.ts';
-import type { QueryOptions, ResolveOptions, ResolveStrategy } from '../../crdt/registry-queries.ts';
-import type { AgentMetadata } from '../../crdt/registry-record.ts';
-import { type AgentRecord, makeRecord, type StrongClaim } from '../../crdt/registry-record.ts';
-import { RegistryView, type ViewChange } from '../../crdt/registry-view.ts';
-import { ignorePromise } from '../../emitter.ts';
-import { QuorateError, stopped } from '../../errors.ts';
-import type { HybridClock } from '../../hlc.ts';
-import { type OptionNames, refuseUnknown } from '../../known-names.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId, Value } from '../../value.ts';
+} from '../../crdt/registry/criteria.ts';
+import type { QueryOptions, ResolveOptions, ResolveStrategy } from '../../crdt/registry/queries.ts';
+import type { AgentMetadata } from '../../crdt/registry/record.ts';
+import { type AgentRecord, makeRecord, type StrongClaim } from '../../crdt/registry/record.ts';
+import { RegistryView, type ViewChange } from '../../crdt/registry/view.ts';
 import type { AgentHandler, LocalHandlers } from '../messaging/messaging.ts';
 import { type OnError, runBatch } from './batch.ts';
 import { type ExclusiveNames, noNames } from './exclusive-names.ts';

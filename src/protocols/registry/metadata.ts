@@ -1,6 +1,10 @@
 /** Validates registrations in one pass, so that one error lists all problems. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { invalid } from '../../arguments.ts';
+import { invalid } from '../../base/checks/arguments.ts';
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { pathOf } from '../../base/checks/schema-issues.ts';
+import { snapshot } from '../../base/collections/snapshot.ts';
+import { messageOf, type QuorateError } from '../../base/errors.ts';
 import {
   agentIdProblem,
   completeFields,
@@ -10,11 +14,7 @@ import {
   type RecordFields,
   readFields,
   unknownFields,
-} from '../../crdt/registry-record.ts';
-import { messageOf, type QuorateError } from '../../errors.ts';
-import { didYouMean } from '../../known-names.ts';
-import { pathOf } from '../../schema-issues.ts';
-import { snapshot } from '../../snapshot.ts';
+} from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { methodNames } from '../messaging/methods.ts';
 import { splitMetadata } from './method-metadata.ts';

@@ -4,9 +4,9 @@
  */
 import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
-import { isPlainObject, type JsonSchema, type Problems } from '../../crdt/registry-record.ts';
-import { messageOf } from '../../errors.ts';
-import { didYouMean } from '../../known-names.ts';
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { messageOf } from '../../base/errors.ts';
+import { isPlainObject, type JsonSchema, type Problems } from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { findMethod, methodNames } from '../messaging/methods.ts';
 

@@ -1,8 +1,9 @@
 /** The agents of this process: their registrations, and their handlers, which are never replicated. */
-import type { AgentMetadata, AgentRecord } from '../../crdt/registry-record.ts';
-import { Emitter, ignorePromise } from '../../emitter.ts';
-import { QuorateError } from '../../errors.ts';
-import type { AgentId } from '../../value.ts';
+
+import { QuorateError } from '../../base/errors.ts';
+import { Emitter, ignorePromise } from '../../base/runtime/emitter.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { AgentMetadata, AgentRecord } from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas, LocalHandlers } from '../messaging/messaging.ts';
 import type { LostEvent, Registration } from './registry.ts';
 

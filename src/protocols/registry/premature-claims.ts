@@ -2,11 +2,12 @@
  * Postpones claims whose timestamps are too far in the future. They cannot be dropped: a node that receives them later
  * would accept them, and all nodes must converge. The feeds hold the entries themselves, which bounds this table.
  */
-import { Alarm } from '../../alarm.ts';
-import type { Clock } from '../../clock.ts';
-import { defaultMaxAheadMs, stampToMs } from '../../hlc.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId } from '../../value.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { defaultMaxAheadMs, stampToMs } from '../../base/runtime/hlc.ts';
+import type { AgentId } from '../../base/value.ts';
 
 /** Bounds of the check interval. Each check scans all postponed claims, but the wall clock may jump at any time. */
 const shortestSleepMs = 1_000;

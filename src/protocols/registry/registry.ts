@@ -4,10 +4,11 @@
  * `LocalRegistry` implements it for one process. `ClusterRegistry` extends that with the signed feeds of all nodes.
  * Other implementations can be tested with `quorate/conformance`.
  */
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { QueryOptions, ResolveOptions } from '../../crdt/registry-queries.ts';
-import type { AgentMetadata, AgentRecord } from '../../crdt/registry-record.ts';
-import type { AgentId, Value } from '../../value.ts';
+
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { QueryOptions, ResolveOptions } from '../../crdt/registry/queries.ts';
+import type { AgentMetadata, AgentRecord } from '../../crdt/registry/record.ts';
 import type { AgentHandler } from '../messaging/messaging.ts';
 import type { AgentTool } from './tools.ts';
 

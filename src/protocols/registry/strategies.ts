@@ -1,10 +1,11 @@
 /** The strategies for choosing one of several agents. They are documented at `BuiltInStrategy`. */
-import type { Test } from '../../crdt/registry-criteria.ts';
-import { type BuiltInStrategy, builtInStrategies, type ResolveContext } from '../../crdt/registry-queries.ts';
-import type { AgentRecord } from '../../crdt/registry-record.ts';
-import { QuorateError } from '../../errors.ts';
-import { keepNewest } from '../../newest.ts';
-import type { AgentId } from '../../value.ts';
+
+import { keepNewest } from '../../base/collections/newest.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Test } from '../../crdt/registry/criteria.ts';
+import { type BuiltInStrategy, builtInStrategies, type ResolveContext } from '../../crdt/registry/queries.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
 
 type Candidates = readonly AgentRecord[];
 

@@ -6,11 +6,12 @@
  * reported relative to what the reader has seen. So a slow reader uses memory per agent, not per change, and still
  * converges to the correct state.
  */
-import type { Test } from '../../crdt/registry-criteria.ts';
-import type { AgentRecord } from '../../crdt/registry-record.ts';
-import type { ViewChange } from '../../crdt/registry-view.ts';
-import { Cursor } from '../../cursor.ts';
-import type { AgentId } from '../../value.ts';
+
+import { Cursor } from '../../base/runtime/cursor.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Test } from '../../crdt/registry/criteria.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
+import type { ViewChange } from '../../crdt/registry/view.ts';
 import type { RegistryEvent } from './registry.ts';
 
 /** Maximum buffered events, in addition to the initial ones. An estimate: seconds of a busy mesh, or a few MB. */

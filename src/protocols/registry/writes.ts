@@ -6,11 +6,12 @@
  * An applied step can be undone until it is committed. Messaging is notified of a removed handler only on commit, so it
  * never observes an undone step.
  */
-import { equalValues } from '../../crdt/registry-criteria.ts';
-import { type AgentRecord, makeRecord, type RecordFields, type StrongClaim } from '../../crdt/registry-record.ts';
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId, Value } from '../../value.ts';
+
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { equalValues } from '../../crdt/registry/criteria.ts';
+import { type AgentRecord, makeRecord, type RecordFields, type StrongClaim } from '../../crdt/registry/record.ts';
 import type { AgentHandler, InputSchemas } from '../messaging/messaging.ts';
 import { type Accepted, acceptChanges, acceptRegistration, type CustomSchema } from './metadata.ts';
 import { type OwnAgents, OwnRegistration, type RegistrationOwner } from './own-agents.ts';

@@ -4,12 +4,13 @@
  * The peer's behaviour is bounded: the order of its messages, the bytes it sends, the time between two frames, and the
  * total time. The bytes sent to it are bounded too. exchanges.ts limits how often a peer may start an exchange.
  */
-import type { Clock, Timer } from '../../clock.ts';
-import { differingBuckets } from '../../crdt/digest.ts';
-import type { FeedStore, Received } from '../../crdt/feed-store.ts';
-import type { RemoteAuthor } from '../../crdt/feed-sync.ts';
-import { asError } from '../../errors.ts';
-import { converse } from '../../p2p/channel-duplex.ts';
+
+import { asError } from '../../base/errors.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { differingBuckets } from '../../crdt/feeds/digest.ts';
+import type { FeedStore, Received } from '../../crdt/feeds/feed-store.ts';
+import type { RemoteAuthor } from '../../crdt/feeds/feed-sync.ts';
+import { converse } from '../../p2p/channels/channel-duplex.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { Intake } from './intake.ts';
 import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';

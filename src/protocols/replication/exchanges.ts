@@ -3,16 +3,16 @@
  * Nothing is sent periodically. Envelopes that are new to this node are forwarded.
  */
 
-import type { Clock, Rng } from '../../clock.ts';
-import type { FeedStore } from '../../crdt/feed-store.ts';
-import { maxProofBytes } from '../../crdt/proof.ts';
-import { messageOf, QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Allowances } from '../../p2p/allowance.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import { Deadline, within } from '../../base/runtime/waiting.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import { maxProofBytes } from '../../crdt/feeds/proof.ts';
+import { Allowances } from '../../p2p/limits/allowance.ts';
+import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import { connectionLost } from '../../p2p/network-errors.ts';
-import { misbehaviourBanMs, Reputation } from '../../p2p/reputation.ts';
-import { Deadline, within } from '../../waiting.ts';
 import { idleMs, runExchange, SyncViolation } from './exchange.ts';
 import { SyncScheduler, type Urgency } from './sync-scheduler.ts';
 import { syncProtocol } from './sync-wire.ts';

@@ -7,15 +7,16 @@
  * All of the data is also in memory. So if the file is too long, is damaged or could not be written, a new file is
  * written and renamed over it. This is also how the journal recovers from a full disk.
  */
-import { type Clock, every, type Timer } from '../../clock.ts';
-import { type FormerFeed, feedFileHead, feedRecord, readFeedFile } from '../../crdt/feed-file.ts';
-import type { FeedStore } from '../../crdt/feed-store.ts';
-import type { StoreName } from '../../crdt/feeds.ts';
-import type { Position } from '../../crdt/replicas.ts';
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { LogFile, LogFiles } from '../../p2p/log-files.ts';
-import { unusable } from '../../p2p/whole-file.ts';
+
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { type Clock, every, type Timer } from '../../base/runtime/clock.ts';
+import { type FormerFeed, feedFileHead, feedRecord, readFeedFile } from '../../crdt/feeds/feed-file.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import type { Position } from '../../crdt/feeds/replicas.ts';
+import type { LogFile, LogFiles } from '../../storage/log-files.ts';
+import { unusable } from '../../storage/whole-file.ts';
 
 /** The registry is not persisted, because agents end with their process and register again. */
 const keptStores: readonly StoreName[] = ['members', 'variables', 'counters'];

@@ -3,8 +3,8 @@
  * Gossip reorders only by milliseconds, so the predecessor is usually in flight, and buffering saves a second fetch.
  */
 import { LRUCache } from 'lru-cache';
-import type { StoreName } from '../../crdt/feeds.ts';
-import type { NodeId } from '../../node-id.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
 
 export class HeldEnvelopes {
   readonly #held = new LRUCache<string, Uint8Array>({

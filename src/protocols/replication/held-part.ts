@@ -2,12 +2,13 @@
  * Decides which feeds a node holds if it keeps only part of the mesh: all `members` feeds, all feeds of its own zone,
  * and the feeds it has asked for. Zones are read from the `members` feeds. Pure: `Sources` fetches the chosen feeds.
  */
-import type { FeedStore } from '../../crdt/feed-store.ts';
-import type { StoreName } from '../../crdt/feeds.ts';
-import { Emitter } from '../../emitter.ts';
-import { keepNewest } from '../../newest.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+
+import { keepNewest } from '../../base/collections/newest.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import type { Value } from '../../base/value.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
 
 /** The most nodes of other zones, per source, whose agents are held. An estimate: more than one device talks to. */
 const maxAsked = 32;

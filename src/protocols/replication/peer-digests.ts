@@ -5,9 +5,10 @@
  * through the other's digests a little earlier or later. So a peer is in sync if its digest matches this node's current
  * digest or a recent one. A difference counts only if it outlasts a grace period.
  */
-import type { Clock, Rng, Timer } from '../../clock.ts';
-import { keepNewest } from '../../newest.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import { keepNewest } from '../../base/collections/newest.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 
 /** How long a difference must last. Several times the 50 ms in which gossip reaches the slowest of 100 nodes. */
 const graceMs = 300;

@@ -5,10 +5,10 @@
  * Each envelope costs every node a signature check. So a node that receives many envelopes batches its own changes for
  * longer. The whole mesh then sends about 200 envelopes per second, however many nodes write continuously.
  */
-import type { Clock, Timer } from '../../clock.ts';
-import type { FeedStore } from '../../crdt/feed-store.ts';
-import type { StoreName } from '../../crdt/feeds.ts';
-import { Allowance } from '../../p2p/allowance.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { Allowance } from '../../p2p/limits/allowance.ts';
 
 /** Changes within this time after a flush are batched. That allows 200 signatures of 30 µs per second and store. */
 const coalesceMs = 5;

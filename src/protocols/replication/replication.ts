@@ -14,13 +14,14 @@
  *
  * Call `new Replication` before `network.start` (it sets a handler and a topic) and `start` after it.
  */
-import type { Timer } from '../../clock.ts';
-import type { Received } from '../../crdt/feed-store.ts';
-import type { StoreName } from '../../crdt/feeds.ts';
-import { isBefore, type Position } from '../../crdt/replicas.ts';
-import { messageOf, QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Allowances } from '../../p2p/allowance.ts';
+
+import { messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
+import type { Received } from '../../crdt/feeds/feed-store.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { isBefore, type Position } from '../../crdt/feeds/replicas.ts';
+import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Verdict } from '../../p2p/network.ts';
 import { Exchanges, type ExchangesParts, type ReplicationCounters } from './exchanges.ts';
 import { HeldEnvelopes } from './held-envelopes.ts';

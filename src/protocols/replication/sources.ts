@@ -6,17 +6,18 @@
  * node has one more source than may be malicious. It subscribes to them in turn, and each sends only what is still
  * missing. If no member with all feeds is reachable, as in an isolated zone, partial nodes serve each other.
  */
-import type { Clock, Timer } from '../../clock.ts';
-import { bucketCount, bucketOf } from '../../crdt/digest.ts';
-import { storeNames } from '../../crdt/envelope.ts';
-import type { FeedStore } from '../../crdt/feed-store.ts';
-import type { RemoteAuthor } from '../../crdt/feed-sync.ts';
-import type { QuorateError } from '../../errors.ts';
-import { type NodeId, publicKeyFromNodeId } from '../../node-id.ts';
-import { channelDuplex } from '../../p2p/channel-duplex.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import { type NodeId, publicKeyFromNodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import { Deadline } from '../../base/runtime/waiting.ts';
+import { bucketCount, bucketOf } from '../../crdt/feeds/digest.ts';
+import { storeNames } from '../../crdt/feeds/envelope.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { RemoteAuthor } from '../../crdt/feeds/feed-sync.ts';
+import { channelDuplex } from '../../p2p/channels/channel-duplex.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import { connectionLost } from '../../p2p/network-errors.ts';
-import { Deadline } from '../../waiting.ts';
 import type { HeldPart } from './held-part.ts';
 import { anybody, partProtocol } from './subscriptions.ts';
 import { decodeSync, encodeSync } from './sync-wire.ts';

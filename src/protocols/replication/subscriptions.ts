@@ -8,12 +8,13 @@
  *
  * Pending data is tracked per feed, not per envelope, so a slow reader costs no extra memory.
  */
-import type { FeedStore } from '../../crdt/feed-store.ts';
-import type { StoreName } from '../../crdt/feeds.ts';
-import { maxProofBytes } from '../../crdt/proof.ts';
-import type { Position } from '../../crdt/replicas.ts';
-import { type NodeId, nodeIdFromPublicKey } from '../../node-id.ts';
-import { channelDuplex } from '../../p2p/channel-duplex.ts';
+
+import { type NodeId, nodeIdFromPublicKey } from '../../base/identity/node-id.ts';
+import type { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { maxProofBytes } from '../../crdt/feeds/proof.ts';
+import type { Position } from '../../crdt/feeds/replicas.ts';
+import { channelDuplex } from '../../p2p/channels/channel-duplex.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import { decodeSync, encodeSync, type SyncMessage } from './sync-wire.ts';
 

@@ -5,8 +5,9 @@
  *
  * Concurrency is limited because a joining node that asked all its neighbours at once would get everything from each.
  */
-import type { Clock, Rng, Timer } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
 
 /** The most exchanges in flight. An estimate: if one hangs until its timeout, two others can continue. */
 const maxConcurrent = 3;

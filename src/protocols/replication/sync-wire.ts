@@ -24,10 +24,10 @@
  * rest for the next exchange. A side that receives a message out of order aborts the channel and counts a violation
  * against the peer. The initiator closes the channel when both have sent `end`.
  */
-import { bucketCount, digestBytes } from '../../crdt/digest.ts';
-import { storeNames } from '../../crdt/envelope.ts';
-import { type RemoteAuthor, type RemoteHead, summaryHashBytes } from '../../crdt/feed-sync.ts';
-import type { StoreName } from '../../crdt/feeds.ts';
+import { bucketCount, digestBytes } from '../../crdt/feeds/digest.ts';
+import { storeNames } from '../../crdt/feeds/envelope.ts';
+import { type RemoteAuthor, type RemoteHead, summaryHashBytes } from '../../crdt/feeds/feed-sync.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
 
 export const syncProtocol = '/quorate/sync/1';
 

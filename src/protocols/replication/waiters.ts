@@ -1,8 +1,9 @@
 /** Callers that wait for a feed to reach a position. */
-import type { StoreName } from '../../crdt/feeds.ts';
-import { isBefore, type Position } from '../../crdt/replicas.ts';
-import type { NodeId } from '../../node-id.ts';
-import { untilAborted } from '../../waiting.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { isBefore, type Position } from '../../crdt/feeds/replicas.ts';
 
 interface Waiter {
   readonly position: Position;

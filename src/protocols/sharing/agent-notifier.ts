@@ -4,11 +4,11 @@
  * The outbox chooses the next notice and decides which failures are retryable. Retries use backoff with jitter.
  */
 
-import { Alarm } from '../../alarm.ts';
-import { Backoff } from '../../backoff.ts';
-import type { Clock, Rng } from '../../clock.ts';
-import { isQuorateError, QuorateError } from '../../errors.ts';
-import type { AgentId, Value } from '../../value.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import { Backoff } from '../../base/runtime/backoff.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { AgentId, Value } from '../../base/value.ts';
 import type { Messaging } from '../messaging/messaging.ts';
 
 export interface NotifierTools {

@@ -1,9 +1,10 @@
 /** Shared entries for a cluster: one store of the signed feeds, read by `LivingFeeds` into an `EntriesView`. */
-import type { Clock } from '../../clock.ts';
-import type { Feeds, StoreName } from '../../crdt/feeds.ts';
-import { Emitter } from '../../emitter.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import type { Value } from '../../base/value.ts';
+import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
 import { holdsAll, isGone, type Membership } from '../membership/membership.ts';
 import { isLive, LivingFeeds } from './living-feeds.ts';
 import type { SharedEntries, Standing } from './shared-entries.ts';

@@ -3,10 +3,11 @@
  * Otherwise they are kept hidden, and become visible when the author returns.
  * If an author writes faster than `EntryPace` allows, its latest entries are read later.
  */
-import type { Clock } from '../../clock.ts';
-import { EntryPace, type PaceRates } from '../../crdt/entry-pace.ts';
-import type { FeedChange, Feeds, StoreName } from '../../crdt/feeds.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { EntryPace, type PaceRates } from '../../crdt/feeds/entry-pace.ts';
+import type { FeedChange, Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
 import type { Member, Membership } from '../membership/membership.ts';
 
 export const isLive = (member: Member | undefined): boolean => member?.state === 'alive' || member?.state === 'suspect';

@@ -1,9 +1,9 @@
 /** Shared entries for a single-process mesh. Each value has the same size limit as in a cluster; the total has none. */
-import { decodeValue, encodeValue } from '../../codec.ts';
-import { defaultFeedLimits } from '../../crdt/limits.ts';
-import { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import { defaultFeedLimits } from '../../crdt/feeds/limits.ts';
 import type { SharedEntries, Standing } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
 

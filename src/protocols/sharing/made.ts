@@ -1,6 +1,6 @@
 /** Holds a node's variables, breakers, limits or monitors by id. The same id and options return the same instance. */
 import { isDeepStrictEqual } from 'node:util';
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 
 /** The maximum number of instances of one kind. Each shared instance costs an entry, and a timer while in use. */
 const maxMade = 1_000;

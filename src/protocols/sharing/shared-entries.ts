@@ -6,10 +6,10 @@
  * Entries of other nodes are untrusted. Only their size is bounded (32 KiB); `shared-fold.ts` checks their shape.
  */
 
-import { EntriesView } from '../../crdt/entries-view.ts';
-import { Emitter } from '../../emitter.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import type { Value } from '../../base/value.ts';
+import { EntriesView } from '../../crdt/feeds/entries-view.ts';
 
 /** Which nodes share state: only this node (nothing is sent), the nodes of its zone, or all nodes. */
 export type Scope = 'node' | 'zone' | 'cluster';

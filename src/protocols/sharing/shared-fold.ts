@@ -9,11 +9,12 @@
  * - `value` depends only on the entries, not on their arrival order. It is computed at most once per change.
  * - Infrequent writes are applied immediately. Frequent writes are throttled, and only the newest value is written.
  */
-import { Alarm } from '../../alarm.ts';
-import type { Clock } from '../../clock.ts';
-import type { NodeId } from '../../node-id.ts';
-import { Allowance } from '../../p2p/allowance.ts';
-import type { Value } from '../../value.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
+import { Allowance } from '../../p2p/limits/allowance.ts';
 import type { Scope, SharedEntries } from './shared-entries.ts';
 
 export interface SharedFoldTools {

@@ -6,8 +6,8 @@
  *
  * An observed variable is an ordinary variable over read-only entries, so it has the value that a defined one would.
  */
-import { QuorateError } from '../../errors.ts';
-import type { Value } from '../../value.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Value } from '../../base/value.ts';
 import type { Announcement, Announcements } from './announced.ts';
 import { booleans, choices } from './kinds/choice.ts';
 import { numbers } from './kinds/number.ts';

@@ -6,8 +6,8 @@
  * version. Within a version, the prevailing definition is shown. The only state is a cache of parsed entries.
  */
 import * as v from 'valibot';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 import { isInScope } from '../sharing/shared-fold.ts';
 import { differences, standingOf, variableName } from './definition.ts';

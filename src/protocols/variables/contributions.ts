@@ -5,9 +5,10 @@
  * Invariant: `counted` is ordered by node id. It depends only on the entries, this node's contribution, the zones and
  * the time of the agreement.
  */
-import type { HybridClock } from '../../hlc.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
+import type { Value } from '../../base/value.ts';
 import type { Definition } from './definition.ts';
 import { type ContributionEntry, readContribution } from './entries.ts';
 import type { Checked } from './kinds/kind.ts';

@@ -1,6 +1,6 @@
 /** Computes a variable's value from contributions and the agreement. Pure, given the held choice (`switching.ts`). */
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
 import type { Reading } from './contributions.ts';
 import { type Definition, textOf } from './definition.ts';
 import { best, scores } from './rules/choices.ts';

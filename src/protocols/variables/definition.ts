@@ -8,12 +8,21 @@
  */
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkOptions, custom, functionOf, invalid, oneOf, type Problems, text, wholeFrom } from '../../arguments.ts';
-import { encodeValue } from '../../codec.ts';
-import { messageOf, QuorateError } from '../../errors.ts';
-import { refuseUnknown } from '../../known-names.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import {
+  checkOptions,
+  custom,
+  functionOf,
+  invalid,
+  oneOf,
+  type Problems,
+  text,
+  wholeFrom,
+} from '../../base/checks/arguments.ts';
+import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
 import { scope } from '../sharing/scope.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 import type { Facts, Kind, KindDefinition } from './kinds/kind.ts';

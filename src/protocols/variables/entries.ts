@@ -5,10 +5,10 @@
  * Entries are untrusted, and malformed ones are ignored. Unknown fields are skipped, for forward compatibility.
  */
 import * as v from 'valibot';
-import type { FormerFeed } from '../../crdt/feed-file.ts';
-import { isPlainObject } from '../../crdt/registry-record.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { Value } from '../../value.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import { isPlainObject } from '../../crdt/registry/record.ts';
 import { digestOf, variableName } from './definition.ts';
 import type { Checked, Facts } from './kinds/kind.ts';
 

@@ -1,6 +1,6 @@
 /** The variables of one node, built on shared entries. The same code serves one process and a cluster. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Value } from '../../value.ts';
+import type { Value } from '../../base/value.ts';
 import { Made } from '../sharing/made.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { Adoption } from './adoption.ts';

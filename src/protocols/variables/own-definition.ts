@@ -1,7 +1,7 @@
 /** Publishes this node's definition of a variable, and compares it with those of other nodes. */
 
-import type { QuorateError } from '../../errors.ts';
-import type { NodeId } from '../../node-id.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { SharedFold } from '../sharing/shared-fold.ts';
 import { type Claim, type Definition, definitionConflict, standingOf } from './definition.ts';
 import { type DefinitionEntry, definitionKey, readDefinition, writeDefinition } from './entries.ts';

@@ -4,8 +4,8 @@
  * Strong variables follow the validators from the start. Other variables do so only once some node publishes a hint
  * (`a/<name>`) that an agreement exists.
  */
-import type { Value } from '../../value.ts';
-import type { OrderingOptions } from '../coordination/ordering.ts';
+import type { Value } from '../../base/value.ts';
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { Agreed } from './agreed/agreements.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';

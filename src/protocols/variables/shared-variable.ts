@@ -1,9 +1,9 @@
-import { invalid } from '../../arguments.ts';
-import { type Current, current } from '../../deprecated.ts';
-import { QuorateError } from '../../errors.ts';
-import { stampToMs } from '../../hlc.ts';
-import { type OptionNames, refuseUnknown } from '../../known-names.ts';
-import type { Value } from '../../value.ts';
+import { invalid } from '../../base/checks/arguments.ts';
+import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
+import { type Current, current } from '../../base/deprecated.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { stampToMs } from '../../base/runtime/hlc.ts';
+import type { Value } from '../../base/value.ts';
 import { Audience } from './affected/audience.ts';
 import type { News } from './affected/notice-queue.ts';
 import type { AgreedValue } from './decision.ts';

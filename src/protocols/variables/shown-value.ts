@@ -4,12 +4,13 @@
  * The inputs are this node's contribution, those of other nodes, the agreed value, and a cooldown timer. Each of them
  * calls `decide`, the only place where the value changes. `SharedVariable` adds the rest of the public interface.
  */
-import { Alarm } from '../../alarm.ts';
-import { Cursor } from '../../cursor.ts';
-import { QuorateError } from '../../errors.ts';
-import { defaultMaxAheadMs, stampToMs } from '../../hlc.ts';
-import { refuseUnknown } from '../../known-names.ts';
-import type { NodeId } from '../../node-id.ts';
+
+import { refuseUnknown } from '../../base/checks/known-names.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import { Cursor } from '../../base/runtime/cursor.ts';
+import { defaultMaxAheadMs, stampToMs } from '../../base/runtime/hlc.ts';
 import { SharedFold } from '../sharing/shared-fold.ts';
 import { causeAmong, judgeContribution, type Reading, readContributions, type Verdict } from './contributions.ts';
 import { type AgreedValue, type Decision, decide, explain } from './decision.ts';

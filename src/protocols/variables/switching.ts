@@ -11,7 +11,7 @@
  * - The best score exceeds that of the current choice by at most the threshold. So a false `held` can only decide a
  * near-tie.
  */
-import { stampToMs } from '../../hlc.ts';
+import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { KeyOf, Score } from './rules/choices.ts';
 
 /** A node's current choice, and the hybrid logical time of the switch to it. */

@@ -1,7 +1,8 @@
 /** The dependencies of a node's variables. */
-import type { Clock } from '../../clock.ts';
-import type { QuorateError } from '../../errors.ts';
-import type { HybridClock } from '../../hlc.ts';
+
+import type { QuorateError } from '../../base/errors.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import type { AudienceTools } from './affected/audience.ts';
 import type { MapAgreements } from './agreed/map-agreements.ts';

@@ -1,8 +1,8 @@
 /** The options of a variable: its kind, bounds and scope, and the rule that combines contributions into one value. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { Criteria } from '../../crdt/registry-criteria.ts';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId, Value } from '../../value.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 
 /**

@@ -9,9 +9,9 @@
  * The same code runs in one process and over the signed feeds of a cluster (`sharing/`).
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import type { NodeId } from '../../node-id.ts';
-import type { AgentId, Value } from '../../value.ts';
-import type { OrderingOptions } from '../coordination/ordering.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { OrderingOptions } from '../coordination/client/ordering.ts';
 import type { Scope } from '../sharing/shared-entries.ts';
 import type {
   ChoiceOptions,

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { isQuorateError } from '../../../src/base/errors.ts';
 import { cutIntoBatches, readCorpus } from '../../../src/cli/demo/corpus.ts';
-import { isQuorateError } from '../../../src/errors.ts';
 
 let folder: string;
 beforeEach(() => {

@@ -1,10 +1,11 @@
 /** `quorate top` against a running node: piped, and in a terminal. */
+
 import { stripVTControlCharacters } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../../src/admin.ts';
 import { exitCodes } from '../../../src/cli/exit-codes.ts';
-import type { Terminal } from '../../../src/cli/output.ts';
 import { runCli } from '../../../src/cli/program.ts';
+import type { Terminal } from '../../../src/control/shell/terminal.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { type RuntimeFolder, runtimeFolder } from '../runtime-folder.ts';
 

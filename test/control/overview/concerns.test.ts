@@ -1,10 +1,10 @@
 /** What people are told first, and the commands that they may copy. */
 import { expect, it } from 'vitest';
+import { fail, ok, warn } from '../../../src/base/reporting/finding.ts';
 import { act } from '../../../src/control/overview/acts.ts';
 import { concernsOf } from '../../../src/control/overview/concerns.ts';
 import { headlineOf } from '../../../src/control/overview/headline.ts';
 import type { Concern, Hold, MemberRow } from '../../../src/control/overview/overview.ts';
-import { fail, ok, warn } from '../../../src/finding.ts';
 
 const nothing = {
   members: [],

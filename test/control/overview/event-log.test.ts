@@ -1,7 +1,7 @@
 /** What people read afterwards. */
 import { expect, it } from 'vitest';
+import { QuorateError } from '../../../src/base/errors.ts';
 import { EventLog } from '../../../src/control/overview/event-log.ts';
-import { QuorateError } from '../../../src/errors.ts';
 import type { Mesh } from '../../../src/index.ts';
 
 it('tells of an address that does not answer once, and counts', () => {

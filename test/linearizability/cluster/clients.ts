@@ -1,6 +1,6 @@
 /** Threads of a client: each asks one thing at a time, for as long as its process lives, and records what it asked and heard. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Rng } from '../../../src/clock.ts';
+import type { Rng } from '../../../src/base/runtime/clock.ts';
 import type { Invocation } from '../history.ts';
 import type { LockOutput } from '../models/lock.ts';
 import type { NameOutput } from '../models/name.ts';

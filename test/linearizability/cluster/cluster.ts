@@ -4,8 +4,8 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ensureNodeKey } from '../../../src/composition/node-key.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { ensureNodeKey } from '../../../src/node/files/node-key.ts';
 import type { Hosts } from '../../network/hosts.ts';
 import type { Results, Setup } from './protocol.ts';
 import { machineNow } from './record.ts';

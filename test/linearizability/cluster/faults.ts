@@ -3,7 +3,7 @@
  * keep up again after the last one, so that there are never more than f behind, but where the fault itself is that.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Rng } from '../../../src/clock.ts';
+import type { Rng } from '../../../src/base/runtime/clock.ts';
 import { Hosts } from '../../network/hosts.ts';
 import { type Cluster, type Recovery, validatorCount } from './cluster.ts';
 import { machineNow } from './record.ts';

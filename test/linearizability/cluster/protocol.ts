@@ -1,5 +1,5 @@
 /** What the parent and its workers say to each other. Everything travels as JSON. */
-import type { MeshOptions } from '../../../src/options.ts';
+import type { MeshOptions } from '../../../src/node/options.ts';
 
 export type Setup = Omit<MeshOptions, 'logger' | 'metadata'>;
 

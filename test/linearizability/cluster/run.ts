@@ -5,7 +5,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Rng, seededRng } from '../../../src/clock.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { Hosts } from '../../network/hosts.ts';
 import { newObjects, runClient, type Workload } from './clients.ts';
 import { Cluster, validatorCount } from './cluster.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { FailureDetector } from '../../../src/p2p/detector/detector.ts';
 import type { DetectorEffect, DetectorInput } from '../../../src/p2p/detector/io.ts';
 import { probePeriodMs } from '../../../src/p2p/detector/timings.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type NodeId, nodeIdFromPublicKey } from '../../../src/node-id.ts';
+import { type NodeId, nodeIdFromPublicKey } from '../../../src/base/identity/node-id.ts';
 import { Rings, ringCount } from '../../../src/p2p/detector/rings.ts';
 
 function id(number: number): NodeId {

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { createCertificate, nodeOfCertificate } from '../../../src/p2p/libp2p/certificate.ts';
 
 const identity = createIdentity();

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { Emitter } from '../../../src/emitter.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { Emitter } from '../../../src/base/runtime/emitter.ts';
 import { Dialer } from '../../../src/p2p/libp2p/dialer.ts';
 import { ManualClock } from '../../protocols/coordination/local-tools.ts';
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 
 const started: Libp2pNetwork[] = [];

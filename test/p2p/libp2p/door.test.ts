@@ -2,11 +2,11 @@
 import { connect, type Socket } from 'node:net';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it } from 'vitest';
-import { type Clock, realClock } from '../../../src/clock.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { relayedAddress } from '../../../src/base/identity/relayed-address.ts';
+import { type Clock, realClock } from '../../../src/base/runtime/clock.ts';
 import { Door, networkOf } from '../../../src/p2p/libp2p/door.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
-import { relayedAddress } from '../../../src/relayed-address.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
 const echo = '/test/echo/1';

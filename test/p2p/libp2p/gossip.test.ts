@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { type Clock, realClock } from '../../../src/clock.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { type Clock, realClock } from '../../../src/base/runtime/clock.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 

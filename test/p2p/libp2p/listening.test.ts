@@ -1,7 +1,7 @@
 import { type ListenOptions, Server } from 'node:net';
 import os from 'node:os';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
 
 function denyInterfaces(): void {

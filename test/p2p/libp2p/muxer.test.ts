@@ -3,10 +3,10 @@ import { multiaddrConnectionPair } from '@libp2p/utils';
 import { yamux } from '@libp2p/yamux';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { realClock } from '../../../src/clock.ts';
-import { Allowance } from '../../../src/p2p/allowance.ts';
+import { realClock } from '../../../src/base/runtime/clock.ts';
 import { MuxedStream } from '../../../src/p2p/libp2p/muxed-stream.ts';
 import { asMuxed, hardenedYamux, MuxerViolation } from '../../../src/p2p/libp2p/muxer.ts';
+import { Allowance } from '../../../src/p2p/limits/allowance.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
 const ours = hardenedYamux({ clock: realClock, protocols: () => ['echo'] })();

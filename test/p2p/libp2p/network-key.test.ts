@@ -6,7 +6,7 @@ import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 
 const networkKey = '0123456789abcdef'.repeat(4);

@@ -1,5 +1,5 @@
-import { seededRng } from '../../../src/clock.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import type { Network } from '../../../src/p2p/network.ts';
 import { type NetworkHarness, networkContract } from '../../contract/network.ts';

@@ -1,14 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { realClock, realRng } from '../../../src/clock.ts';
-import { encodeValue } from '../../../src/codec.ts';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { relayOf, throughRelay } from '../../../src/base/identity/relayed-address.ts';
+import { realClock, realRng } from '../../../src/base/runtime/clock.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
 import { Relays } from '../../../src/p2p/libp2p/relays.ts';
 import type { Sessions } from '../../../src/p2p/libp2p/sessions.ts';
 import type { Channel, NetworkEvents } from '../../../src/p2p/network.ts';
-import { relayOf, throughRelay } from '../../../src/relayed-address.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
 const timeoutMs = 60_000;

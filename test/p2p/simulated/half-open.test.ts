@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 
 it('a connection that one side drops as silent ends on the other side too', async () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { type Channel, connectTimeoutMs } from '../../../src/p2p/network.ts';
 import type { SimulatedNetwork, SimulatedNetworkOptions } from '../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';

@@ -3,18 +3,18 @@
  * and whose connections fail when a test says so. Time stands still until a test moves it.
  */
 import { createHash } from 'node:crypto';
-import { type Clock, seededRng, type Timer } from '../../../src/clock.ts';
-import { Emitter } from '../../../src/emitter.ts';
-import { type ErrorCode, QuorateError } from '../../../src/errors.ts';
-import { createIdentity, type Identity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
+import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { type Clock, seededRng, type Timer } from '../../../src/base/runtime/clock.ts';
+import { Emitter } from '../../../src/base/runtime/emitter.ts';
 import { statementBytes } from '../../../src/protocols/coordination/certificates/certificate.ts';
-import { CommandClient } from '../../../src/protocols/coordination/client.ts';
-import { LocalOrdering } from '../../../src/protocols/coordination/local-ordering.ts';
+import { CommandClient } from '../../../src/protocols/coordination/client/client.ts';
+import { LocalOrdering } from '../../../src/protocols/coordination/client/local-ordering.ts';
+import type { Ordering, Topics } from '../../../src/protocols/coordination/client/ordering.ts';
+import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
 import { CoordinationMachine, tickCommand } from '../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../src/protocols/coordination/machine/reducer.ts';
-import type { Ordering, Topics } from '../../../src/protocols/coordination/ordering.ts';
-import type { CoordinationTools } from '../../../src/protocols/coordination/tools.ts';
 
 export class ManualClock implements Clock {
   #now = 5_000;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Accuser } from '../../../src/protocols/membership/accuser.ts';
 
 it('drops the finding about a node that the view has forgotten', () => {

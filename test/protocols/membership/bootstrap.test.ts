@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { realRng } from '../../../src/clock.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { realRng } from '../../../src/base/runtime/clock.ts';
 import type { Network } from '../../../src/p2p/network.ts';
 import { ownAddress } from '../../../src/p2p/network-errors.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';

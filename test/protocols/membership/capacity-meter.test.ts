@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import type { Clock } from '../../../src/clock.ts';
+import type { Clock } from '../../../src/base/runtime/clock.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { CapacityMeter } from '../../../src/protocols/membership/capacity-meter.ts';
 

@@ -1,7 +1,7 @@
 /** What neighbours say of a node: how its clock goes, and whether they can connect to it. */
 import { expect, it } from 'vitest';
-import { realClock } from '../../../src/clock.ts';
-import { encodeValue } from '../../../src/codec.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import { realClock } from '../../../src/base/runtime/clock.ts';
 import type { ChannelReceiver } from '../../../src/p2p/network.ts';
 import { askForCheckups } from '../../../src/protocols/membership/checkup.ts';
 import { simulateMesh } from '../../../src/testing.ts';

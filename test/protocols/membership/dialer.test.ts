@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
-import { realClock } from '../../../src/clock.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { relayedAddress } from '../../../src/base/identity/relayed-address.ts';
+import { realClock } from '../../../src/base/runtime/clock.ts';
 import type { ConnectOptions, Network } from '../../../src/p2p/network.ts';
 import { undialable } from '../../../src/p2p/network-errors.ts';
 import { Dialer } from '../../../src/protocols/membership/dialer.ts';
-import { relayedAddress } from '../../../src/relayed-address.ts';
 
 const peer = createIdentity().id;
 

@@ -1,7 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeValue, encodeValue } from '../../../src/codec.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { Value } from '../../../src/base/value.ts';
 import {
   accusationValue,
   accusedOfKey,
@@ -11,7 +12,6 @@ import {
   parseSelf,
   selfValue,
 } from '../../../src/protocols/membership/entries.ts';
-import type { Value } from '../../../src/value.ts';
 
 const me = createIdentity(new Uint8Array(32).fill(1)).id;
 const other = createIdentity(new Uint8Array(32).fill(2)).id;

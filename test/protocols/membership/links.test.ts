@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Links, minLinks, prunePerRound } from '../../../src/protocols/membership/links.ts';
 
 const ids = Array.from({ length: 20 }, (_, n) => createIdentity(new Uint8Array(32).fill(n + 1)).id);

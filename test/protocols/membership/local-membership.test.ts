@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { LocalMembership } from '../../../src/protocols/membership/local-membership.ts';
 
 test('one process announces new capacity to itself', () => {

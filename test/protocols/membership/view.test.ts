@@ -1,11 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../src/base/value.ts';
 import { accusationValue, accuseKey, selfKey, selfValue } from '../../../src/protocols/membership/entries.ts';
 import type { MemberState } from '../../../src/protocols/membership/membership.ts';
 import { MembershipView, type ViewChange } from '../../../src/protocols/membership/view.ts';
-import type { Value } from '../../../src/value.ts';
 
 const ids = Array.from({ length: 14 }, (_, n) => createIdentity(new Uint8Array(32).fill(n + 1)).id);
 const self = ids[0] as NodeId;

@@ -1,9 +1,9 @@
 /** One answer of many: what is chosen, when the rest is cancelled, and that one wrong agent changes nothing. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { QuorateError } from '../../../src/base/errors.ts';
 import { failure } from '../../../src/conformance/suite.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import { createMesh } from '../../../src/mesh.ts';
+import { createMesh } from '../../../src/node/mesh.ts';
 import { firstGood, judged, majority, median, weighted } from '../../../src/protocols/messaging/answers.ts';
 import type { Answer, Answers } from '../../../src/protocols/messaging/messaging.ts';
 

@@ -1,7 +1,7 @@
 /** Two and more nodes: what happens to a call when something happens to its connection, its node or its agent. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { type ErrorCode, QuorateError } from '../../../src/errors.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { ClusterMessagingStatus } from '../../../src/protocols/messaging/cluster.ts';
 import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { MemoryCluster, type MemoryNode, type NodeOptions } from './harness.ts';

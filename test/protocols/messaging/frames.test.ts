@@ -2,8 +2,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { QuorateError } from '../../../src/errors.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import {
   decodeFrame,
   drainingFrame,

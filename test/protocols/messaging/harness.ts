@@ -1,11 +1,12 @@
 /** Nodes in one process with a network of plain queues, and a registry that is a shared map. */
-import { type Clock, realClock, seededRng } from '../../../src/clock.ts';
-import type { Criteria } from '../../../src/crdt/registry-criteria.ts';
-import type { ResolveOptions } from '../../../src/crdt/registry-queries.ts';
-import type { AgentRecord } from '../../../src/crdt/registry-record.ts';
-import { Emitter } from '../../../src/emitter.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+
+import { QuorateError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { type Clock, realClock, seededRng } from '../../../src/base/runtime/clock.ts';
+import { Emitter } from '../../../src/base/runtime/emitter.ts';
+import type { Criteria } from '../../../src/crdt/registry/criteria.ts';
+import type { ResolveOptions } from '../../../src/crdt/registry/queries.ts';
+import type { AgentRecord } from '../../../src/crdt/registry/record.ts';
 import type { Channel, ChannelLimits } from '../../../src/p2p/network.ts';
 import type { MemberState, MembershipEvents } from '../../../src/protocols/membership/membership.ts';
 import { ClusterMessaging, type RegistryHeads } from '../../../src/protocols/messaging/cluster.ts';

@@ -1,9 +1,9 @@
 /** A peer that sends what it likes: counted, cut off, and of no effect on others. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { PayloadReader } from '../../../src/base/encoding/payload-reader.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
-import { PayloadReader } from '../../../src/payload-reader.ts';
 import type { ClusterMessagingStatus } from '../../../src/protocols/messaging/cluster.ts';
 import {
   decodeFrame,

@@ -1,6 +1,6 @@
 /** What one process alone decides: limits of agents, keys, deadlines in the queue, failures nobody waits for. */
 import { afterEach, describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
-import type { QuorateError } from '../../../src/errors.ts';
+import type { QuorateError } from '../../../src/base/errors.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { DedupWindow } from '../../../src/protocols/messaging/dedup.ts';
 import type { MessagingLimits } from '../../../src/protocols/messaging/limits.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { encodePayload } from '../../../src/payload.ts';
+import { encodePayload } from '../../../src/base/encoding/payload.ts';
 import { describeThrown } from '../../../src/protocols/messaging/outcome.ts';
 
 it('what a handler throws can travel, also when it is cut within a character', () => {

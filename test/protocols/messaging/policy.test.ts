@@ -1,6 +1,6 @@
 /** What stands between a call and its sending: asked once for each attempt, told its end once, and fallbacks. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { isQuorateError, type QuorateError } from '../../../src/errors.ts';
+import { isQuorateError, type QuorateError } from '../../../src/base/errors.ts';
 import type { AnsweredBy, AttemptInfo, CallPolicy } from '../../../src/protocols/messaging/call-policy.ts';
 import type { CallContext } from '../../../src/protocols/messaging/messaging.ts';
 import { rejected } from '../../../src/protocols/messaging/outcome.ts';

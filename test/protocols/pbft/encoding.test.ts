@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Reader, Writer } from '../../../src/byte-fields.ts';
+import { Reader, Writer } from '../../../src/base/encoding/byte-fields.ts';
 import { decodeMessage, encodeMessage, messageLimit } from '../../../src/protocols/pbft/encoding.ts';
 import { defaultParameters } from '../../../src/protocols/pbft/group.ts';
 import { type Message, messageNumbers } from '../../../src/protocols/pbft/messages.ts';

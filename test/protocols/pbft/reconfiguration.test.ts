@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { CatchUp } from '../../../src/protocols/pbft/messages.ts';
 import { decodeOutcome } from '../../../src/protocols/pbft/outcome.ts';
 import { nodeNumber } from '../../simulation/pbft/keys.ts';

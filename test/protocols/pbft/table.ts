@@ -2,7 +2,7 @@
  * Replicas round a table: every message is handed over by hand, so that a test reads like the protocol.
  * What a replica does is written in short lines such as `prepare 0/1 → r0 r2 r3` (view/sequence → to whom).
  */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Effect, LogRecord, ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
 import { encodeMessage, requestBody, requestBytes } from '../../../src/protocols/pbft/encoding.ts';
 import { foundingGroup, type GroupParameters } from '../../../src/protocols/pbft/group.ts';

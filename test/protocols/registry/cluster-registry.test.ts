@@ -1,12 +1,12 @@
 /** What several nodes must agree on: envelopes pass directly between their feeds. */
 import { describe, expect, it } from 'vitest';
-import type { Clock } from '../../../src/clock.ts';
-import type { AgentRecord } from '../../../src/crdt/registry-record.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { Clock } from '../../../src/base/runtime/clock.ts';
+import type { Value } from '../../../src/base/value.ts';
+import type { AgentRecord } from '../../../src/crdt/registry/record.ts';
 import { ClusterRegistry } from '../../../src/protocols/registry/cluster-registry.ts';
 import { noNames } from '../../../src/protocols/registry/exclusive-names.ts';
 import type { LostEvent, RegistryEvent } from '../../../src/protocols/registry/registry.ts';
-import type { Value } from '../../../src/value.ts';
 import { converge, createClusterDependencies, ManualClock, TestNode } from './harness.ts';
 
 const handler = (): void => undefined;

@@ -1,14 +1,14 @@
 /** What a question for agents may cost the node that answers it, and what a false answer does. */
 import { expect, it, vi } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { decodeValue, encodeValue } from '../../../src/codec.ts';
-import { compileCriteria } from '../../../src/crdt/registry-criteria.ts';
-import { type AgentRecord, completeFields, makeRecord } from '../../../src/crdt/registry-record.ts';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import type { Value } from '../../../src/base/value.ts';
+import { compileCriteria } from '../../../src/crdt/registry/criteria.ts';
+import { type AgentRecord, completeFields, makeRecord } from '../../../src/crdt/registry/record.ts';
 import type { Channel, ChannelReceiver } from '../../../src/p2p/network.ts';
 import { type AnsweringParts, answerFinds, Finds, type FindsParts } from '../../../src/protocols/registry/finds.ts';
-import type { Value } from '../../../src/value.ts';
 import { ManualClock } from './harness.ts';
 
 /** A node that knows 100 agents, and needs `lookMs` to look at one. `ask` gives undefined when it refuses. */

@@ -1,8 +1,8 @@
 /** What the validators granted is given back when its registration ends, however it does. */
 import { expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { HybridClock } from '../../../src/hlc.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
 import type { ExclusiveNames } from '../../../src/protocols/registry/exclusive-names.ts';
 import { LocalRegistry } from '../../../src/protocols/registry/local-registry.ts';
 import { rethrow } from './harness.ts';

@@ -1,11 +1,12 @@
 /** Registries over real feeds and a membership set by hand; envelopes pass between them when a test says so. */
-import type { Clock, Timer } from '../../../src/clock.ts';
-import { seededRng } from '../../../src/clock.ts';
-import { FeedStore } from '../../../src/crdt/feed-store.ts';
-import { Emitter } from '../../../src/emitter.ts';
-import { HybridClock } from '../../../src/hlc.ts';
-import { createIdentity, type Identity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+
+import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Clock, Timer } from '../../../src/base/runtime/clock.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { Emitter } from '../../../src/base/runtime/emitter.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
+import { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type {
   Accusation,
   Member,

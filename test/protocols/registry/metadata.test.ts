@@ -2,9 +2,9 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { HybridClock } from '../../../src/hlc.ts';
-import { createIdentity } from '../../../src/identity.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
 import { LocalRegistry } from '../../../src/protocols/registry/local-registry.ts';
 import { rethrow } from './harness.ts';
 

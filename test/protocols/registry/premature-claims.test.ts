@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { PrematureClaims } from '../../../src/protocols/registry/premature-claims.ts';
 import { ManualClock } from './harness.ts';
 

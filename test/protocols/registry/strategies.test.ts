@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { compileCriteria } from '../../../src/crdt/registry-criteria.ts';
-import { type AgentRecord, completeFields, makeRecord, type RecordFields } from '../../../src/crdt/registry-record.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { compileCriteria } from '../../../src/crdt/registry/criteria.ts';
+import { type AgentRecord, completeFields, makeRecord, type RecordFields } from '../../../src/crdt/registry/record.ts';
 import { Strategies } from '../../../src/protocols/registry/strategies.ts';
 
 const agent = (id: string, fields: Partial<RecordFields> = {}, node = id): AgentRecord =>

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import type { FeedStore } from '../../../src/crdt/feed-store.ts';
-import type { LogFiles } from '../../../src/p2p/log-files.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import { FeedJournal, feedsName } from '../../../src/protocols/replication/feed-journal.ts';
+import type { LogFiles } from '../../../src/storage/log-files.ts';
 import { MemoryFiles } from '../../../src/testing/memory-files.ts';
-import { HandClock } from '../../composition/hand-clock.ts';
-import { exchange, mesh, storeOf } from '../../crdt/feed-harness.ts';
+import { exchange, mesh, storeOf } from '../../crdt/feeds/feed-harness.ts';
+import { HandClock } from '../../node/hand-clock.ts';
 import { CrashingFiles } from '../pbft/driver/crashing-files.ts';
 import { SmallDisk } from '../small-disk.ts';
 

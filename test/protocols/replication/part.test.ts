@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
-import { every, seededRng } from '../../../src/clock.ts';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { every, seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 import { HeldPart } from '../../../src/protocols/replication/held-part.ts';
 import { anybody, partProtocol } from '../../../src/protocols/replication/subscriptions.ts';

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import type { FeedStore } from '../../../src/crdt/feed-store.ts';
+import { Supervisor } from '../../../src/base/runtime/supervisor.ts';
+import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import { Publisher } from '../../../src/protocols/replication/publisher.ts';
-import { Supervisor } from '../../../src/supervisor.ts';
-import { HandClock } from '../../composition/hand-clock.ts';
-import { storeOf } from '../../crdt/feed-harness.ts';
+import { storeOf } from '../../crdt/feeds/feed-harness.ts';
+import { HandClock } from '../../node/hand-clock.ts';
 
 it('sends what could not be sent at once, and the process goes on', async () => {
   const clock = new HandClock();

@@ -1,15 +1,15 @@
 /** Nodes that replicate in a simulated world. */
 
-import { seededRng } from '../../../src/clock.ts';
-import { FeedStore } from '../../../src/crdt/feed-store.ts';
-import type { FeedLimits } from '../../../src/crdt/limits.ts';
-import { createIdentity, type Identity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
+import type { FeedLimits } from '../../../src/crdt/feeds/limits.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
 import { HeldPart } from '../../../src/protocols/replication/held-part.ts';
 import { Replication, type ReplicationParts } from '../../../src/protocols/replication/replication.ts';
-import { viewOf } from '../../crdt/feed-harness.ts';
+import { viewOf } from '../../crdt/feeds/feed-harness.ts';
 
 export interface SimNode {
   readonly store: FeedStore;

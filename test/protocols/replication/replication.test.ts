@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { FeedStore } from '../../../src/crdt/feed-store.ts';
-import { isQuorateError } from '../../../src/errors.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
+import { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
 import { encodeSync, syncProtocol } from '../../../src/protocols/replication/sync-wire.ts';
 import { ReplicationWorld, type SimNode } from './replication-harness.ts';

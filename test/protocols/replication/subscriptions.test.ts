@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { FeedStore } from '../../../src/crdt/feed-store.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type { Channel, ChannelReceiver, Network } from '../../../src/p2p/network.ts';
 import { anybody, Subscriptions } from '../../../src/protocols/replication/subscriptions.ts';
 import { encodeSync } from '../../../src/protocols/replication/sync-wire.ts';
-import { storeOf } from '../../crdt/feed-harness.ts';
+import { storeOf } from '../../crdt/feeds/feed-harness.ts';
 
 /** Lets all pending promises settle. */
 const idle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

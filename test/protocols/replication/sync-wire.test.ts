@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { storeNames } from '../../../src/crdt/envelope.ts';
+import { storeNames } from '../../../src/crdt/feeds/envelope.ts';
 import { decodeSync, encodeSync, type SyncMessage } from '../../../src/protocols/replication/sync-wire.ts';
 
 const bytes = (length: number) => fc.uint8Array({ minLength: length, maxLength: length });

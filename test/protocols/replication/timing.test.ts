@@ -1,7 +1,7 @@
 /** The parts that decide when something is done, on virtual time. */
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { HeldEnvelopes } from '../../../src/protocols/replication/held-envelopes.ts';
 import { PeerDigests } from '../../../src/protocols/replication/peer-digests.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { QuorateError } from '../../../src/errors.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { AlertCalls } from '../../../src/protocols/infrastructure/monitor/alert-calls.ts';
 import { AgentTeller } from '../../../src/protocols/variables/affected/agent-teller.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { realClock } from '../../../src/clock.ts';
-import type { FeedStore } from '../../../src/crdt/feed-store.ts';
+import { realClock } from '../../../src/base/runtime/clock.ts';
+import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
-import { exchange, storeOf } from '../../crdt/feed-harness.ts';
+import { exchange, storeOf } from '../../crdt/feeds/feed-harness.ts';
 import { rethrow, ScriptedMembership } from '../registry/harness.ts';
 
 function sides(): {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { LocalEntries } from '../../../src/protocols/sharing/local-entries.ts';
 
 function entriesOf(): { readonly entries: LocalEntries; readonly errors: unknown[] } {

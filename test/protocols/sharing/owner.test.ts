@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { ownerOf } from '../../../src/protocols/sharing/owner.ts';
 
 const views = fc.uniqueArray(fc.string({ minLength: 1 }) as unknown as fc.Arbitrary<NodeId>, {

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../src/errors.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../src/base/value.ts';
 import type { Scope } from '../../../src/protocols/sharing/shared-entries.ts';
 import { SharedFold, type SharedFoldOptions } from '../../../src/protocols/sharing/shared-fold.ts';
-import type { Value } from '../../../src/value.ts';
 import { type SharedNode, SharedWorld } from '../../simulation/sharing/shared-world.ts';
 
 type Numbers = ReadonlyMap<NodeId, number>;

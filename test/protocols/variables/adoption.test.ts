@@ -1,6 +1,6 @@
 /** Looking at what others have defined, and taking part in it. */
 import { describe, expect, it } from 'vitest';
-import { isQuorateError } from '../../../src/errors.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
 import type { CompositeOptions } from '../../../src/protocols/variables/variable-options.ts';
 import { Fleet, type FleetNode } from '../../simulation/variables/fleet.ts';
 

@@ -1,10 +1,10 @@
 /** What live nodes announce, as one node lists it: honest announcements, contradictions, and garbage. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { HybridClock } from '../../../src/hlc.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
+import type { Value } from '../../../src/base/value.ts';
 import { type Announcement, Announcements } from '../../../src/protocols/variables/announced.ts';
 import { writeDefinition } from '../../../src/protocols/variables/entries.ts';
-import type { Value } from '../../../src/value.ts';
 import { Fleet } from '../../simulation/variables/fleet.ts';
 
 const temperature = { min: 0, max: 2, default: 0.7, unit: '°C' };

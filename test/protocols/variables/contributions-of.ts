@@ -1,6 +1,6 @@
 /** Contributions for tests of rules. */
 import fc from 'fast-check';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Contribution } from '../../../src/protocols/variables/variable-options.ts';
 
 export function contribution<T>(value: T, rest: Partial<Contribution<T>> = {}): Contribution<T> {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { HybridClock } from '../../../src/hlc.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
+import type { Value } from '../../../src/base/value.ts';
 import {
   causeAmong,
   judgeContribution,
@@ -11,7 +12,6 @@ import { type Definition, defineVariable } from '../../../src/protocols/variable
 import { writeContribution } from '../../../src/protocols/variables/entries.ts';
 import { numbers } from '../../../src/protocols/variables/kinds/number.ts';
 import type { NumberOptions } from '../../../src/protocols/variables/variable-options.ts';
-import type { Value } from '../../../src/value.ts';
 
 const self = 'node-m' as NodeId;
 const wallNowMs = 1_000_000;

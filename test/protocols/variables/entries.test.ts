@@ -1,8 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeValue, encodeValue } from '../../../src/codec.ts';
-import type { FormerFeed } from '../../../src/crdt/feed-file.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../src/base/value.ts';
+import type { FormerFeed } from '../../../src/crdt/feeds/feed-file.ts';
 import {
   formerHints,
   readContribution,
@@ -10,7 +11,6 @@ import {
   writeContribution,
   writeDefinition,
 } from '../../../src/protocols/variables/entries.ts';
-import type { Value } from '../../../src/value.ts';
 
 const stamp = fc.nat();
 const number = fc.double({ min: 0, max: 1, noNaN: true });

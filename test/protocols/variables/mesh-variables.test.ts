@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
-import { encodeValue } from '../../../src/codec.ts';
-import type { NodeId } from '../../../src/node-id.ts';
-import type { Value } from '../../../src/value.ts';
+import { encodeValue } from '../../../src/base/encoding/codec.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../src/base/value.ts';
 import { Fleet } from '../../simulation/variables/fleet.ts';
 
 const temperature = { min: 0, max: 2, default: 0.7 } as const;

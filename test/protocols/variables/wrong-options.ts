@@ -1,7 +1,7 @@
 /** Which options of a kind of variable are refused. */
 import * as v from 'valibot';
-import { checkOptions } from '../../../src/arguments.ts';
-import { QuorateError } from '../../../src/errors.ts';
+import { checkOptions } from '../../../src/base/checks/arguments.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
 import type { KindDefinition } from '../../../src/protocols/variables/kinds/kind.ts';
 
 /** Names the fields of the `INVALID_ARGUMENT` that `define` throws, ordered; none when it throws nothing. */

@@ -6,10 +6,10 @@ import { pathToFileURL } from 'node:url';
 /** Each kind of name, the files that declare such names, and how they are written there. */
 const declarations = [
   ['variable', 'src/**/*.ts', /(?:env\.|['{ ])(QUORATE_[A-Z_]+)(?:['\]:]|\b(?<=env\.\w+))/g],
-  ['route', 'src/cli/{web/*,mcp/http}.ts', /'(\/[a-z]+\/?)': /g],
-  ['tool', 'src/cli/mcp/tools/*.ts', /^ {2}(\w+): tool\(/gm],
+  ['route', 'src/integrations/{web/*,mcp/http}.ts', /'(\/[a-z]+\/?)': /g],
+  ['tool', 'src/integrations/mcp/tools/*.ts', /^ {2}(\w+): tool\(/gm],
   ['exit', 'src/cli/exit-codes.ts', /^ {2}(\w+: \d+),$/gm],
-  ['metric', 'src/composition/telemetry/figures.ts', /\b(?:histogram|gauge|counter)\(\s*'([\w.]+)'/g],
+  ['metric', 'src/node/telemetry/figures.ts', /\b(?:histogram|gauge|counter)\(\s*'([\w.]+)'/g],
 ] as const;
 
 /** Returns the ways to follow a flag: with no value, with one, or with several. */

@@ -5,7 +5,7 @@
  * A state is a list of numbers, and each save appends a new number. So a state shows which saves it descends from.
  */
 import { expect, it, vi } from 'vitest';
-import { type Rng, seededRng } from '../../../src/clock.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';

@@ -1,8 +1,8 @@
 /** A member that writes the entries of agents by hand. */
 import { expect, it, vi } from 'vitest';
-import { msToStamp } from '../../../src/hlc.ts';
+import { WrittenSpecs } from '../../../src/agents/supervision/written-specs.ts';
+import { msToStamp } from '../../../src/base/runtime/hlc.ts';
 import type { CallContext, Mesh } from '../../../src/index.ts';
-import { WrittenSpecs } from '../../../src/protocols/agents/written-specs.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 

@@ -1,15 +1,16 @@
 /** Simulated hosts that share a bootstrap list, and that an operator stops, starts, wipes and readdresses. */
-import { pause } from '../../../src/clock.ts';
-import { assemble } from '../../../src/composition/assemble.ts';
-import { ClusterPlatform } from '../../../src/composition/cluster.ts';
-import { validatorFiles } from '../../../src/composition/validator-files.ts';
-import { createIdentity, type Identity } from '../../../src/identity.ts';
-import { type Mesh, startNode } from '../../../src/mesh.ts';
-import { type MeshOptions, resolveOptions } from '../../../src/options.ts';
+
+import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
+import { pause } from '../../../src/base/runtime/clock.ts';
+import { version } from '../../../src/base/version.ts';
+import { assemble } from '../../../src/node/assemble.ts';
+import { validatorFiles } from '../../../src/node/files/validator-files.ts';
+import { type Mesh, startNode } from '../../../src/node/mesh.ts';
+import { ClusterPlatform } from '../../../src/node/modes/cluster.ts';
+import { type MeshOptions, resolveOptions } from '../../../src/node/options.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
 import { FeedJournal } from '../../../src/protocols/replication/feed-journal.ts';
 import { MemoryFiles } from '../../../src/testing/memory-files.ts';
-import { version } from '../../../src/version.ts';
 
 export interface SimulatedHost {
   readonly name: string;

@@ -6,7 +6,7 @@
  * answers with a count that was acknowledged before.
  */
 import { expect, it } from 'vitest';
-import { type Rng, seededRng } from '../../../src/clock.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { type AgentContext, isQuorateError, type Mesh } from '../../../src/index.ts';
 import { seeds } from '../seeds.ts';
 import { RestartingHosts, type SimulatedHost } from './restarting-hosts.ts';

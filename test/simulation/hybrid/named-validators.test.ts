@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { Mesh } from '../../../src/mesh.ts';
-import { type ResolvedOptions, resolveOptions } from '../../../src/options.ts';
+import type { Mesh } from '../../../src/node/mesh.ts';
+import { type ResolvedOptions, resolveOptions } from '../../../src/node/options.ts';
 import { resolveSimulation } from '../../../src/testing/options.ts';
 import { startSimulation } from '../../../src/testing/simulated-mesh.ts';
 

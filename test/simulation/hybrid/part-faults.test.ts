@@ -1,6 +1,6 @@
 /** Devices that hold only their zone, among few nodes that hold everything, while nodes crash and links are cut at random. */
 import { expect, it } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import type { Mesh, Registration } from '../../../src/index.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { quiet } from '../../mesh/mesh-nodes.ts';

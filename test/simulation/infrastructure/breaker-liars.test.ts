@@ -1,8 +1,8 @@
 /** What nodes that lie, die and are cut off can do to a breaker of all. */
 import { describe, expect, test } from 'vitest';
-import type { Rng } from '../../../src/clock.ts';
+import type { Rng } from '../../../src/base/runtime/clock.ts';
+import type { Value } from '../../../src/base/value.ts';
 import { breakerKey } from '../../../src/protocols/infrastructure/breaker/agent-breaker.ts';
-import type { Value } from '../../../src/value.ts';
 import { seeds } from '../seeds.ts';
 import type { SharedNode } from '../sharing/shared-world.ts';
 import { agent, BreakerWorld } from './breaker-world.ts';

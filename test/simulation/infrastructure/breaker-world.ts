@@ -1,5 +1,5 @@
 /** Breakers of many nodes in virtual time, and an agent that works, fails, or fails for some. */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type {
   BreakerChange,
   BreakerOptions,

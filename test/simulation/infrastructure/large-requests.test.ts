@@ -1,7 +1,7 @@
 /** Requests that need the tokens of several seconds, such as calls of a model, after the burst is used up. */
 import { expect, test } from 'vitest';
-import { isQuorateError } from '../../../src/errors.ts';
-import type { Mesh } from '../../../src/mesh.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
+import type { Mesh } from '../../../src/node/mesh.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const terms = { id: 'model', requestsPerSecond: 1_500, burst: 20_000 };

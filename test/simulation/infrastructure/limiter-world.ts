@@ -1,6 +1,7 @@
 /** Nodes with one shared limit in virtual time, their requests, and what passed in the worst second. */
-import type { Timer } from '../../../src/clock.ts';
-import { isQuorateError } from '../../../src/errors.ts';
+
+import { isQuorateError } from '../../../src/base/errors.ts';
+import type { Timer } from '../../../src/base/runtime/clock.ts';
 import type { RateLimiter, RateLimiterOptions } from '../../../src/protocols/infrastructure/limiter/limiter.ts';
 import { Limiters } from '../../../src/protocols/infrastructure/limiter/limiters.ts';
 import type { LimitersTools } from '../../../src/protocols/infrastructure/tools.ts';

@@ -1,7 +1,7 @@
 /** A limit shared by ten nodes in virtual time: the sum over any second, under churn, behind a partition, among liars. */
 import { describe, expect, test } from 'vitest';
+import type { Value } from '../../../src/base/value.ts';
 import type { RateLimiterOptions } from '../../../src/protocols/infrastructure/limiter/limiter.ts';
-import type { Value } from '../../../src/value.ts';
 import { seeds } from '../seeds.ts';
 import { LimiterWorld, limitersOn } from './limiter-world.ts';
 

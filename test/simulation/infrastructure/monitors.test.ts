@@ -1,6 +1,6 @@
 /** Monitors of many nodes in virtual time: owners die, nodes are cut off and come, values flap. */
 import { describe, expect, test } from 'vitest';
-import type { Clock } from '../../../src/clock.ts';
+import type { Clock } from '../../../src/base/runtime/clock.ts';
 import { type MonitorNode, MonitorWorld } from '../../protocols/infrastructure/monitor/monitor-nodes.ts';
 import { seeds } from '../seeds.ts';
 

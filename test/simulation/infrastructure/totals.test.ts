@@ -1,8 +1,8 @@
 /** The spending of a fleet on one key, while its processes crash and are cut off: no token too many, and none lost. */
 import { describe, expect, test } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { isQuorateError } from '../../../src/errors.ts';
-import type { Mesh } from '../../../src/mesh.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import type { Mesh } from '../../../src/node/mesh.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { seeds } from '../seeds.ts';
 

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import {
   controlProtocol,
   decodeControlFrame,

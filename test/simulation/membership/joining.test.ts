@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import type { QuorateError } from '../../../src/errors.ts';
+import type { QuorateError } from '../../../src/base/errors.ts';
 import { MembersWorld, type TestNode } from './members-world.ts';
 
 let mesh: MembersWorld;

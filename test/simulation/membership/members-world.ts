@@ -3,17 +3,18 @@
  * thing that works: each author's whole feed as one numbered message, broadcast when it changes, and all
  * feeds exchanged when two nodes connect and every few seconds with a random peer.
  */
-import type { Clock, Timer } from '../../../src/clock.ts';
-import { decodeValue, encodeValue } from '../../../src/codec.ts';
-import type { FeedChange, FeedHead, Feeds, StoreName } from '../../../src/crdt/feeds.ts';
-import { createIdentity, type Identity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+
+import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
+import { createIdentity, type Identity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Clock, Timer } from '../../../src/base/runtime/clock.ts';
+import type { Value } from '../../../src/base/value.ts';
+import type { FeedChange, FeedHead, Feeds, StoreName } from '../../../src/crdt/feeds/feeds.ts';
 import type { Network } from '../../../src/p2p/network.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
 import type { MemberState } from '../../../src/protocols/membership/membership.ts';
 import { MeshMembership, type MeshMembershipOptions } from '../../../src/protocols/membership/mesh-membership.ts';
-import type { Value } from '../../../src/value.ts';
 
 const topic = 'test/feeds';
 const syncProtocol = '/test/sync/1';

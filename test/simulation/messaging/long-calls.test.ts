@@ -1,6 +1,6 @@
 /** In a large mesh, nodes close the connections that they do not need. A silent call still needs its connection. */
 import { expect, test } from 'vitest';
-import type { Mesh } from '../../../src/mesh.ts';
+import type { Mesh } from '../../../src/node/mesh.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
 const workMs = 90_000;

@@ -1,6 +1,6 @@
 /** One message to many agents while their nodes crash, stand still and are cut off: each agent has one outcome, and it tells the truth. */
 import { expect, test } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 import { seeds } from '../seeds.ts';
 

@@ -4,11 +4,11 @@
  * a key no handler runs twice for one call, with a key not twice on one node. And every call ends.
  */
 import { describe, expect, test } from 'vitest';
-import { seededRng } from '../../../src/clock.ts';
-import { Emitter } from '../../../src/emitter.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import { createIdentity } from '../../../src/identity.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+import { QuorateError } from '../../../src/base/errors.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { Emitter } from '../../../src/base/runtime/emitter.ts';
 import type { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld } from '../../../src/p2p/simulated/world.ts';
 import type { MembershipEvents } from '../../../src/protocols/membership/membership.ts';

@@ -1,6 +1,6 @@
 /** Calls between nodes that are not neighbours, whose connection is closed when it is no longer used. */
 import { afterEach, expect, it, vi } from 'vitest';
-import type { Mesh } from '../../../src/mesh.ts';
+import type { Mesh } from '../../../src/node/mesh.ts';
 import { SimulatedNetwork } from '../../../src/p2p/simulated/network.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 

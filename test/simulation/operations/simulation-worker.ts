@@ -11,11 +11,11 @@ substitute('node:dns/promises', dns);
 substitute('node:os', os);
 substitute('node:crypto', crypto);
 substitute('node:zlib', zlib);
-substitute('src/file-lock.ts', fileLock);
+substitute('src/storage/file-lock.ts', fileLock);
 loadSourcesFrom(workerData.checkout);
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
-await import('../../../src/composition/on-site.ts');
+await import('../../../src/node/site/on-site.ts');
 const { simulate } = await import('./simulate.ts');
 replaceGlobals();
 

@@ -12,7 +12,7 @@
  * - Bounds: nothing in the state outgrows its limit.
  * Liveness is checked by the run itself: everything submitted is settled some time after the faults end.
  */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
 import { type Message, statusSlots } from '../../../src/protocols/pbft/messages.ts';
 import type { ReplicaState } from '../../../src/protocols/pbft/state.ts';

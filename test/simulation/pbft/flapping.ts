@@ -2,7 +2,7 @@
  * Links that flap under TCP, and how long agreement stands still afterwards. Unlike in simulation.ts, all options have
  * their defaults, since the length of timeouts is the subject. Each validator is also a client under steady load.
  */
-import { type Rng, seededRng } from '../../../src/clock.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { createClient } from '../../../src/protocols/pbft/client-state.ts';
 import { foundingGroup } from '../../../src/protocols/pbft/group.ts';
 import { messageNumbers } from '../../../src/protocols/pbft/messages.ts';

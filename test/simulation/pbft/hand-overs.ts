@@ -2,7 +2,7 @@
  * Plans in which the validators change as they do when hosts restart: to other nodes altogether, and back.
  * Every host reads and writes all the while, because an answer is stale only for a moment.
  */
-import { type Rng, seededRng } from '../../../src/clock.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { maxFaulty } from '../../../src/protocols/pbft/quorum.ts';
 import { disturbances, type Fault, type Plan, planFor } from './plan.ts';
 

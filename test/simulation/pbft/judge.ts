@@ -1,5 +1,5 @@
 /** The plain way to check a message, and what others can check of evidence. */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Evidence } from '../../../src/protocols/pbft/effects.ts';
 import type { Message } from '../../../src/protocols/pbft/messages.ts';
 import { type Accepted, inspect, type ValidationContext, type Verdict } from '../../../src/protocols/pbft/validate.ts';

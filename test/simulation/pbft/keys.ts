@@ -3,7 +3,7 @@
  * knows the secrets and checks with them; an adversary is given its own `sign` and nothing to forge another's
  * with. It is no cryptography, but thirty times as fast as a signature and ten times as a hash.
  */
-import { type NodeId, nodeIdFromPublicKey } from '../../../src/node-id.ts';
+import { type NodeId, nodeIdFromPublicKey } from '../../../src/base/identity/node-id.ts';
 import type { Verify } from './judge.ts';
 
 /** The node id number `index` of every simulation. */

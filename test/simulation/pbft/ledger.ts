@@ -3,7 +3,7 @@
  * the position and the hash, so that a client's result pins the whole history before it.
  */
 import { hash } from 'node:crypto';
-import { Reader, Writer } from '../../../src/byte-fields.ts';
+import { Reader, Writer } from '../../../src/base/encoding/byte-fields.ts';
 import type { Application, CommandContext } from '../../../src/protocols/pbft/application.ts';
 
 export interface LedgerResult {

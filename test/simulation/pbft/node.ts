@@ -3,7 +3,7 @@
  * queue in which no message overtakes an earlier write, a skewed clock, and at most one adversary between it
  * and the network.
  */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Effect, Input, LogRecord, ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
 import { encodeMessage } from '../../../src/protocols/pbft/encoding.ts';
 import type { Message } from '../../../src/protocols/pbft/messages.ts';

@@ -1,5 +1,5 @@
 /** An honest client on virtual time. */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { stepClient } from '../../../src/protocols/pbft/client.ts';
 import type { ClientInput, CommandOutcome } from '../../../src/protocols/pbft/client-contract.ts';
 import type { ClientState } from '../../../src/protocols/pbft/client-state.ts';

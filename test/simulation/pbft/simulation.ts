@@ -1,5 +1,5 @@
 /** Runs one plan: builds the nodes, lets the faults happen, repairs everything, and asks for what is owed. */
-import type { NodeId } from '../../../src/node-id.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { CommandOutcome } from '../../../src/protocols/pbft/client-contract.ts';
 import { type ClientState, createClient } from '../../../src/protocols/pbft/client-state.ts';
 import { encodeMessage } from '../../../src/protocols/pbft/encoding.ts';

@@ -2,8 +2,9 @@
  * Virtual time and a bad network. Everything that happens is an event in one queue, ordered by time and then
  * by creation; with one seeded generator, equal seeds give equal runs.
  */
-import { type Rng, seededRng } from '../../../src/clock.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
 import { Stream } from './stream.ts';
 
 interface Event {

@@ -2,12 +2,13 @@
  * Many nodes' shared entries in virtual time: what one writes reaches the others after a random delay, in order for each writer; nodes are killed and cut off,
  * and the others learn of it as late as failure detection would tell. For what is built on `SharedEntries`, without feeds and networks.
  */
-import { type Clock, type Rng, seededRng } from '../../../src/clock.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { type Clock, type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
+import type { Value } from '../../../src/base/value.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
 import type { SharedEntries, Standing } from '../../../src/protocols/sharing/shared-entries.ts';
 import { ViewedEntries } from '../../../src/protocols/sharing/shared-entries.ts';
-import type { Value } from '../../../src/value.ts';
 
 export interface SharedWorldOptions extends SimulatedWorldOptions {
   /** A killed process is known to be gone after so long. Default 150. */

@@ -2,13 +2,14 @@
  * Nodes that define a variable, and agents that it affects, in virtual time: entries and registrations reach other nodes late, calls get lost on the
  * way there or back, handlers fail, processes are killed and cut off. Audiences are real, and so are the registry's view and watches.
  */
-import { seededRng } from '../../../src/clock.ts';
-import type { Criteria } from '../../../src/crdt/registry-criteria.ts';
-import { compileCriteria } from '../../../src/crdt/registry-criteria.ts';
-import { RegistryView } from '../../../src/crdt/registry-view.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import { HybridClock } from '../../../src/hlc.ts';
-import type { NodeId } from '../../../src/node-id.ts';
+
+import { QuorateError } from '../../../src/base/errors.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
+import type { Criteria } from '../../../src/crdt/registry/criteria.ts';
+import { compileCriteria } from '../../../src/crdt/registry/criteria.ts';
+import { RegistryView } from '../../../src/crdt/registry/view.ts';
 import type { Messaging } from '../../../src/protocols/messaging/messaging.ts';
 import { handlerFailed, notDelivered, rejected, unknownOutcome } from '../../../src/protocols/messaging/outcome.ts';
 import type { Registry } from '../../../src/protocols/registry/registry.ts';

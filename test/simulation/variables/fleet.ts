@@ -1,5 +1,5 @@
 /** Variables of many nodes in virtual time. */
-import { HybridClock } from '../../../src/hlc.ts';
+import { HybridClock } from '../../../src/base/runtime/hlc.ts';
 import { MeshVariables } from '../../../src/protocols/variables/mesh-variables.ts';
 import type { VariablesTools } from '../../../src/protocols/variables/tools.ts';
 import { type SharedNode, SharedWorld, type SharedWorldOptions } from '../sharing/shared-world.ts';

@@ -1,6 +1,6 @@
 /** The browser version of `p2p/libp2p/message-socket.ts`, without Node.js streams. */
 import type { MessageCarrier } from '../../../p2p/libp2p/message-socket.ts';
-import { EventEmitter } from '../../node/events.ts';
+import { EventEmitter } from '../../builtins/events.ts';
 
 /** The same as in the Node.js version. */
 const maxMessageBytes = 65_536;

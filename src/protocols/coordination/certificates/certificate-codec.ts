@@ -3,9 +3,9 @@
  * reason `malformed`. A well-formed certificate proves nothing until `verify.ts` has checked it.
  */
 import * as v from 'valibot';
-import { Reader, Writer } from '../../../byte-fields.ts';
-import { QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+import { Reader, Writer } from '../../../base/encoding/byte-fields.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { maxEpochs } from '../../pbft/messages.ts';
 import { maxValidators } from '../../pbft/quorum.ts';
 import { maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';

@@ -4,8 +4,8 @@
  * Each change of validators is proved by the checkpoint that ended its epoch.
  */
 import { createHash } from 'node:crypto';
-import { Writer } from '../../../byte-fields.ts';
-import type { NodeId } from '../../../node-id.ts';
+import { Writer } from '../../../base/encoding/byte-fields.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 
 export interface Certificate {
   /** Id of the group of validators (hash of its name, founders and parameters). */

@@ -11,12 +11,12 @@
  * returned `epoch` with the newest that it has seen.
  */
 import { type KeyObject, verify as verifySignature } from 'node:crypto';
-import { Reader } from '../../../byte-fields.ts';
-import { decodeValue } from '../../../codec.ts';
-import { QuorateError } from '../../../errors.ts';
-import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../node-id.ts';
-import { decodePayload } from '../../../payload.ts';
-import type { Value } from '../../../value.ts';
+import { Reader } from '../../../base/encoding/byte-fields.ts';
+import { decodeValue } from '../../../base/encoding/codec.ts';
+import { decodePayload } from '../../../base/encoding/payload.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import { readProof } from '../../pbft/encoding.ts';
 import {
   foundingGroup,

@@ -1,14 +1,15 @@
 /** Builds certificates by collecting matching signatures from enough validators. */
-import { pause } from '../../../clock.ts';
-import { duration } from '../../../duration.ts';
-import { QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import { pause } from '../../../base/runtime/clock.ts';
 import { whoWasSilent } from '../../pbft/driver/client-driver.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, quorumOf, weakQuorumOf } from '../../pbft/group.ts';
-import { notSettled } from '../answers.ts';
 import { type Certificate, statementBytes } from '../certificates/certificate.ts';
 import { verifyCertificate } from '../certificates/verify.ts';
+import { notSettled } from '../client/answers.ts';
 import type { GroupDefinition } from './definition.ts';
 import type { GroupFrame } from './frames.ts';
 import { Questions } from './questions.ts';

@@ -8,12 +8,12 @@
  * need not subscribe and reread each time.
  */
 import { hash } from 'node:crypto';
-import { Alarm } from '../../../alarm.ts';
-import type { Clock, Timer } from '../../../clock.ts';
-import { Emitter } from '../../../emitter.ts';
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import { Emitter } from '../../../base/runtime/emitter.ts';
 import { type Group, isValidator, quorumOf, weakQuorumOf } from '../../pbft/group.ts';
-import type { Subscriber, Topics } from '../ordering.ts';
+import type { Subscriber, Topics } from '../client/ordering.ts';
 import type { GroupFrame } from './frames.ts';
 
 /**

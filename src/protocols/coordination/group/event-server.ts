@@ -1,5 +1,5 @@
 /** A validator's table of event subscriptions. */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { MachineEvent } from '../machine/machine.ts';
 import type { GroupFrame } from './frames.ts';
 

@@ -2,8 +2,8 @@
  * Adapts the coordination machine to the agreement protocol. Events are buffered by sequence, because a validator
  * sends them only once that sequence is on its disk.
  */
-import type { NodeId } from '../../../node-id.ts';
-import type { InboundBudget } from '../../../p2p/inbound-budget.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import type { CoordinationMachine, MachineEvent } from '../machine/machine.ts';
 

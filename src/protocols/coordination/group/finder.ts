@@ -5,8 +5,9 @@
  * A definition is not authenticated, so an operator who must be sure pins the id (`coordination.group`) or the
  * founders. The succession from the founders to the current validators is signed, and needs no such trust.
  */
-import type { Timer } from '../../../clock.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Timer } from '../../../base/runtime/clock.ts';
 import type { Network } from '../../../p2p/network.ts';
 import {
   continues,

@@ -1,11 +1,11 @@
 /** Runs `Founding` on the network, for as long as this node knows no group. */
 import * as v from 'valibot';
-import { type Clock, every } from '../../../clock.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { isNodeId } from '../../../node-id.ts';
+import { encodePayload } from '../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { isNodeId } from '../../../base/identity/node-id.ts';
+import { type Clock, every } from '../../../base/runtime/clock.ts';
+import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
 import type { Network } from '../../../p2p/network.ts';
-import { PeerChannels } from '../../../p2p/peer-channels.ts';
-import { encodePayload } from '../../../payload.ts';
 import { decodedAs } from '../machine/shapes.ts';
 import type { GroupFinder } from './finder.ts';
 import { Founding, type FoundingStatus, type ListedAddress } from './founding.ts';

@@ -11,7 +11,7 @@
  * - A candidate proposes its group to the hosts that confirmed, and learns it back from them. So it never decides in a
  *   group that no other host knows, even if it is cut off at that moment.
  */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 
 /** An address of the bootstrap list, and the node that answers there, if one does. */
 export interface ListedAddress {

@@ -1,7 +1,8 @@
 /** The errors of commands that have no group to go to. */
-import { duration } from '../../../duration.ts';
-import { QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { duration } from '../../../base/reporting/duration.ts';
 import { describeFounding, type FoundingStatus } from './founding.ts';
 import type { Rivalry } from './rivals.ts';
 

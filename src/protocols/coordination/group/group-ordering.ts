@@ -4,14 +4,14 @@
  * founded (`founding.ts`). When the node switches to another group (`switching.ts`), both are replaced.
  */
 
-import { isQuorateError, type QuorateError, stopped } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
 import type { Network } from '../../../p2p/network.ts';
-import { Deadline, firstOf, untilAborted, within } from '../../../waiting.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
-import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../ordering.ts';
+import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../client/ordering.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import { type FinderParts, GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';

@@ -1,11 +1,11 @@
 /** The validators of a group over the network, and the votes that change them. */
 import * as v from 'valibot';
-import { checkCall, wholeFrom } from '../../../arguments.ts';
-import { QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+import { checkCall, wholeFrom } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { maxFaulty, quorum, requireResilience } from '../../pbft/quorum.ts';
-import { orderingArguments, orderingOptions } from '../arguments.ts';
-import type { OrderingOptions } from '../ordering.ts';
+import { orderingArguments, orderingOptions } from '../client/arguments.ts';
+import type { OrderingOptions } from '../client/ordering.ts';
 import type {
   ValidatorChange,
   ValidatorChangeOptions,

@@ -1,6 +1,6 @@
 /** Offers to become a validator. Each member writes to its signed feed which group, and whether it is leaving. */
 import * as v from 'valibot';
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { isValidator } from '../../pbft/group.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf } from '../machine/shapes.ts';

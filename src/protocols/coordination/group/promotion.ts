@@ -5,8 +5,9 @@
  *
  * Promotion is off if the options name validators. An attacker who can add members could otherwise gain the quorum.
  */
-import { type Clock, every } from '../../../clock.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Clock, every } from '../../../base/runtime/clock.ts';
 import type { Group } from '../../pbft/group.ts';
 import { maxFaulty } from '../../pbft/quorum.ts';
 

@@ -1,8 +1,8 @@
 /** Questions to validators, and their answers, matched by number. */
 
-import type { Clock } from '../../../clock.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { untilAborted, within } from '../../../waiting.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { untilAborted, within } from '../../../base/runtime/waiting.ts';
 
 interface Open<Answer> {
   readonly answers: Map<NodeId, Answer>;

@@ -4,7 +4,7 @@
  * The new group has a new key as its only founder, and so a new id. No vote of the former group counts in it, and none
  * can be contradicted. Its log begins with a checkpoint, which later validators fetch like any other.
  */
-import type { Identity } from '../../../identity.ts';
+import type { Identity } from '../../../base/identity/identity.ts';
 import type { LogRecord } from '../../pbft/effects.ts';
 import { encodeStable, headDigest } from '../../pbft/encoding.ts';
 import type { Slot } from '../../pbft/log.ts';

@@ -8,9 +8,9 @@
  * nodes that pin its id. `switching.ts` decides when a node leaves a group that gives way.
  */
 import * as v from 'valibot';
-import type { Clock, Timer } from '../../../clock.ts';
-import { isNodeId, type NodeId } from '../../../node-id.ts';
-import type { Value } from '../../../value.ts';
+import { isNodeId, type NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import type { Value } from '../../../base/value.ts';
 import { maxValidators, quorum, resilienceProblem } from '../../pbft/quorum.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { bytesOf, integer } from '../machine/shapes.ts';

@@ -1,5 +1,5 @@
 /** Hands what arrives from a peer to the part of this node that it is for: the finder, the client or the validator. */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { decodeMessage, encodeMessage } from '../../pbft/encoding.ts';
 import { emptyStatus, messageNumbers } from '../../pbft/messages.ts';
 import type { GroupFinder } from './finder.ts';

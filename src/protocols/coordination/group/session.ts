@@ -1,5 +1,5 @@
 /** This node as a client of a known group: commands, reads, events, certificates and validator health. */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { ClientDriver, type ClientRequestOptions } from '../../pbft/driver/client-driver.ts';
 import { encodeMessage } from '../../pbft/encoding.ts';
 import type { Group } from '../../pbft/group.ts';

@@ -5,9 +5,9 @@
  * asks for it. A node whose options name its group switches only to a recovery of that group, and only when asked.
  */
 import * as v from 'valibot';
-import { every, type Timer } from '../../../clock.ts';
-import { QuorateError } from '../../../errors.ts';
-import { Deadline, untilAborted } from '../../../waiting.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import { every, type Timer } from '../../../base/runtime/clock.ts';
+import { Deadline, untilAborted } from '../../../base/runtime/waiting.ts';
 import { type Group, quorumOf } from '../../pbft/group.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { GroupFinder } from './finder.ts';

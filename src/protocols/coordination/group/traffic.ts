@@ -2,13 +2,14 @@
  * The coordination traffic between this node and others: agreement messages, and the frames of `frames.ts`.
  * The cost of each query is charged to the peer that sent it.
  */
-import type { Clock } from '../../../clock.ts';
-import { QuorateError } from '../../../errors.ts';
-import type { Identity } from '../../../identity.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { InboundBudget } from '../../../p2p/inbound-budget.ts';
+
+import { QuorateError } from '../../../base/errors.ts';
+import type { Identity } from '../../../base/identity/identity.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
+import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Network } from '../../../p2p/network.ts';
-import { PeerChannels } from '../../../p2p/peer-channels.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import type { Group } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';

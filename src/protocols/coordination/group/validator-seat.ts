@@ -5,10 +5,11 @@
  *
  * The seat announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
-import type { Timer } from '../../../clock.ts';
-import { messageOf, QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { codeOf } from '../../../p2p/whole-file.ts';
+
+import { messageOf, QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Timer } from '../../../base/runtime/clock.ts';
+import { codeOf } from '../../../storage/whole-file.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { isValidator } from '../../pbft/group.ts';

@@ -3,10 +3,10 @@
  * results, and advances agreed time.
  */
 
-import { Writer } from '../../../byte-fields.ts';
-import type { Timer } from '../../../clock.ts';
-import type { QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+import { Writer } from '../../../base/encoding/byte-fields.ts';
+import type { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Timer } from '../../../base/runtime/clock.ts';
 import { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';

@@ -1,8 +1,8 @@
 /** The context that reducers receive, and the answers that they return. */
-import type { ErrorCode } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
-import type { Value } from '../../../value.ts';
-import type { Limit, Reason } from '../refusals.ts';
+import type { ErrorCode } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Limit, Reason } from './refusals.ts';
 
 /**
  * The result of a command or query. A refusal must be identical at every replica, whatever library versions it runs.

@@ -8,10 +8,10 @@
  * - `snapshot` and `restore` are exact inverses.
  */
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../../codec.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { decodePayload, encodePayload } from '../../../payload.ts';
-import type { Value } from '../../../value.ts';
+import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type Answer, type Context, done, refused } from './context.ts';
 import { Deadlines } from './deadlines.ts';

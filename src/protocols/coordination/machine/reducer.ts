@@ -1,7 +1,7 @@
 /** A part of the coordination machine. */
 import type * as v from 'valibot';
-import type { NodeId } from '../../../node-id.ts';
-import type { Value } from '../../../value.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import type { Answer, CommandContext, Context } from './context.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Schemas that several reducers share. Every replica must accept the same input, so a change is a protocol change. */
 import * as v from 'valibot';
-import type { NodeId } from '../../../node-id.ts';
-import { decodePayload } from '../../../payload.ts';
-import type { Value } from '../../../value.ts';
+import { decodePayload } from '../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import { maxNameLength } from './limits.ts';
 
 export const name = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength));

@@ -1,7 +1,8 @@
 /** The breaker of one agent: drives `NodeBreaker` and `ScopeBreaker`, publishes the report, and emits changes. */
-import { Alarm } from '../../../alarm.ts';
-import type { NodeId } from '../../../node-id.ts';
-import type { AgentId } from '../../../value.ts';
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { AgentId } from '../../../base/value.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { AgentBreakerStatus, BreakerChange, BreakerState, CallVerdict } from './breaker.ts';

@@ -1,9 +1,9 @@
 /** Circuit breakers: all nodes stop calling a failing agent, and a single probe tests whether it has recovered. */
 
-import type { Criteria } from '../../../crdt/registry-criteria.ts';
-import type { Earlier } from '../../../deprecated.ts';
-import type { NodeId } from '../../../node-id.ts';
-import type { AgentId } from '../../../value.ts';
+import type { Earlier } from '../../../base/deprecated.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { Criteria } from '../../../crdt/registry/criteria.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** Holds a node's circuit breakers and applies them to calls. */
-import { QuorateError } from '../../../errors.ts';
-import type { AgentId } from '../../../value.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { AgentId } from '../../../base/value.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds } from '../../messaging/call-policy.ts';
 import { Made } from '../../sharing/made.ts';
 import type { InfrastructureTools } from '../tools.ts';

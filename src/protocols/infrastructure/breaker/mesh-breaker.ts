@@ -1,11 +1,11 @@
 /** One breaker: its options, and the state of each agent it protects. */
 
-import { invalid } from '../../../arguments.ts';
-import { current } from '../../../deprecated.ts';
-import { Emitter, ignorePromise } from '../../../emitter.ts';
-import { isQuorateError, QuorateError } from '../../../errors.ts';
-import { refuseUnknown } from '../../../known-names.ts';
-import type { AgentId } from '../../../value.ts';
+import { invalid } from '../../../base/checks/arguments.ts';
+import { refuseUnknown } from '../../../base/checks/known-names.ts';
+import { current } from '../../../base/deprecated.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { Emitter, ignorePromise } from '../../../base/runtime/emitter.ts';
+import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
 import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../messaging/outcome.ts';
 import { rejected } from '../../messaging/outcome.ts';

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkOptions, functionOf, numberFrom, text, wholeFrom } from '../../../arguments.ts';
-import { compileCriteria } from '../../../crdt/registry-criteria.ts';
+import { checkOptions, functionOf, numberFrom, text, wholeFrom } from '../../../base/checks/arguments.ts';
+import { compileCriteria } from '../../../crdt/registry/criteria.ts';
 import { scope } from '../../sharing/scope.ts';
 import { agents } from '../protected-agents.ts';
 import type { BreakerOptions } from './breaker.ts';

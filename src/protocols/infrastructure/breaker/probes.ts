@@ -3,7 +3,7 @@
  *
  * A node that wants to call becomes a candidate for the round. `Rota` assigns each time slot to one candidate.
  */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { ownerOf } from '../../sharing/owner.ts';
 import { longestProbeMs, type RecoveryOptions, recoveryMs } from './node-breaker.ts';
 import type { Report } from './report.ts';

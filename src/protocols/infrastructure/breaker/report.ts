@@ -3,7 +3,7 @@
  * are untrusted; a parsed report is only a few numbers. Times are wall-clock milliseconds, so nodes can compare them.
  */
 import * as v from 'valibot';
-import type { Value } from '../../../value.ts';
+import type { Value } from '../../../base/value.ts';
 
 export interface Report {
   /** The number of closings that the node has seen. The other fields refer to this generation. */

@@ -14,7 +14,7 @@
  * It can also close the breaker, after which calls fail and reopen it. A closing without a probe is accepted only once
  * per node and recovery time.
  */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import { forgottenAfterMs, type RecoveryOptions } from './node-breaker.ts';
 import { type Probe, Probes } from './probes.ts';
 import { byHand, type Report, silentReport } from './report.ts';

@@ -10,7 +10,7 @@
  * than those of the honest nodes.
  * 3. A node whose failure ratio is below `failureRatio` reports no failures, however many it has.
  */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 
 export interface TallyOptions {
   readonly failureThreshold: number;

@@ -2,9 +2,10 @@
  * A lane handles the requests of a limiter for one key, or those without a key. It measures their demand, and queues
  * waiting callers in order, each with a deadline.
  */
-import { Alarm } from '../../../alarm.ts';
-import { duration } from '../../../duration.ts';
-import { QuorateError } from '../../../errors.ts';
+
+import { QuorateError } from '../../../base/errors.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { LimitersTools } from '../tools.ts';
 import { DemandMeter } from './demand-meter.ts';
 import type { RateDecision } from './limiter.ts';

@@ -5,8 +5,9 @@
  * Keys have two bounds. Beyond `maxKeys`, the least recently used key is evicted. Beyond `maxSharedKeys`, a key is not
  * published and gets an equal part of the rate. The node then sets `crowded`, and the other nodes reserve that part.
  */
-import type { Timer } from '../../../clock.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Timer } from '../../../base/runtime/clock.ts';
 import { isInScope } from '../../sharing/shared-fold.ts';
 import type { LimitersTools } from '../tools.ts';
 import { slotMs } from './demand-meter.ts';

@@ -1,8 +1,8 @@
 /** The wire format of a shared limit: entries under `limit/<id>`, and `limit/<id>/<key>` for each key in use. */
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
-import type { Value } from '../../../value.ts';
-import { maxTotal, periods } from '../../coordination/quotas/totals-reducer.ts';
+import type { Value } from '../../../base/value.ts';
+import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
 
 export interface LimitEntry {
   /** The rate per second that the node claims. It never admits more. */

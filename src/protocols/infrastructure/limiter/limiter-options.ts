@@ -1,7 +1,15 @@
 import * as v from 'valibot';
-import { checkOptions, functionOf, numberFrom, oneOf, type Problems, text, wholeFrom } from '../../../arguments.ts';
-import { maxFillMs } from '../../coordination/quotas/reducer.ts';
-import { maxTotal, periods } from '../../coordination/quotas/totals-reducer.ts';
+import {
+  checkOptions,
+  functionOf,
+  numberFrom,
+  oneOf,
+  type Problems,
+  text,
+  wholeFrom,
+} from '../../../base/checks/arguments.ts';
+import { maxFillMs } from '../../coordination/primitives/quotas/reducer.ts';
+import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
 import { scope } from '../../sharing/scope.ts';
 import { agents } from '../protected-agents.ts';
 import { maxRate } from './limit-entries.ts';

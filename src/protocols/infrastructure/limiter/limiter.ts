@@ -1,9 +1,9 @@
 /** Rate limits that apply across a mesh, with each request decided locally. */
 
-import type { Criteria } from '../../../crdt/registry-criteria.ts';
-import type { Earlier } from '../../../deprecated.ts';
-import type { NodeId } from '../../../node-id.ts';
-import type { AgentId } from '../../../value.ts';
+import type { Earlier } from '../../../base/deprecated.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { Criteria } from '../../../crdt/registry/criteria.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
 
 /** Use the same options on all nodes that share a limit, because each node computes its share from its own options. */

@@ -1,7 +1,7 @@
 /** Holds a node's rate limiters and applies them to protected calls. */
-import { isQuorateError, QuorateError } from '../../../errors.ts';
-import { within } from '../../../waiting.ts';
-import type { TotalState } from '../../coordination/quotas/quotas.ts';
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { within } from '../../../base/runtime/waiting.ts';
+import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
 import type { AttemptInfo } from '../../messaging/call-policy.ts';
 import { rejected } from '../../messaging/outcome.ts';
 import { Made } from '../../sharing/made.ts';

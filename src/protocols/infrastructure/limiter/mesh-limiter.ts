@@ -1,9 +1,9 @@
-import type { Clock } from '../../../clock.ts';
-import { current } from '../../../deprecated.ts';
-import { QuorateError } from '../../../errors.ts';
-import { refuseUnknown } from '../../../known-names.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { within } from '../../../waiting.ts';
+import { refuseUnknown } from '../../../base/checks/known-names.ts';
+import { current } from '../../../base/deprecated.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { within } from '../../../base/runtime/waiting.ts';
 import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import { type ProtectedAgents, protectedAgents } from '../protected-agents.ts';

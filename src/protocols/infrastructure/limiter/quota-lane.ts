@@ -8,9 +8,10 @@
  * bucket is empty, the lane asks for nothing until the bucket can hold the whole request. If other nodes take the
  * tokens meanwhile, it waits longer each time, by a random factor.
  */
-import { Alarm } from '../../../alarm.ts';
-import { isQuorateError, QuorateError } from '../../../errors.ts';
-import type { Quotas } from '../../coordination/quotas/quotas.ts';
+
+import { isQuorateError, QuorateError } from '../../../base/errors.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Quotas } from '../../coordination/primitives/quotas/quotas.ts';
 import { Lane, type WaitOptions } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
 import { quotaTerms } from './quota-terms.ts';

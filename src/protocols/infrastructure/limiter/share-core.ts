@@ -13,7 +13,7 @@
  *
  * A claim is capped at the node's highest target of the last five seconds, so a false claim has no effect for longer.
  */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Standing } from '../../sharing/shared-entries.ts';
 import type { LimitEntry } from './limit-entries.ts';
 import { type Claim, type Distribution, divide } from './shares.ts';

@@ -1,5 +1,5 @@
 /** A lane with a local token bucket that fills at this node's share of the rate. */
-import { TokenBucket } from '../../../token-bucket.ts';
+import { TokenBucket } from '../../../base/runtime/token-bucket.ts';
 import { Lane } from './lane.ts';
 import type { SharedShare } from './shared-share.ts';
 

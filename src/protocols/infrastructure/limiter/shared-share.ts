@@ -4,9 +4,10 @@
  * It publishes immediately after an idle period, then at most ten times per second. While demand and shares are
  * stable, it publishes nothing and runs no timers.
  */
-import { Alarm } from '../../../alarm.ts';
-import type { NodeId } from '../../../node-id.ts';
-import { Allowance } from '../../../p2p/allowance.ts';
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { Allowance } from '../../../p2p/limits/allowance.ts';
 import { isInScope, SharedFold } from '../../sharing/shared-fold.ts';
 import type { LimitersTools } from '../tools.ts';
 import { encodeLimitEntry, type LimitEntry, limitKey, parseLimitEntry } from './limit-entries.ts';

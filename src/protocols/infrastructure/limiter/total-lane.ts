@@ -6,10 +6,11 @@
  * Without `strict`, a small request need not wait: together, nodes may use 5 % of the total in advance, if the last
  * response showed tokens left. For a larger request that does not wait, tokens are reserved until it retries.
  */
-import { Alarm } from '../../../alarm.ts';
-import { isQuorateError } from '../../../errors.ts';
-import type { TotalState } from '../../coordination/quotas/quotas.ts';
-import { maxTotal, maxWants, type Period, reservedMs } from '../../coordination/quotas/totals-reducer.ts';
+
+import { isQuorateError } from '../../../base/errors.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
+import { maxTotal, maxWants, type Period, reservedMs } from '../../coordination/primitives/quotas/totals-reducer.ts';
 import { Lane, type LaneParts } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
 

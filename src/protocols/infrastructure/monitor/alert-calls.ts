@@ -1,5 +1,5 @@
 /** Delivers alerts to agents in order, and retries each until the agent replies or the attempts run out. */
-import type { AgentId, Value } from '../../../value.ts';
+import type { AgentId, Value } from '../../../base/value.ts';
 import {
   AgentNotifier,
   mayGetThrough,

@@ -3,8 +3,8 @@
  * `incident.ts` defines and orders the alert states. This file schedules evaluation, publishes, and notifies agents.
  */
 import { hash } from 'node:crypto';
-import { Alarm } from '../../../alarm.ts';
-import type { Value } from '../../../value.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Value } from '../../../base/value.ts';
 import { ownerOf } from '../../sharing/owner.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import type { InfrastructureTools } from '../tools.ts';

@@ -11,7 +11,7 @@
  * - Listeners receive only changes of level, never the same level twice in a row. If one incident replaces another,
  * they first receive the end of the old one.
  */
-import type { NodeId } from '../../../node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { AlertLevel } from './monitor.ts';
 import type { Thresholds } from './monitor-options.ts';
 

@@ -1,6 +1,7 @@
 /** A monitor of this node: measurements, alerts and listeners. */
-import { Emitter } from '../../../emitter.ts';
-import { QuorateError } from '../../../errors.ts';
+
+import { QuorateError } from '../../../base/errors.ts';
+import { Emitter } from '../../../base/runtime/emitter.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { Aggregate } from './aggregate.ts';
 import { Alerting } from './alerting.ts';

@@ -3,8 +3,8 @@
  * A source runs only while a monitor needs it.
  */
 import { availableParallelism } from 'node:os';
-import { type Clock, every } from '../../../clock.ts';
-import type { AgentId } from '../../../value.ts';
+import { type Clock, every } from '../../../base/runtime/clock.ts';
+import type { AgentId } from '../../../base/value.ts';
 import type { BuiltInMetric } from './monitor.ts';
 
 /**

@@ -6,8 +6,8 @@
  * Parsing another node's entry yields a bounded value, or undefined.
  */
 import * as v from 'valibot';
-import type { NodeId } from '../../../node-id.ts';
-import type { Value } from '../../../value.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
 import type { Measured } from './aggregate.ts';
 import { type AlertState, changesPerIncident } from './incident.ts';
 import { decodeSketch, encodeSketch } from './sketch-bytes.ts';

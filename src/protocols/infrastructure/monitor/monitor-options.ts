@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkOptions, numberFrom, oneOf, type Problems, text, wholeFrom } from '../../../arguments.ts';
+import { checkOptions, numberFrom, oneOf, type Problems, text, wholeFrom } from '../../../base/checks/arguments.ts';
 import { scope } from '../../sharing/scope.ts';
 import { aggregations, type BuiltInMetric, builtInMetrics, type MonitorOptions } from './monitor.ts';
 

@@ -1,6 +1,6 @@
 /** Monitors: a metric aggregated across a mesh, with percentiles over all measurements and alerts raised only once. */
-import type { NodeId } from '../../../node-id.ts';
-import type { AgentId } from '../../../value.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { AgentId } from '../../../base/value.ts';
 import type { Scope } from '../../sharing/shared-entries.ts';
 
 /**

@@ -2,9 +2,10 @@
  * Creates a node's monitors, connects them to their metric sources, and measures call latency.
  * A source runs only while a monitor needs it.
  */
-import { every } from '../../../clock.ts';
-import { isQuorateError } from '../../../errors.ts';
-import type { AgentId } from '../../../value.ts';
+
+import { isQuorateError } from '../../../base/errors.ts';
+import { every } from '../../../base/runtime/clock.ts';
+import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
 import { Made } from '../../sharing/made.ts';
 import type { InfrastructureTools } from '../tools.ts';

@@ -2,10 +2,11 @@
  * The measurements of one monitor across its scope. Publishes this node's measurements periodically while they change,
  * and merges those of the other live nodes. Without measurements, it sends nothing and runs no timers.
  */
-import { Alarm } from '../../../alarm.ts';
-import { QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
-import type { Value } from '../../../value.ts';
+
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Value } from '../../../base/value.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import { Aggregate, type Measured } from './aggregate.ts';

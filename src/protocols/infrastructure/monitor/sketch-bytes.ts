@@ -5,7 +5,7 @@
  * Bins: `number of non-empty buckets | lowest bucket (zigzag) | for each bucket: distance from the previous, count`.
  * Sum, minimum and maximum are sent separately.
  */
-import { Reader, Writer } from '../../../byte-fields.ts';
+import { Reader, Writer } from '../../../base/encoding/byte-fields.ts';
 import { bucketRange, DDSketch, maxBins, type SketchBins } from './ddsketch.ts';
 
 const version = 1;

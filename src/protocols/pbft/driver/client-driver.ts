@@ -2,11 +2,12 @@
  * Runs the client core on a real clock and network, and exposes its outcomes as promises. Every promise settles by its
  * deadline, and reports whether the command has run, has not run, or may have run.
  */
-import { Alarm } from '../../../alarm.ts';
-import type { Clock } from '../../../clock.ts';
-import { duration } from '../../../duration.ts';
-import { asError, QuorateError, stopped } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import { asError, QuorateError, stopped } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
 import { stepClient } from '../client.ts';
 import type { ClientInput, CommandOutcome } from '../client-contract.ts';
 import { type ClientState, createClient } from '../client-state.ts';

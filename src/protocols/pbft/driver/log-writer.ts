@@ -1,6 +1,6 @@
 /** Writes one log file sequentially. Calls must not overlap. */
 import { randomBytes } from 'node:crypto';
-import type { LogFile, LogFiles } from '../../../p2p/log-files.ts';
+import type { LogFile, LogFiles } from '../../../storage/log-files.ts';
 import { type Entry, encodeHeader, frameBytes, frameParts, granuleBytes, headerBytes, whiten } from './log-frames.ts';
 
 /** The size of the write buffer; larger records are written in pieces. A multiple of the granule. */

@@ -5,10 +5,11 @@
  * A message or event is released only when every earlier record is on disk. An error in the core or a disk failure
  * stops only this replica: its votes stay in its log, and it sends nothing more.
  */
-import { Alarm } from '../../../alarm.ts';
-import type { Clock } from '../../../clock.ts';
-import { messageOf, QuorateError } from '../../../errors.ts';
-import type { NodeId } from '../../../node-id.ts';
+
+import { messageOf, QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
 import { proposedTime } from '../agreed-time.ts';
 import type { Effect, Input, ReplicaEvent } from '../effects.ts';
 import { encodeMessage } from '../encoding.ts';

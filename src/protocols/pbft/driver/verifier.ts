@@ -5,7 +5,7 @@
 import { hash, type KeyObject, verify } from 'node:crypto';
 import { promisify } from 'node:util';
 import { LRUCache } from 'lru-cache';
-import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../node-id.ts';
+import { type NodeId, publicKeyFromNodeId, verifyKeyFromPublicKey } from '../../../base/identity/node-id.ts';
 import type { SignatureClaim } from '../validate.ts';
 
 /** The size of the signature cache: several windows of batches at n = 7. An entry takes about 250 bytes. */

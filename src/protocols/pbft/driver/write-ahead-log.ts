@@ -16,9 +16,9 @@
  * failed write is never retried. The log fails, and the next opening recovers it by the rules in log-frames.ts.
  */
 import { join } from 'node:path';
-import { messageOf, QuorateError } from '../../../errors.ts';
-import { type LogFiles, openLogFiles } from '../../../p2p/log-files.ts';
-import { codeOf } from '../../../p2p/whole-file.ts';
+import { messageOf, QuorateError } from '../../../base/errors.ts';
+import { type LogFiles, openLogFiles } from '../../../storage/log-files.ts';
+import { codeOf } from '../../../storage/whole-file.ts';
 import type { LogRecord } from '../effects.ts';
 import { recordsToKeep } from '../recovery.ts';
 import { frameBytes, maxRecordBytes, readLog } from './log-frames.ts';

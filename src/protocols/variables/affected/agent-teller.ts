@@ -9,9 +9,9 @@
  * value a little later, and sends a correction if needed.
  */
 import { createHash } from 'node:crypto';
-import { Alarm } from '../../../alarm.ts';
-import { isQuorateError, messageOf } from '../../../errors.ts';
-import type { AgentId, Value } from '../../../value.ts';
+import { isQuorateError, messageOf } from '../../../base/errors.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { AgentId, Value } from '../../../base/value.ts';
 import {
   AgentNotifier,
   mayGetThrough,

@@ -3,13 +3,14 @@
  *
  * Every node that defines the variable has an audience, which receives each change. One node notifies each agent.
  */
-import type { Criteria } from '../../../crdt/registry-criteria.ts';
-import type { AgentRecord } from '../../../crdt/registry-record.ts';
-import { duration } from '../../../duration.ts';
-import { QuorateError } from '../../../errors.ts';
-import { keepNewest } from '../../../newest.ts';
-import type { NodeId } from '../../../node-id.ts';
-import type { AgentId } from '../../../value.ts';
+
+import { keepNewest } from '../../../base/collections/newest.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import type { AgentId } from '../../../base/value.ts';
+import type { Criteria } from '../../../crdt/registry/criteria.ts';
+import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import { maxMethodBytes } from '../../messaging/limits.ts';
 import type { Registry, RegistryEvent } from '../../registry/registry.ts';
 import { ownerOf } from '../../sharing/owner.ts';

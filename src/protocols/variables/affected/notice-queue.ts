@@ -11,7 +11,7 @@
  * - Every waiter is settled once.
  * - A notice in flight is neither changed nor evicted.
  */
-import type { Value } from '../../../value.ts';
+import type { Value } from '../../../base/value.ts';
 import type { VariableNotice } from '../variables.ts';
 
 export interface News {

@@ -3,7 +3,7 @@
  * Any member can write to that map, so entries are untrusted input.
  */
 import * as v from 'valibot';
-import type { Value } from '../../../value.ts';
+import type { Value } from '../../../base/value.ts';
 
 export interface AgreedDefinition {
   readonly version: number;

@@ -8,13 +8,14 @@
  *
  * All names share one watch, because each watch polls the validators periodically. It runs only while it is needed.
  */
-import type { Clock, Timer } from '../../../clock.ts';
-import { isQuorateError, QuorateError, stopped } from '../../../errors.ts';
-import type { HybridClock } from '../../../hlc.ts';
-import type { Value } from '../../../value.ts';
-import type { Atoms, MapChange, StrongMap } from '../../coordination/atoms/atoms.ts';
-import { isRetryable } from '../../coordination/client.ts';
-import type { OrderingOptions } from '../../coordination/ordering.ts';
+
+import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import type { Clock, Timer } from '../../../base/runtime/clock.ts';
+import type { HybridClock } from '../../../base/runtime/hlc.ts';
+import type { Value } from '../../../base/value.ts';
+import { isRetryable } from '../../coordination/client/client.ts';
+import type { OrderingOptions } from '../../coordination/client/ordering.ts';
+import type { Atoms, MapChange, StrongMap } from '../../coordination/primitives/atoms/atoms.ts';
 import { type Agreed, type AgreementListener, fromEntry, type Proposal, toEntry } from './agreements.ts';
 
 export const agreementsMap = 'quorate/variables';

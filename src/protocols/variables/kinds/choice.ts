@@ -1,7 +1,7 @@
 /** The kinds `choice` (one of a list of strings) and `boolean`. */
 import * as v from 'valibot';
-import { custom } from '../../../arguments.ts';
-import { QuorateError } from '../../../errors.ts';
+import { custom } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import type { ChoiceOptions, VariableOptions } from '../variable-options.ts';
 import type { Kind, KindDefinition } from './kind.ts';
 

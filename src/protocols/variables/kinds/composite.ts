@@ -6,12 +6,12 @@
  */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import * as v from 'valibot';
-import { custom } from '../../../arguments.ts';
-import { decodeValue, encodeValue } from '../../../codec.ts';
-import { ignorePromise } from '../../../emitter.ts';
-import { messageOf, QuorateError } from '../../../errors.ts';
-import { freezeAll } from '../../../frozen.ts';
-import { pathOf } from '../../../schema-issues.ts';
+import { custom } from '../../../base/checks/arguments.ts';
+import { pathOf } from '../../../base/checks/schema-issues.ts';
+import { freezeAll } from '../../../base/collections/frozen.ts';
+import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { messageOf, QuorateError } from '../../../base/errors.ts';
+import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { CompositeOptions } from '../variable-options.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
 

@@ -1,7 +1,7 @@
 /** A kind defines the values that a variable allows. It normalizes local values and validates remote ones. */
 import type * as v from 'valibot';
-import type { Problems } from '../../../arguments.ts';
-import type { Value } from '../../../value.ts';
+import type { Problems } from '../../../base/checks/arguments.ts';
+import type { Value } from '../../../base/value.ts';
 import type { VariableKind } from '../variables.ts';
 
 export type Checked<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: string };

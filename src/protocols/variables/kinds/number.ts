@@ -8,8 +8,8 @@
  * point rounded to 15 digits still snaps to itself.
  */
 import * as v from 'valibot';
-import { oneOf, type Problems } from '../../../arguments.ts';
-import { QuorateError } from '../../../errors.ts';
+import { oneOf, type Problems } from '../../../base/checks/arguments.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import type { NumberOptions } from '../variable-options.ts';
 import type { Checked, Facts, Kind, KindDefinition } from './kind.ts';
 

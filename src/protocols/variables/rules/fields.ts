@@ -3,7 +3,7 @@
  *
  * A combination of fields from several valid contributions may be invalid. The latest contribution is then used.
  */
-import type { Value } from '../../../value.ts';
+import type { Value } from '../../../base/value.ts';
 import type { Checked } from '../kinds/kind.ts';
 import type { BuiltInRule, Contribution } from '../variable-options.ts';
 import { lastWriter, latest, majority } from './choices.ts';

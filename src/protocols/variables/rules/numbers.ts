@@ -5,7 +5,7 @@
  * of the weight, nor the trimmed mean with less than a quarter (Yin et al., "Byzantine-Robust Distributed Learning",
  * ICML 2018, for one dimension). One malicious node is enough to control an extreme.
  */
-import { meanOf, medianOf, middle, weightsOf } from '../../../weighted.ts';
+import { meanOf, medianOf, middle, weightsOf } from '../../../base/collections/weighted.ts';
 import type { Contribution } from '../variable-options.ts';
 import { meritsOf, type Resolution, type Rule, sharesOf } from './rule.ts';
 

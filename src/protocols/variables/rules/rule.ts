@@ -2,7 +2,7 @@
  * A rule combines the contributions of all nodes into one value. It is a pure function of the set of contributions,
  * so all nodes with the same set get the same value, regardless of arrival order.
  */
-import { sum, weightsOf } from '../../../weighted.ts';
+import { sum, weightsOf } from '../../../base/collections/weighted.ts';
 import type { Contribution } from '../variable-options.ts';
 
 /** A rule's result, and each contribution's share in it. The shares are in input order and sum to 1. */

@@ -1,7 +1,7 @@
 /** Selects the rule for a definition, and keeps its results within the allowed values. */
-import { encodeValue } from '../../../codec.ts';
-import { ignorePromise } from '../../../emitter.ts';
-import type { Value } from '../../../value.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { ignorePromise } from '../../../base/runtime/emitter.ts';
+import type { Value } from '../../../base/value.ts';
 import type { Kind } from '../kinds/kind.ts';
 import type { BuiltInRule, CustomRule } from '../variable-options.ts';
 import type { VariableKind } from '../variables.ts';

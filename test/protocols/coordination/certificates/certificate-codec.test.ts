@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { isQuorateError } from '../../../../src/errors.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
+import { isQuorateError } from '../../../../src/base/errors.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Certificate } from '../../../../src/protocols/coordination/certificates/certificate.ts';
 import {
   certificateFromJson,

@@ -1,9 +1,9 @@
 /** Groups with real keys, what they certify, and how they change: material for tests of verification. */
 
-import { Writer } from '../../../../src/byte-fields.ts';
-import { encodeValue } from '../../../../src/codec.ts';
-import { createIdentity, type Identity } from '../../../../src/identity.ts';
-import { encodePayload } from '../../../../src/payload.ts';
+import { Writer } from '../../../../src/base/encoding/byte-fields.ts';
+import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { createIdentity, type Identity } from '../../../../src/base/identity/identity.ts';
 import { type Certificate, statementBytes } from '../../../../src/protocols/coordination/certificates/certificate.ts';
 import type { GroupTrust } from '../../../../src/protocols/coordination/certificates/verify.ts';
 import { defineGroup } from '../../../../src/protocols/coordination/group/definition.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { encodeValue } from '../../../../src/codec.ts';
-import { isQuorateError } from '../../../../src/errors.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
+import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { isQuorateError } from '../../../../src/base/errors.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { type Certificate, localGroupId } from '../../../../src/protocols/coordination/certificates/certificate.ts';
 import {
   type CertificateTrust,

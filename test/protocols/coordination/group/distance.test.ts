@@ -1,8 +1,8 @@
 /** Validators far from each other, behind links that stumble, and cut off for a while: whoever works must not be disturbed. */
 import { describe, expect, test } from 'vitest';
-import type { Rng } from '../../../../src/clock.ts';
+import type { Rng } from '../../../../src/base/runtime/clock.ts';
 import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
-import { CounterReducer } from '../../../../src/protocols/coordination/atoms/number-reducers.ts';
+import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { clientOf, type GroupNode, GroupWorld, type GroupWorldOptions } from './group-world.ts';
 
 const add = (node: GroupNode, options = {}) =>

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { EventFeed } from '../../../../src/protocols/coordination/group/event-feed.ts';
 import type { GroupFrame } from '../../../../src/protocols/coordination/group/frames.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
-import { identityOf } from '../barrier/table.ts';
 import { ManualClock } from '../local-tools.ts';
+import { identityOf } from '../primitives/barrier/table.ts';
 
 const validators = [0, 1, 2, 3].map((n) => identityOf(n).id);
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { createIdentity } from '../../../../src/identity.ts';
-import { InboundBudget } from '../../../../src/p2p/inbound-budget.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { InboundBudget } from '../../../../src/p2p/limits/inbound-budget.ts';
 import { EventfulApplication } from '../../../../src/protocols/coordination/group/eventful-application.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../../../src/clock.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { Founding, type ListedAddress, promiseMs } from '../../../../src/protocols/coordination/group/founding.ts';
 import { seeds } from '../../../simulation/seeds.ts';
 

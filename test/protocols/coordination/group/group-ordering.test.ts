@@ -1,12 +1,12 @@
 /** Order by validators, over the simulated network: real drivers, links and wire; time and faults are the test's. */
 import { describe, expect, test } from 'vitest';
-import { isQuorateError } from '../../../../src/errors.ts';
-import { createIdentity } from '../../../../src/identity.ts';
-import { CounterReducer } from '../../../../src/protocols/coordination/atoms/number-reducers.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/grants/reducer.ts';
+import { isQuorateError } from '../../../../src/base/errors.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { defineGroup, encodeDefinition } from '../../../../src/protocols/coordination/group/definition.ts';
 import { GroupValidators } from '../../../../src/protocols/coordination/group/group-validators.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
+import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { FatalApplicationError } from '../../../../src/protocols/pbft/application.ts';
 import { SmallDisk } from '../../small-disk.ts';
 import { clientOf, type GroupNode, GroupWorld } from './group-world.ts';

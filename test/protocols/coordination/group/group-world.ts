@@ -1,10 +1,12 @@
 /** A group of validators and clients over the simulated network: the real driver, links and wire, virtual time, a disk in memory. */
-import { seededRng } from '../../../../src/clock.ts';
-import { createIdentity, type Identity } from '../../../../src/identity.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
+
+import { createIdentity, type Identity } from '../../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import type { SimulatedNetwork } from '../../../../src/p2p/simulated/network.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../../src/p2p/simulated/world.ts';
-import { CommandClient } from '../../../../src/protocols/coordination/client.ts';
+import { CommandClient } from '../../../../src/protocols/coordination/client/client.ts';
 import type {
   GroupEvent,
   GroupOptions,
@@ -16,7 +18,6 @@ import type { AnyReducer } from '../../../../src/protocols/coordination/machine/
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { MemoryFiles } from '../../../../src/testing/memory-files.ts';
-import type { Value } from '../../../../src/value.ts';
 
 export interface GroupNode {
   readonly id: NodeId;

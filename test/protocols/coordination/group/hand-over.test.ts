@@ -1,6 +1,6 @@
 /** The only validator hands its role to another node, over the simulated network. */
 import { expect, test } from 'vitest';
-import { CounterReducer } from '../../../../src/protocols/coordination/atoms/number-reducers.ts';
+import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { clientOf, type GroupNode, GroupWorld } from './group-world.ts';
 
 const add = (node: GroupNode) => clientOf(node).submit({ kind: 'counter.add', name: 'c', amount: 1 } as never);

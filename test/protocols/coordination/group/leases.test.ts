@@ -1,8 +1,8 @@
 /** A live holder keeps what it holds: on links that lose a fifth of the packets, and through a moment in which everything takes long. */
 import { expect, test } from 'vitest';
-import type { Rng } from '../../../../src/clock.ts';
-import { OrderedGrants } from '../../../../src/protocols/coordination/grants/ordered-grants.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/grants/reducer.ts';
+import type { Rng } from '../../../../src/base/runtime/clock.ts';
+import { OrderedGrants } from '../../../../src/protocols/coordination/primitives/grants/ordered-grants.ts';
+import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { toolsOver } from '../local-tools.ts';
 import { GroupWorld } from './group-world.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { realClock } from '../../../../src/clock.ts';
-import { createIdentity } from '../../../../src/identity.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { realClock } from '../../../../src/base/runtime/clock.ts';
 import { Questions } from '../../../../src/protocols/coordination/group/questions.ts';
 
 const [a, b, c] = [createIdentity().id, createIdentity().id, createIdentity().id];

@@ -1,11 +1,11 @@
 /** Two groups of validators, founded apart, in one mesh. */
 import { describe, expect, test } from 'vitest';
-import { isQuorateError } from '../../../../src/errors.ts';
-import { createIdentity } from '../../../../src/identity.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
-import { CounterReducer } from '../../../../src/protocols/coordination/atoms/number-reducers.ts';
+import { isQuorateError } from '../../../../src/base/errors.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import { type PresentGroup, presentGroups } from '../../../../src/protocols/coordination/group/rivals.ts';
-import type { Value } from '../../../../src/value.ts';
+import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
 import { clientOf, type GroupNode, GroupWorld } from './group-world.ts';
 
 const ids = Array.from({ length: 8 }, (_, index) => createIdentity(new Uint8Array(32).fill(index + 1)).id);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createIdentity } from '../../../../src/identity.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { defineGroup } from '../../../../src/protocols/coordination/group/definition.ts';
 import type { GroupTools } from '../../../../src/protocols/coordination/group/traffic.ts';
 import { ValidatorSeat } from '../../../../src/protocols/coordination/group/validator-seat.ts';

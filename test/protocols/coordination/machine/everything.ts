@@ -1,29 +1,32 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
-import { decodeValue, encodeValue } from '../../../../src/codec.ts';
-import { createIdentity } from '../../../../src/identity.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
-import { encodePayload } from '../../../../src/payload.ts';
-import { MapReducer } from '../../../../src/protocols/coordination/atoms/map-reducer.ts';
-import { CounterReducer, SequenceReducer } from '../../../../src/protocols/coordination/atoms/number-reducers.ts';
-import { sealedBytes } from '../../../../src/protocols/coordination/auctions/commands.ts';
-import { AuctionReducer } from '../../../../src/protocols/coordination/auctions/reducer.ts';
-import { commitmentOf } from '../../../../src/protocols/coordination/auctions/sealing.ts';
-import { tagOf } from '../../../../src/protocols/coordination/barrier/commands.ts';
-import { BarrierReducer } from '../../../../src/protocols/coordination/barrier/reducer.ts';
-import { claimsName } from '../../../../src/protocols/coordination/grants/area.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/grants/reducer.ts';
-import { JournalReducer } from '../../../../src/protocols/coordination/journal/reducer.ts';
+import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import { CoordinationMachine, type MachineEvent } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
-import { NamesReducer } from '../../../../src/protocols/coordination/names/reducer.ts';
-import { ProposalsReducer } from '../../../../src/protocols/coordination/proposals/reducer.ts';
-import { QuotasReducer } from '../../../../src/protocols/coordination/quotas/reducer.ts';
-import { TotalsReducer } from '../../../../src/protocols/coordination/quotas/totals-reducer.ts';
-import { defineStateMachine } from '../../../../src/protocols/coordination/state-machines/define.ts';
-import { StateMachinesReducer } from '../../../../src/protocols/coordination/state-machines/reducer.ts';
-import { TasksReducer } from '../../../../src/protocols/coordination/tasks/reducer.ts';
-import type { Value } from '../../../../src/value.ts';
+import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import {
+  CounterReducer,
+  SequenceReducer,
+} from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { sealedBytes } from '../../../../src/protocols/coordination/primitives/auctions/commands.ts';
+import { AuctionReducer } from '../../../../src/protocols/coordination/primitives/auctions/reducer.ts';
+import { commitmentOf } from '../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
+import { tagOf } from '../../../../src/protocols/coordination/primitives/barrier/commands.ts';
+import { BarrierReducer } from '../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
+import { claimsName } from '../../../../src/protocols/coordination/primitives/grants/area.ts';
+import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
+import { JournalReducer } from '../../../../src/protocols/coordination/primitives/journal/reducer.ts';
+import { NamesReducer } from '../../../../src/protocols/coordination/primitives/names/reducer.ts';
+import { ProposalsReducer } from '../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
+import { QuotasReducer } from '../../../../src/protocols/coordination/primitives/quotas/reducer.ts';
+import { TotalsReducer } from '../../../../src/protocols/coordination/primitives/quotas/totals-reducer.ts';
+import { defineStateMachine } from '../../../../src/protocols/coordination/primitives/state-machines/define.ts';
+import { StateMachinesReducer } from '../../../../src/protocols/coordination/primitives/state-machines/reducer.ts';
+import { TasksReducer } from '../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import { anyValue, oddTexts } from '../../../values.ts';
 
 const nodes: readonly NodeId[] = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);

@@ -1,14 +1,14 @@
 /** State that has grown to its bound: what would add to it is refused, everything else goes on, and it can always be stored and read back. */
 import * as v from 'valibot';
 import { afterEach, describe, expect, it } from 'vitest';
-import { encodeValue } from '../../../../src/codec.ts';
-import { decodePayload, encodePayload } from '../../../../src/payload.ts';
-import { MapReducer } from '../../../../src/protocols/coordination/atoms/map-reducer.ts';
+import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
+import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { createMachine } from '../../../../src/protocols/coordination/primitives.ts';
 import { defaultParameters } from '../../../../src/protocols/pbft/group.ts';
-import type { Value } from '../../../../src/value.ts';
 import { Replica } from './everything.ts';
 
 /** `[value]`, or the code and data of a refusal. */

@@ -1,9 +1,9 @@
 /** The machine with all reducers: what holds for every command, whoever answers it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeValue } from '../../../../src/codec.ts';
-import { createIdentity } from '../../../../src/identity.ts';
-import { decodePayload, encodePayload } from '../../../../src/payload.ts';
+import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { orderedRead, tickCommand } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { createMachine } from '../../../../src/protocols/coordination/primitives.ts';

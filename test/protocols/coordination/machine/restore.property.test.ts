@@ -1,10 +1,10 @@
 /** What validators agree on is the same after it was stored and read back, whatever the commands were; and it never outgrows what can be stored. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { decodeValue, encodeValue } from '../../../../src/codec.ts';
-import { encodePayload } from '../../../../src/payload.ts';
+import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import type { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
-import type { Value } from '../../../../src/value.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { oddTexts } from '../../../values.ts';
 import { Known, queries, Replica, type Step, steps } from './everything.ts';

@@ -1,7 +1,7 @@
 /** What a node's breakers do with options, outcomes and what others say; many nodes and liars are simulated in test/simulation/infrastructure. */
 import { describe, expect, test } from 'vitest';
-import type { AgentRecord } from '../../../../src/crdt/registry-record.ts';
-import { QuorateError } from '../../../../src/errors.ts';
+import { QuorateError } from '../../../../src/base/errors.ts';
+import type { AgentRecord } from '../../../../src/crdt/registry/record.ts';
 import { breakerKey } from '../../../../src/protocols/infrastructure/breaker/agent-breaker.ts';
 import type { BreakerOptions, CircuitBreaker } from '../../../../src/protocols/infrastructure/breaker/breaker.ts';
 import { Breakers } from '../../../../src/protocols/infrastructure/breaker/breakers.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type ErrorCode, QuorateError } from '../../../../src/errors.ts';
+import { type ErrorCode, QuorateError } from '../../../../src/base/errors.ts';
 import { classifyOutcome } from '../../../../src/protocols/infrastructure/breaker/mesh-breaker.ts';
 import { streamedReply } from '../../../../src/protocols/messaging/outcome.ts';
 

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeValue, encodeValue } from '../../../../src/codec.ts';
+import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import {
   byHand,
   encodeReport,
   parseReport,
   type Report,
 } from '../../../../src/protocols/infrastructure/breaker/report.ts';
-import type { Value } from '../../../../src/value.ts';
 
 const count = fc.nat(1_000_000);
 const time = fc.double({ min: 0, max: 8.64e15, noNaN: true });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { Rota, settleMs, slotMs } from '../../../../src/protocols/infrastructure/breaker/probes.ts';
 
 const nodes = Array.from({ length: 5 }, (_, index) => `node-${index}` as NodeId);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import {
   highestVouched,
   lowestVouched,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { seededRng } from '../../../../src/clock.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { DemandMeter, slotMs } from '../../../../src/protocols/infrastructure/limiter/demand-meter.ts';
 
 /** Looks every slot; `perSlot` arrivals in each. */

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeValue, encodeValue } from '../../../../src/codec.ts';
+import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import {
   encodeLimitEntry,
   limitKey,
   maxRate,
   parseLimitEntry,
 } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
-import type { Value } from '../../../../src/value.ts';
 
 const amount = fc.double({ min: 0, max: maxRate, noNaN: true });
 const entry = fc.record({ share: amount, demand: amount, crowded: fc.boolean() });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { LimitEntry } from '../../../../src/protocols/infrastructure/limiter/limit-entries.ts';
 import { ShareCore, type ShareView, settleMs } from '../../../../src/protocols/infrastructure/limiter/share-core.ts';
 import type { Standing } from '../../../../src/protocols/sharing/shared-entries.ts';

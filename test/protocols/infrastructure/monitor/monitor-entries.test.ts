@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeValue, encodeValue } from '../../../../src/codec.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
+import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import { DDSketch } from '../../../../src/protocols/infrastructure/monitor/ddsketch.ts';
 import {
   alertValue,
@@ -11,7 +12,6 @@ import {
   parseMonitorEntry,
 } from '../../../../src/protocols/infrastructure/monitor/monitor-entries.ts';
 import { encodeSketch } from '../../../../src/protocols/infrastructure/monitor/sketch-bytes.ts';
-import type { Value } from '../../../../src/value.ts';
 
 const wallNow = 1_000_000;
 const travel = (value: Value): Value => {

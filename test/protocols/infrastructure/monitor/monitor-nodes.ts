@@ -1,6 +1,7 @@
 /** Monitors of simulated nodes over shared entries, for tests: what was measured, heard and called. */
-import type { Clock } from '../../../../src/clock.ts';
-import { QuorateError } from '../../../../src/errors.ts';
+
+import { QuorateError } from '../../../../src/base/errors.ts';
+import type { Clock } from '../../../../src/base/runtime/clock.ts';
 import type { MetricSources } from '../../../../src/protocols/infrastructure/monitor/metric-sources.ts';
 import type { Alert, Monitor, MonitorOptions } from '../../../../src/protocols/infrastructure/monitor/monitor.ts';
 import { Monitors } from '../../../../src/protocols/infrastructure/monitor/monitors.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { QuorateError } from '../../../../src/errors.ts';
+import { QuorateError } from '../../../../src/base/errors.ts';
 import type { MonitorOptions } from '../../../../src/protocols/infrastructure/monitor/monitor.ts';
 import { measureDigest, monitorTerms } from '../../../../src/protocols/infrastructure/monitor/monitor-options.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { QuorateError } from '../../../../src/errors.ts';
+import { QuorateError } from '../../../../src/base/errors.ts';
 import { publishPauseMs } from '../../../../src/protocols/infrastructure/monitor/shared-measurements.ts';
 import type { AttemptInfo } from '../../../../src/protocols/messaging/call-policy.ts';
 import { type MonitorNode, MonitorWorld } from './monitor-nodes.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { realClock } from '../../../../src/clock.ts';
+import { realClock } from '../../../../src/base/runtime/clock.ts';
 import { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
 import type { MetricSource } from '../../../../src/protocols/infrastructure/monitor/metric-sources.ts';
 import {

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { createIdentity } from '../../../../src/identity.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { ClientDriver } from '../../../../src/protocols/pbft/driver/client-driver.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
 import { createReplica } from '../../../../src/protocols/pbft/state.ts';
-import { HandClock } from '../../../composition/hand-clock.ts';
+import { HandClock } from '../../../node/hand-clock.ts';
 
 function setUp(isBroken: () => boolean) {
   const { id, sign } = createIdentity();

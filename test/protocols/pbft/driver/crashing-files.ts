@@ -3,8 +3,8 @@
  * happen. What is written but not synced is in the cache: a killed process leaves it there, a crash of the
  * machine keeps any of its sectors.
  */
-import type { Rng } from '../../../../src/clock.ts';
-import type { LogFile, LogFiles } from '../../../../src/p2p/log-files.ts';
+import type { Rng } from '../../../../src/base/runtime/clock.ts';
+import type { LogFile, LogFiles } from '../../../../src/storage/log-files.ts';
 
 export const sectorBytes = 512;
 

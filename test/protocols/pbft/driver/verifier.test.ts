@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createIdentity } from '../../../../src/identity.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import type { SignatureClaim } from '../../../../src/protocols/pbft/validate.ts';
 

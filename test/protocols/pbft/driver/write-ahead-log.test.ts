@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { seededRng } from '../../../../src/clock.ts';
-import type { QuorateError } from '../../../../src/errors.ts';
+import type { QuorateError } from '../../../../src/base/errors.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import {
   createMemoryLog,
   type FileLogOptions,

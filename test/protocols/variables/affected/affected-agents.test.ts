@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { ownerOf } from '../../../../src/protocols/sharing/owner.ts';
 import { affectedAgents, defaultMethod, tellerOf } from '../../../../src/protocols/variables/affected/audience.ts';
 import type { AffectedAgents } from '../../../../src/protocols/variables/variable-options.ts';

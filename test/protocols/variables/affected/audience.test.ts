@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { rejected } from '../../../../src/protocols/messaging/outcome.ts';
 import { maxWaiting } from '../../../../src/protocols/variables/affected/agent-teller.ts';
 import { OneProcess, values } from './one-process.ts';

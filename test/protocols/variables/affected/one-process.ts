@@ -1,7 +1,8 @@
 /** Real registry and messaging of one process on virtual time, and an audience over them. */
-import { seededRng } from '../../../../src/clock.ts';
-import { HybridClock } from '../../../../src/hlc.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
+
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
 import { SimulatedWorld } from '../../../../src/p2p/simulated/world.ts';
 import { LocalMessaging } from '../../../../src/protocols/messaging/local.ts';
 import type { CallContext } from '../../../../src/protocols/messaging/messaging.ts';

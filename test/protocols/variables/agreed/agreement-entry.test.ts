@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../src/payload.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import type { Value } from '../../../../src/base/value.ts';
 import { fromEntry, toEntry } from '../../../../src/protocols/variables/agreed/agreements.ts';
-import type { Value } from '../../../../src/value.ts';
 
 const good = { d: 1, k: 'digest', at: 5, v: 0.7 };
 

@@ -1,10 +1,10 @@
 /** Agreements put in order by four validators over the simulated network, with a node that is a client only. */
 import { expect, test } from 'vitest';
-import { seededRng } from '../../../../src/clock.ts';
-import { HybridClock } from '../../../../src/hlc.ts';
-import { atomsOver } from '../../../../src/protocols/coordination/atoms/machine-atoms.ts';
-import { MapReducer } from '../../../../src/protocols/coordination/atoms/map-reducer.ts';
-import { CommandClient } from '../../../../src/protocols/coordination/client.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
+import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
+import { CommandClient } from '../../../../src/protocols/coordination/client/client.ts';
+import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
+import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import type { Agreed, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
 import { MapAgreements } from '../../../../src/protocols/variables/agreed/map-agreements.ts';
 import { type GroupNode, GroupWorld } from '../../coordination/group/group-world.ts';

@@ -1,12 +1,12 @@
 /** Agreements over one machine, for one node and for several that share the order. */
 import { describe, expect, test } from 'vitest';
-import { HybridClock } from '../../../../src/hlc.ts';
-import type { NodeId } from '../../../../src/node-id.ts';
-import { atomsOver } from '../../../../src/protocols/coordination/atoms/machine-atoms.ts';
-import { MapReducer } from '../../../../src/protocols/coordination/atoms/map-reducer.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
+import type { Value } from '../../../../src/base/value.ts';
+import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
+import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import type { Agreed, AgreementListener, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
 import { agreementsMap, MapAgreements } from '../../../../src/protocols/variables/agreed/map-agreements.ts';
-import type { Value } from '../../../../src/value.ts';
 import { localNode, type ManualClock, SharedOrder, settle, type TestTools } from '../../coordination/local-tools.ts';
 
 const definition = { version: 1, digest: 'd' };

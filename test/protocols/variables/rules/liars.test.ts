@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { seededRng } from '../../../../src/clock.ts';
+import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { lastWriter } from '../../../../src/protocols/variables/rules/choices.ts';
 import { numberRules } from '../../../../src/protocols/variables/rules/fields.ts';
 import type { Rule } from '../../../../src/protocols/variables/rules/rule.ts';

@@ -1,4 +1,4 @@
-/** `node:fs`, `node:fs/promises` and `src/file-lock.ts` on the disk of the running process. */
+/** `node:fs`, `node:fs/promises` and `src/storage/file-lock.ts` on the disk of the running process. */
 import * as realFs from 'node:fs';
 import * as realPromises from 'node:fs/promises';
 import { dirname } from 'node:path';

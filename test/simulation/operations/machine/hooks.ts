@@ -1,4 +1,5 @@
 /** Module hooks that run the sources of any commit, unchanged, with substitutes for what touches the machine. */
+import { existsSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,7 +8,14 @@ const scheme = 'substitute:';
 const table = Symbol.for('quorate.substitutes');
 const substitutes = new Map<string, object>();
 
-/** Sources that import `name`, a built-in module or a file such as `src/file-lock.ts`, get `exports` instead. */
+/** Where the released commit has the files that the simulation names. */
+const formerNames = new Map([
+  ['src/base/runtime/clock.ts', 'src/clock.ts'],
+  ['src/node/site/on-site.ts', 'src/composition/on-site.ts'],
+  ['src/storage/file-lock.ts', 'src/file-lock.ts'],
+]);
+
+/** Sources that import `name`, a built-in module or a file such as `src/storage/file-lock.ts`, get `exports` instead. */
 export function substitute(name: string, exports: object): void {
   substitutes.set(name, exports);
 }
@@ -17,6 +25,8 @@ export function loadSourcesFrom(checkout: string): void {
   const own = new URL('../../../../', import.meta.url).href;
   const other = pathToFileURL(join(checkout, '/')).href;
   Object.assign(globalThis, { [table]: substitutes });
+  const moved = new Map([...formerNames].filter(([name]) => !existsSync(join(checkout, name))));
+  for (const [name, former] of moved) if (substitutes.has(name)) substitutes.set(former, substitutes.get(name)!);
   const substituted = (name: string) => ({ url: scheme + name, shortCircuit: true });
   registerHooks({
     resolve(specifier, context, next) {
@@ -29,7 +39,7 @@ export function loadSourcesFrom(checkout: string): void {
       const root = [own, other].find((one) => href.startsWith(`${one}src/`));
       if (root === undefined) return next(specifier, context);
       const name = href.slice(root.length);
-      return substitutes.has(name) ? substituted(name) : { url: other + name, shortCircuit: true };
+      return substitutes.has(name) ? substituted(name) : { url: other + (moved.get(name) ?? name), shortCircuit: true };
     },
     load(url, context, next) {
       if (!url.startsWith(scheme)) return next(url, context);

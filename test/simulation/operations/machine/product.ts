@@ -2,7 +2,7 @@
  * All that the simulation takes from the product beside its entry points, and simulation-worker.ts names the files that
  * it substitutes. Both load from the commit under test, so `resolve` in hooks.ts must know a former path.
  */
-export { type Rng, seededRng, type Timer } from '../../../../src/clock.ts';
+export { type Rng, seededRng, type Timer } from '../../../../src/base/runtime/clock.ts';
 export type { Libp2pNetworkOptions } from '../../../../src/p2p/libp2p/network.ts';
 export type { ConnectOptions } from '../../../../src/p2p/network.ts';
 export { ownAddress, unanswered } from '../../../../src/p2p/network-errors.ts';

@@ -1,5 +1,5 @@
 /** Clients that misbehave. Their key is their own, so what they sign is valid and what they say is not. */
-import type { NodeId } from '../../../../src/node-id.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { encodeMessage, requestBody, requestBytes } from '../../../../src/protocols/pbft/encoding.ts';
 import { bodyBytes, type Operation, type Request } from '../../../../src/protocols/pbft/messages.ts';
 import type { World } from '../world.ts';

@@ -1,0 +1,241 @@
+/**
+ * The agents protocol: agents that outlive their process. Each process defines the kinds of agents that it can host.
+ * The mesh starts agents on nodes where they fit, and restarts them elsewhere when their process dies.
+ */
+
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { AgentId, Value } from '../base/value.ts';
+import type { AgentMetadata } from '../crdt/registry/record.ts';
+import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import type { AgentRef } from '../protocols/messaging/ref.ts';
+import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
+import type { Team, TeamOptions } from './teams/team.ts';
+
+/** The argument of an agent's factory. Its functions can be destructured. */
+export interface AgentContext<State = Value, Input = Value> {
+  readonly id: AgentId;
+  readonly kind: string;
+  /** The `input` that was passed to `start`. */
+  readonly input: Input | undefined;
+  /** The state that the agent saved last, on any node; undefined if it has saved nothing. */
+  readonly state: State | undefined;
+  /**
+   * Saves the state that the agent receives at its next start, on any node. The limit is 16 KiB.
+   * Resolves when the state is on disk and has been sent to other nodes, which takes milliseconds.
+   * If the process is killed before that, the state may be lost.
+   * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, and `NOT_REGISTERED` once the agent runs elsewhere.
+   */
+  save(state: State): Promise<void>;
+  /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
+  readonly signal: AbortSignal;
+  /**
+   * The fencing token, with `consistency: 'strong'`. It is higher than that of every earlier run.
+   * Send it with each write, so that a database can reject an older run.
+   */
+  readonly token: number | undefined;
+  /** Ends the agent because its work is done. With `restart: 'permanent'` it starts again. */
+  done(): void;
+  /** Ends the agent with an error. It starts again, unless `restart` is `temporary`. */
+  fail(error: unknown): void;
+  /**
+   * Starts a child agent, which ends when this agent ends. Give each child an id: the factory runs again after each
+   * restart or move, and then finds the same child instead of starting another.
+   */
+  startChild<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
+}
+
+/**
+ * Creates the agent: a function, an object of methods, or an instance of a class.
+ * The mesh calls the agent's `[Symbol.asyncDispose]`, if it has one, when the agent ends on this node.
+ */
+export type AgentFactory<Api extends AgentHandler, State, Input> = (
+  context: AgentContext<State, Input>,
+) => Api | Promise<Api>;
+
+/** The metadata of each agent of the kind, and how it is kept running. */
+export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
+  /** Resources that each agent needs, named as in the node option `capacity`: `{ memoryMB: 500 }`. Default: none. */
+  readonly requires?: PlacementRules['requires'];
+  /** Which nodes qualify, and how one of them is chosen. Default: the least loaded of all nodes that host the kind. */
+  readonly placement?: Omit<PlacementRules, 'requires'>;
+  /**
+   * - `permanent`: starts again whenever it ends, until it is stopped.
+   * - `transient`: starts again when it failed, or when its node was lost.
+   * - `temporary`: never starts again.
+   *
+   * Default `permanent`.
+   */
+  readonly restart?: 'permanent' | 'transient' | 'temporary';
+  /**
+   * After this many consecutive failures, the mesh stops restarting the agent. Its state becomes `failed`, and the
+   * event `agentFailed` reports why. Running for a minute resets the count.
+   * Default 20, with pauses of up to 30 s: about six minutes in all.
+   * The default is 5 for an agent that a caller starts and that has never run.
+   */
+  readonly maxFailures?: number;
+  /** How long the factory may take, in milliseconds. Default 30,000. */
+  readonly startTimeoutMs?: number;
+  /** How long the mesh waits for running calls plus `[Symbol.asyncDispose]`, in milliseconds. Default 5,000. */
+  readonly stopTimeoutMs?: number;
+  /**
+   * How many agents the mesh keeps running, named `KIND-1`, `KIND-2` and so on. If you stop one, it stays stopped
+   * until you start it by its id. Default: only the agents that you start.
+   */
+  readonly count?: number;
+  /** Like `count`, but for each zone. The agents are named `KIND-ZONE-1` and so on. */
+  readonly perZone?: number;
+  /** Runs one agent on each node that hosts the kind. */
+  readonly onEveryNode?: boolean;
+  /**
+   * With `strong`, an agent runs only while the validators grant its id to its node. If the node is lost, the agent
+   * starts elsewhere when the grant expires, after about half a minute.
+   * With `eventual`, the default, it starts elsewhere at once, and both sides of a partition may run it.
+   */
+  readonly consistency?: 'eventual' | 'strong';
+  /**
+   * Combines two states when both sides of a partition have saved. `state` is that of the larger side.
+   * The states may share a past, so combine them like the union of sets. The result may have at most 16 KiB.
+   * Default: the state of the larger side counts.
+   */
+  readonly merge?: (state: State | undefined, other: State) => State;
+}
+
+export interface StartOptions {
+  /** Default: `KIND-` followed by eight random characters. */
+  readonly id?: AgentId;
+  /** Passed to the factory at every start. At most 8 KiB. */
+  readonly input?: unknown;
+  readonly signal?: AbortSignal;
+  /** How long to wait until the agent can be called, in milliseconds. Default 60,000. */
+  readonly timeoutMs?: number;
+}
+
+/** The methods of an agent whose type is not given. */
+export type AnyApi = Readonly<Record<string, (message: unknown) => Value>>;
+
+/**
+ * A reference to an agent, with its id. Calls wait while the agent moves to another node.
+ * To call a method named `id`, use `mesh.ref`.
+ */
+export type StartedAgent<Api = AnyApi> = Omit<AgentRef<Api>, 'id'> & { readonly id: AgentId };
+
+/** A kind that this process hosts, until it is disposed of. */
+export interface AgentKind<Api = AnyApi> extends AsyncDisposable {
+  readonly name: string;
+  /** Starts an agent of this kind, like `Agents.start`, and returns a typed reference. */
+  start(options?: StartOptions): Promise<StartedAgent<Api>>;
+}
+
+/**
+ * - `starting`: a node was chosen, and is starting it.
+ * - `waiting`: no live node hosts its kind, or has room for it.
+ * - `failed`: it failed too often, and is no longer restarted. `start` tries again.
+ * - `ended`: it was stopped, or has finished its work. The mesh forgets it after an hour.
+ */
+export type AgentState = 'starting' | 'running' | 'waiting' | 'failed' | 'ended';
+
+export interface AgentStatus {
+  readonly id: AgentId;
+  readonly kind: string;
+  readonly state: AgentState;
+  /** The node that runs or will run the agent. */
+  readonly node: NodeId | undefined;
+  /** The last error, or the reason why the agent cannot start yet. */
+  readonly error: string | undefined;
+}
+
+/** The payload of the event `agentFailed`. */
+export interface FailedAgent {
+  readonly agent: AgentId;
+  readonly kind: string;
+  /** The last error. */
+  readonly error: string;
+}
+
+export interface Agents {
+  /**
+   * Declares that this process can host agents of a kind.
+   * Throws `INVALID_ARGUMENT`, and `ALREADY_EXISTS` if this process already hosts the kind.
+   *
+   * @example
+   * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state), { capabilities: ['research'] });
+   */
+  define<Api extends AgentHandler, State = Value, Input = Value>(
+    kind: string,
+    factory: AgentFactory<Api, State, Input>,
+    options?: AgentKindOptions<State>,
+  ): AgentKind<Api>;
+  /**
+   * Starts an agent on a node that hosts the kind, and resolves when it can be called.
+   * If an agent with that id and kind is already running, resolves with that agent.
+   * Throws `ALREADY_REGISTERED` if the id belongs to another kind, `AGENT_FAILED` if the agent failed too often,
+   * `TIMED_OUT` and `INVALID_ARGUMENT`.
+   *
+   * @example
+   * const ada = await mesh.agents.start('researcher', { id: 'ada' });
+   * await ada.ask({ question: 'Who wrote the first program?' });
+   */
+  start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
+  /**
+   * Ends an agent and its children, wherever they run. Resolves when the agent can no longer be called.
+   * Resolves with false if there is no such agent.
+   */
+  stop(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
+  /**
+   * Moves an agent and its state to the node `to`, by default to the best other node. Calls wait during the move,
+   * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.
+   */
+  move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
+  /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. */
+  list(): readonly AgentStatus[];
+  /**
+   * Returns the agent for a key, such as a customer. Its id is `KIND/KEY`. The first call starts it, and so does the
+   * next call after it has ended. With the placement `{ strategy: 'keyed' }`, it stays on its node when other nodes
+   * join or leave.
+   *
+   * @example
+   * await mesh.agents.get<Account>('account', 'acme').deposit(5);
+   */
+  get<Api = AnyApi>(kind: string, key: string): StartedAgent<Api>;
+  /**
+   * Creates a team of existing agents and of agents that are started for it. Every node can call the team like one
+   * agent: its id is `team/NAME`, and its methods are `ask` and `members`. A lost member is replaced.
+   * The team and the agents started for it end when it is disposed of, or when its node is lost.
+   * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS`, `TIMED_OUT`, and `AGENT_FAILED` if a role cannot be filled.
+   *
+   * @example
+   * await using team = await mesh.agents.team('reviewers', {
+   *   roles: { reviewer: { kind: 'reviewer', count: 3 }, lawyer: { find: { capabilities: 'law' } } },
+   *   answer: majority,
+   * });
+   * const { value, agents } = await team.ask({ text });
+   */
+  team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>>;
+  /**
+   * Returns where new agents would run now, and why other nodes were rejected. Starts nothing.
+   *
+   * @example
+   * console.log(mesh.agents.plan('researcher')[0].text);
+   */
+  plan(kind: string, count?: number): readonly Placement[];
+  /**
+   * Moves agents to better nodes: first agents whose placement rules are violated, then agents on crowded nodes.
+   * Resolves with the planned moves; `dryRun` only plans them. In a balanced mesh nothing moves.
+   * An agent that has just started or moved stays where it is, so call this again later.
+   */
+  rebalance(options?: RebalanceOptions): Promise<Rebalancing>;
+  /**
+   * After all nodes have stopped, agents wait for the nodes that stopped last, which have the latest saves. If one of
+   * those will not come back, this lets all agents go on from the states that the running nodes have.
+   * Returns the names of the nodes that were awaited.
+   */
+  resume(): readonly string[];
+}
+
+export interface RebalanceOptions {
+  /** The fraction of all agents that may move, 0 to 1. Default 0.1. */
+  readonly share?: number;
+  /** Plans the moves without making them. Default false. */
+  readonly dryRun?: boolean;
+  readonly signal?: AbortSignal;
+}

@@ -1,0 +1,76 @@
+/**
+ * Messages that this node sends as soon as it can. They stay on disk while the link to the rest of the mesh is down,
+ * even across restarts, and are applied once.
+ *
+ * The outbox is for devices that must not lose work done offline, such as a till that reports sales or a robot that
+ * submits results.
+ */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { NewTask, Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
+
+export interface Outbox {
+  /**
+   * Stores a message for an agent. Resolves when it is stored, which needs no link. The handler runs once, or twice if
+   * its node dies before it answers. Its reply is dropped.
+   *
+   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than 32 KiB, encoded), `LIMIT_EXCEEDED` when the outbox is
+   * full, and the errors of any command to the zone's validators.
+   *
+   * @example
+   * const report = await mesh.outbox.cast('head-office', { sold: 3 }, { method: 'report' });
+   * await report.applied(); // Only where you want to wait until it has arrived.
+   */
+  cast(agent: AgentId, message: unknown, options?: OutboxOptions & { readonly method?: string }): Promise<Kept>;
+  /** Stores a task for a mesh-wide queue. Throws like `cast`. */
+  addTask(queue: string, task: NewTask, options?: OutboxOptions): Promise<Kept>;
+  /**
+   * Stores the result of a task that this node took from a mesh-wide queue. Take such tasks with a long `leaseMs`. If
+   * the lease expires before the result arrives, another worker gets the task, and the result is rejected.
+   */
+  finishTask(queue: string, task: Pick<Task, 'key' | 'token'>, result: unknown, options?: OutboxOptions): Promise<Kept>;
+  /**
+   * Lists the last 1,000 entries that were applied or failed since this node started, then the pending ones. The first
+   * read needs the zone's validators, and rejects if they do not answer.
+   */
+  list(): AsyncIterable<OutboxEntry>;
+}
+
+export interface OutboxOptions {
+  /**
+   * How long to keep the entry, in milliseconds, up to 30 days. After that it is dropped, and the event `undelivered`
+   * reports it. Default: 7 days.
+   */
+  readonly keepMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** A stored message, task or result. */
+export interface Kept {
+  readonly key: string;
+  /** Waits until the entry has been applied. Throws `HANDLER_FAILED`, with the reason, if it was refused or expired. */
+  applied(options?: { readonly signal?: AbortSignal }): Promise<void>;
+}
+
+export interface OutboxEntry {
+  readonly key: string;
+  /** The node that added the entry: this one, or an absent node of its zone on whose behalf this one sends. */
+  readonly node: NodeId;
+  /** Agent or queue. */
+  readonly to: string;
+  readonly state: 'kept' | 'applied' | 'failed';
+  /** Why it failed. */
+  readonly error: string | undefined;
+  /** Milliseconds since 1970. */
+  readonly keptAt: number;
+  readonly keptUntil: number;
+}
+
+/** Reports an entry that expired or was refused. */
+export interface Undelivered {
+  readonly key: string;
+  readonly to: string;
+  readonly error: string;
+  /** The stored message, task or result. */
+  readonly value: Value;
+}

@@ -1,0 +1,151 @@
+/**
+ * Delivery receipts, stored in the shared entries. For each sender and agent, a receipt holds the number of the last
+ * message that ended on this node, and its error if it failed.
+ *
+ * Receipts are on disk, so they survive a restart. When an agent has moved, its new host reads the receipts of the
+ * former hosts. It trusts only the nodes that the sender names, so no other member can mark a message as applied.
+ */
+import * as v from 'valibot';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import { senderOf } from '../../protocols/messaging/caller.ts';
+import { unknownOutcome } from '../../protocols/messaging/outcome.ts';
+import {
+  compareNumbers,
+  type HandlerOutcome,
+  type MessageNumber,
+  type Numbered,
+  type Receipts,
+  readTicket,
+} from '../../protocols/messaging/receipts.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { formerEntries } from './former-entries.ts';
+
+const prefix = 'applied ';
+/**
+ * Maximum size of all receipts on one node, in bytes. It is a quarter of the node's quota, so that senders cannot
+ * exhaust that. Above it, the sender that uses the most space loses its oldest receipt.
+ */
+export const maxReceiptBytes = 1024 * 1024;
+/** Maximum size of one sender's receipts, in bytes: enough for about 2,000 agents. */
+export const maxSenderBytes = maxReceiptBytes / 4;
+/** Upper bound of an entry's size, excluding its key and value. */
+const overheadBytes = 40;
+const maxErrorText = 300;
+
+const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const receiptSchema = v.tuple([count, count, v.optional(v.string())]);
+
+export interface SharedReceiptsParts {
+  /** The store `counters`. */
+  readonly entries: SharedEntries;
+  readonly former: readonly FormerFeed[];
+  /** Flushes the written entries to disk. */
+  readonly settle: () => void;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+interface OfSender {
+  readonly sender: string;
+  /** The size of each receipt in bytes, by key, oldest first. */
+  readonly sizes: Map<string, number>;
+  bytes: number;
+}
+
+export class SharedReceipts implements Receipts {
+  readonly #parts: SharedReceiptsParts;
+  readonly #bySender = new Map<string, OfSender>();
+  #bytes = 0;
+
+  constructor(parts: SharedReceiptsParts) {
+    this.#parts = parts;
+    for (const [key, value] of formerEntries(parts.entries, parts.former, prefix)) this.#write(key, value);
+  }
+
+  find({ agent, callerNode, idempotencyKey }: Numbered): HandlerOutcome | undefined {
+    const ticket = readTicket(idempotencyKey);
+    if (ticket === undefined) return undefined;
+    const key = keyOf(senderOf(callerNode), ticket.owner, agent);
+    const { entries } = this.#parts;
+    const ofOwner = ticket.owner && entries.own(keyOf(ticket.owner, undefined, agent));
+    const here = outcomeIn(entries.own(key), ticket.number, agent) ?? outcomeIn(ofOwner, ticket.number, agent);
+    if (here !== undefined) return here;
+    const unsure: NodeId[] = [];
+    for (const node of ticket.former) {
+      const receipt = entries.of(key).get(node) ?? new Map(entries.hiddenOf(key)).get(node);
+      const there = outcomeIn(receipt, ticket.number, agent);
+      if (there !== undefined) return there;
+      const standing = entries.standing(node);
+      if (standing !== 'live' && standing !== 'gone') unsure.push(node);
+    }
+    return unsure.length === 0 ? undefined : { error: unknownOutcome(agent, 'moved', unsure[0]) };
+  }
+
+  keep({ agent, callerNode, idempotencyKey }: Numbered, outcome: HandlerOutcome): void {
+    const ticket = readTicket(idempotencyKey);
+    if (ticket === undefined) return;
+    const key = keyOf(senderOf(callerNode), ticket.owner, agent);
+    const { entries, settle } = this.#parts;
+    // A message that its sender abandoned may end after a later one. Keep the later receipt.
+    if (outcomeIn(entries.own(key), ticket.number, agent) !== undefined) return;
+    const error = 'error' in outcome ? [outcome.error.message.slice(0, maxErrorText).toWellFormed()] : [];
+    this.#write(key, [...ticket.number, ...error]);
+    settle();
+  }
+
+  #write(key: string, receipt: Value): void {
+    const { entries, onError } = this.#parts;
+    const sender = key.split(/[ /]/, 2)[1] as string;
+    const own = this.#bySender.get(sender) ?? { sender, sizes: new Map<string, number>(), bytes: 0 };
+    this.#bySender.set(sender, own);
+    this.#forget(own, key); // Re-inserting the key makes it the newest.
+    const bytes = overheadBytes + Buffer.byteLength(key) + Buffer.byteLength(JSON.stringify(receipt) ?? '');
+    own.sizes.set(key, bytes);
+    own.bytes += bytes;
+    this.#bytes += bytes;
+    try {
+      entries.set(key, receipt);
+    } catch (error) {
+      onError(error, `the receipt '${key}'`);
+    }
+    while (own.bytes > maxSenderBytes) this.#forgetOldest(own);
+    while (this.#bytes > maxReceiptBytes) {
+      this.#forgetOldest([...this.#bySender.values()].reduce((most, one) => (one.bytes > most.bytes ? one : most)));
+    }
+  }
+
+  #forgetOldest(of: OfSender): void {
+    const [oldest] = of.sizes.keys();
+    if (oldest === undefined) return;
+    this.#forget(of, oldest);
+    this.#parts.entries.delete(oldest);
+    if (of.sizes.size === 0) this.#bySender.delete(of.sender);
+  }
+
+  #forget(of: OfSender, key: string): void {
+    const bytes = of.sizes.get(key) ?? 0;
+    of.sizes.delete(key);
+    of.bytes -= bytes;
+    this.#bytes -= bytes;
+  }
+}
+
+/**
+ * Returns the key of a receipt. Messages sent on behalf of `owner` have their own key, so that a substitute cannot mark
+ * the owner's messages as applied.
+ */
+const keyOf = (sender: NodeId, owner: NodeId | undefined, agent: AgentId): string =>
+  `${prefix}${sender}${owner === undefined ? '' : `/${owner}`} ${agent}`;
+
+/** Returns the outcome of the message, if the receipt is for this message or a later one. */
+function outcomeIn(receipt: unknown, number: MessageNumber, agent: AgentId): HandlerOutcome | undefined {
+  const { success, output } = v.safeParse(receiptSchema, receipt);
+  if (!success) return undefined;
+  const [epoch, last, error] = output;
+  const order = compareNumbers(number, [epoch, last]);
+  if (order > 0) return undefined;
+  if (order === 0 && error !== undefined) return { error: new QuorateError('HANDLER_FAILED', error, { agent }) };
+  return { value: undefined };
+}

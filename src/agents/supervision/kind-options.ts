@@ -1,0 +1,88 @@
+/** Validates the options of a kind of agents, and fills in their defaults. */
+import * as v from 'valibot';
+import {
+  checkOptions,
+  functionOf,
+  numberFrom,
+  oneOf,
+  type Problems,
+  text,
+  wholeFrom,
+} from '../../base/checks/arguments.ts';
+import type { Value } from '../../base/value.ts';
+import { fieldNames } from '../../crdt/registry/record.ts';
+import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
+import { metadataProblems } from '../../protocols/registry/metadata.ts';
+import type { AgentFactory, AgentKindOptions } from '../agents.ts';
+import type { PlacementRules } from '../placement/placement.ts';
+
+const hour = 3_600_000;
+const flag = v.optional(v.boolean('must be true or false'), false);
+/** The most names in one rule. Each placement reads the rules of all agents. */
+const maxNames = 32;
+const tooMany = `must have at most ${maxNames} names`;
+const names = v.pipe(v.array(text(256), 'must be a list of ids or kinds of agents'), v.maxLength(maxNames, tooMany));
+
+/** Also validates the rules that other nodes publish. */
+export const placementRules = v.strictObject({
+  requires: v.optional(
+    v.pipe(v.record(text(128), numberFrom(0, Number.MAX_SAFE_INTEGER)), v.maxEntries(maxNames, tooMany)),
+  ),
+  zone: v.optional(text(128)),
+  role: v.optional(text(128)),
+  near: v.optional(names),
+  apart: v.optional(names),
+  spread: v.optional(oneOf('zone')),
+  strategy: v.optional(
+    v.union([oneOf('leastLoaded', 'spread', 'pack', 'nearest', 'keyed'), functionOf<never>()], 'is not a strategy'),
+  ),
+});
+
+const own = {
+  requires: placementRules.entries.requires,
+  placement: v.optional(v.omit(placementRules, ['requires']), {}),
+  restart: v.optional(oneOf('permanent', 'transient', 'temporary'), 'permanent'),
+  maxFailures: v.optional(wholeFrom(0, 1_000)),
+  startTimeoutMs: v.optional(numberFrom(1, hour), 30_000),
+  stopTimeoutMs: v.optional(numberFrom(1, hour), 5_000),
+  count: v.optional(wholeFrom(0, 10_000)),
+  perZone: v.optional(wholeFrom(0, 1_000)),
+  onEveryNode: flag,
+  consistency: v.optional(oneOf('eventual', 'strong')),
+  merge: v.optional(functionOf<NonNullable<AgentKindOptions['merge']>>()),
+};
+/** The application cannot set an agent's kind, zone or health. */
+const ofRegistry = fieldNames.filter((name) => !['kind', 'zone', 'health'].includes(name));
+const metadata = Object.fromEntries(ofRegistry.map((name) => [name, v.optional(v.unknown())]));
+const schema = v.strictObject({ name: text(128), ...metadata, ...own });
+
+export type KindTerms = ReturnType<typeof kindTerms>;
+
+export interface HostedKind {
+  readonly terms: KindTerms;
+  readonly factory: AgentFactory<AgentHandler, Value, Value>;
+}
+
+/** Throws `INVALID_ARGUMENT` with `data.fields`. */
+export function kindTerms(name: string, options: object) {
+  const { requires, placement, ...terms } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
+  return {
+    ...terms,
+    /** The registry metadata of each agent. */
+    metadata: { capabilities: [], ...metadataOf(terms), kind: name },
+    rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
+  };
+}
+
+const metadataOf = (terms: object): Record<string, unknown> =>
+  Object.fromEntries(
+    Object.entries(terms).filter(([field, value]) => ofRegistry.includes(field as never) && value !== undefined),
+  );
+
+function problemsOf(given: { readonly count?: unknown; readonly perZone?: unknown; readonly onEveryNode?: unknown }) {
+  const { count, perZone, onEveryNode } = given;
+  const numbers = [count !== undefined, perZone !== undefined, onEveryNode === true].filter(Boolean);
+  const problems: Problems = { ...metadataProblems(metadataOf(given)) };
+  if (numbers.length > 1) problems['count'] = 'cannot be given with perZone or onEveryNode: choose one of them';
+  return problems;
+}

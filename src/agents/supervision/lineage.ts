@@ -1,0 +1,104 @@
+/**
+ * The lineage of a saved state: decides whether one state descends from another, or whether they conflict. Pure.
+ *
+ * Intuition: a branch is a sequence of saves by one process, each of which builds on the previous one. A state is
+ * named by its branch and its timestamp, and lists the last save of each other branch that it accounts for. This is a
+ * dotted version vector (Preguiça et al., 2010).
+ *
+ * Invariants: a state is later than its ancestors, and outranks them. So the winner of all conflicts is never the
+ * ancestor of a loser. A lineage includes everything that its ancestors included. Its size is bounded, at the price
+ * that a full one includes all older saves.
+ */
+import * as v from 'valibot';
+import type { Value } from '../../base/value.ts';
+
+/** A branch, and the timestamp of a save on it. */
+type Save = readonly [branch: number, savedAt: number];
+
+export interface Lineage {
+  readonly branch: number;
+  /** The lowest claim (`claimStamp`) of the runs that saved this state or its ancestors. */
+  readonly claim: number;
+  /** Timestamp of the last of those saves with that claim. */
+  readonly claimedAt: number;
+  /** The saves that the state descends from, has merged, or has won against: the last one of each branch. */
+  readonly seen: readonly Save[];
+}
+
+export interface Saved {
+  /** The state that the agent saved. */
+  readonly state: Value;
+  /** Timestamp of that save; 0 if the agent has saved nothing. */
+  readonly savedAt: number;
+  /** Undefined if the agent has saved nothing, or if a build without lineages wrote the state. */
+  readonly lineage: Lineage | undefined;
+}
+
+/** Encoded bytes. Half an entry, which also holds the input. */
+export const maxStateBytes = 16_384;
+/** The longest `seen`. An agent opens a branch when it first saves in another process. */
+const maxSeen = 16;
+
+export const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+export const lineageSchema = v.object({
+  branch: stamp,
+  claim: stamp,
+  claimedAt: stamp,
+  seen: v.pipe(v.array(v.strictTuple([stamp, stamp])), v.maxLength(maxSeen)),
+});
+
+/** States without a lineage share one branch, so their timestamps order them. They lose every conflict. */
+const noLineage: Lineage = { branch: 0, claim: Number.MAX_SAFE_INTEGER, claimedAt: 0, seen: [] };
+const lineageOf = ({ lineage }: Saved): Lineage => lineage ?? noLineage;
+const savesOf = (saved: Saved): readonly Save[] => [[lineageOf(saved).branch, saved.savedAt], ...lineageOf(saved).seen];
+
+/** Returns only the fields that describe the state. */
+export const savedOf = ({ state, savedAt, lineage }: Saved): Saved => ({ state, savedAt, lineage });
+
+/** Returns the latest timestamp in a state's lineage. */
+export const latestSave = (saved: Saved): number => Math.max(...savesOf(saved).map(([, at]) => at));
+
+export const isSameSave = (a: Saved, b: Saved): boolean =>
+  a.savedAt === b.savedAt && lineageOf(a).branch === lineageOf(b).branch;
+
+/** Returns whether `a` accounts for `b`, so that `b` can be dropped. If neither includes the other, they conflict. */
+export function includes(a: Saved, b: Saved): boolean {
+  if (b.savedAt === 0 || isSameSave(a, b)) return true;
+  const { seen } = lineageOf(a);
+  // `b` may have been pruned. Treating it as a conflict would merge it again and again.
+  if (seen.length === maxSeen && seen.every(([, at]) => at >= b.savedAt)) return true;
+  return savesOf(a).some(([branch, at]) => branch === lineageOf(b).branch && at >= b.savedAt);
+}
+
+/** Returns the two states of a conflict, the winner first. All nodes choose the same winner. */
+export function ranked(a: Saved, b: Saved): readonly [winner: Saved, loser: Saved] {
+  const [one, other] = [lineageOf(a), lineageOf(b)];
+  const byRun = one.claim - other.claim || other.claimedAt - one.claimedAt;
+  return (byRun || b.savedAt - a.savedAt || one.branch - other.branch) <= 0 ? [a, b] : [b, a];
+}
+
+/** Returns `kept`, with a lineage that also includes `dropped`. */
+export function supersede(kept: Saved, dropped: Saved): Saved {
+  const lineage = lineageOf(kept);
+  return { ...savedOf(kept), lineage: { ...lineage, seen: pruned([...lineage.seen, ...savesOf(dropped)]) } };
+}
+
+/** Returns a new state that descends from `parent`, saved by a run with this claim. `now` is a timestamp. */
+export function descend(parent: Saved, state: Value, by: Pick<Lineage, 'branch' | 'claim'>, now: number): Saved {
+  const former = lineageOf(parent);
+  const savedAt = Math.max(now, latestSave(parent) + 1);
+  const seen = by.branch === former.branch ? former.seen : pruned(savesOf(parent));
+  const { claim, claimedAt } = by.claim <= former.claim ? { claim: by.claim, claimedAt: savedAt } : former;
+  return { state, savedAt, lineage: { branch: by.branch, claim, claimedAt, seen } };
+}
+
+/** Returns whether a run with a lower claim than this one saved the state. */
+export const isSavedAbove = ({ lineage, savedAt }: Saved, claim: number): boolean =>
+  lineage?.claimedAt === savedAt && lineage.claim < claim;
+
+/** Keeps the last save of each of the most recent branches. */
+function pruned(saves: readonly Save[]): readonly Save[] {
+  const last = new Map<number, number>();
+  for (const [branch, at] of saves) if (at > (last.get(branch) ?? 0)) last.set(branch, at);
+  return [...last].sort((a, b) => b[1] - a[1]).slice(0, maxSeen);
+}

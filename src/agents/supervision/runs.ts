@@ -1,0 +1,361 @@
+/** Starts and ends the agents that run in this process, and writes their specs. */
+
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { OwnContext } from '../../base/runtime/own-context.ts';
+import { within } from '../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { describeThrown } from '../../protocols/messaging/outcome.ts';
+import type { LostEvent } from '../../protocols/registry/registry.ts';
+import type { Agents, FailedAgent } from '../agents.ts';
+import type { HostedKind } from './kind-options.ts';
+import { includes, isSameSave, isSavedAbove, ranked, type Saved, savedOf, supersede } from './lineage.ts';
+import type { Placed } from './placer.ts';
+import { checkStateSize, Run, type RunTools } from './run.ts';
+import { claimStamp, isFirstRunThere, over, type Spec } from './spec.ts';
+import type { WrittenSpecs } from './written-specs.ts';
+
+export interface RunsParts extends RunTools {
+  readonly self: NodeId;
+  readonly specs: WrittenSpecs;
+  /** The kinds that this node hosts, by name. */
+  readonly kinds: ReadonlyMap<string, HostedKind>;
+  /** Chooses a node for each agent, in order. */
+  readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
+  /** Whether this node may run the agent beside those that run here. */
+  readonly hasRoom: (wanted: Placed, running: Iterable<AgentId>) => boolean;
+  /**
+   * Resolves when all writes are on disk, if this node has one, and have been sent to other nodes.
+   * `gathers` batches them with writes that follow soon. Rejects with `DATA_DIR_UNUSABLE`.
+   */
+  readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
+  /** Whether at least half of the members are unreachable. */
+  readonly isSmallerSide: () => boolean;
+  readonly startChild: (parent: AgentId) => Agents['start'];
+  readonly onFailed: (failed: FailedAgent) => void;
+  /** Schedules a check of the agent. */
+  readonly lookAt: (id: AgentId) => void;
+  /** Reports the error if `work` rejects. */
+  readonly go: (id: AgentId, work: Promise<void>) => void;
+}
+
+/** A run of this length resets the count of consecutive failures. Milliseconds. */
+const goodRunMs = 60_000;
+/** A permanent agent that finishes sooner counts as failed, so that it cannot restart in a busy loop. Milliseconds. */
+const shortestRunMs = 1_000;
+/** The longest `avoid` list of a spec. */
+const mostAvoided = 16;
+const firstRestMs = 100;
+const longestRestMs = 30_000;
+/** How long a node that shuts down waits for a takeover, in addition to `startTimeoutMs`. Milliseconds. */
+const takeOverMs = 10_000;
+/** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
+const grantEnded = new Error('Its grant has ended.');
+const finishesAtOnce =
+  "it kept finishing immediately after it started. With restart: 'permanent', done() starts it again; use 'transient'";
+
+export class Runs {
+  /** This node is shutting down, and starts no more agents. */
+  isLeaving = false;
+  readonly #parts: RunsParts;
+  readonly #self: NodeId;
+  readonly #specs: WrittenSpecs;
+  readonly #kinds: ReadonlyMap<string, HostedKind>;
+  /** Agents start and end in this asynchronous context, and not in that of the call that triggered the supervisor. */
+  readonly #context = new OwnContext();
+  readonly #runs = new Map<AgentId, Run>();
+  /** Runs that have ended but are still registered, so that messages wait until the agent runs elsewhere. */
+  readonly #leaving = new Map<AgentId, Run>();
+  /** When each failed agent may restart (`clock.now`). */
+  readonly #resting = new Map<AgentId, { readonly term: number; readonly until: number }>();
+
+  constructor(parts: RunsParts) {
+    this.#parts = parts;
+    this.#self = parts.self;
+    this.#specs = parts.specs;
+    this.#kinds = parts.kinds;
+  }
+
+  ids(): Iterable<AgentId> {
+    return this.#runs.keys();
+  }
+
+  get(id: AgentId): Run | undefined {
+    return this.#runs.get(id);
+  }
+
+  /** Unregisters an ended run, so that messages stop waiting here. */
+  letGo(id: AgentId): void {
+    const run = this.#leaving.get(id);
+    if (run !== undefined) this.#parts.go(id, run.leave());
+  }
+
+  /** Drops everything about an agent that has ended. */
+  forget(id: AgentId): void {
+    this.letGo(id);
+    this.#leaving.delete(id);
+    this.#resting.delete(id);
+  }
+
+  /** Moves agents to other nodes. Agents that fit nowhere else end only if `mustEnd`. */
+  async clear(isMeant: (run: Run) => boolean, mustEnd: boolean): Promise<void> {
+    const leaving = [...this.#leaving.values()].filter(isMeant);
+    const running = [...this.#runs.values()].filter(isMeant);
+    const [pinned, movable] = [
+      running.filter((run) => this.#isPinned(run)),
+      running.filter((run) => !this.#isPinned(run)),
+    ];
+    for (const { id } of pinned) this.#specs.end(id, 'unwanted');
+    const hosts = this.#parts.place(
+      movable.map(({ id, kind }) => ({ id, kind, zone: this.#specs.newest(id)?.spec.zone })),
+    );
+    const moving = movable.map(async (run, index) => {
+      const host = hosts[index];
+      if (host === undefined && !mustEnd) return;
+      await this.#handOver(run, host);
+      if (host === undefined) await run.leave();
+      await this.#gone(run);
+    });
+    await Promise.all([...moving, ...[...leaving, ...pinned].map((run) => this.#gone(run))]);
+  }
+
+  #isPinned({ id }: Run): boolean {
+    return this.#specs.newest(id)?.spec.isPinned === true;
+  }
+
+  /** Resolves when the run is unregistered. Unregisters it if no other node takes over in time. */
+  async #gone(run: Run): Promise<void> {
+    await within(this.#parts.clock, run.startTimeoutMs + takeOverMs, run.left);
+    await run.leave();
+  }
+
+  /** Returns the term of a run on another node. The larger side of a partition outranks the smaller side. */
+  termElsewhere(id: AgentId, spec: Spec): number {
+    return this.#parts.isSmallerSide() ? spec.term + 1 : this.#specs.termAbove(id, spec);
+  }
+
+  start(id: AgentId, spec: Spec): void {
+    const kind = this.#kinds.get(spec.kind);
+    if (kind === undefined || this.#isResting(id, spec)) return;
+    if (this.isLeaving) {
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined }); // The keeper missed the shutdown.
+      return;
+    }
+    const holder = this.#parts.registry.lookup(id);
+    if (holder !== undefined && holder.kind !== spec.kind) {
+      const error = 'Its id belongs to an agent that a program has registered.';
+      this.#specs.write(id, spec, { ...over, ending: 'failed', error });
+      return;
+    }
+    if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone }, this.#runs.keys())) {
+      // Another keeper placed a conflicting agent on this node at the same moment.
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
+      return;
+    }
+    const run: Run = new Run(id, spec, this.#parts, {
+      ...kind,
+      saved: () => savedOf(this.#specs.newest(id)?.spec ?? spec),
+      save: (state) => this.#save(run, state),
+      delayed: (error) => this.#onDelayed(run, error),
+      ended: (error) => this.#parts.go(id, this.#ended(run, error)),
+      noteEnd: () => this.#noteEnd(id),
+      lost: (event) => this.#onLost(run, event),
+      startChild: this.#parts.startChild(id),
+    });
+    this.#runs.set(id, run);
+    this.#parts.go(id, this.#context.run(this.#start, this, run));
+  }
+
+  async #start(run: Run): Promise<void> {
+    const { id } = run;
+    try {
+      await this.#leaving.get(id)?.leave();
+      this.#leaving.delete(id);
+      await run.start();
+      const spec = this.#specs.newest(id)?.spec;
+      // This write confirms to other nodes that the host runs the agent.
+      if (spec?.term === run.term && spec.host === this.#self) {
+        const isTemporary = this.#kinds.get(run.kind)?.terms.restart === 'temporary';
+        const error = spec.failures === 0 ? undefined : spec.error;
+        this.#specs.write(id, spec, { hasBegun: true, hasWorked: true, isPinned: spec.isPinned || isTemporary, error });
+      }
+    } catch (error) {
+      await this.#ended(run, error);
+    }
+  }
+
+  #onDelayed({ id, term }: Run, reason: unknown): void {
+    const spec = this.#specs.newest(id)?.spec;
+    const error = isQuorateError(reason, 'ALREADY_REGISTERED')
+      ? 'its id is still taken. It starts by itself when the holder releases the id, or about half a minute after the holder has crashed.'
+      : textOf(reason).replace(/^QuorateError: /, '');
+    if (spec?.term === term && spec.host === this.#self && spec.error !== error) this.#specs.write(id, spec, { error });
+  }
+
+  /** Returns whether the agent is still in its backoff after a failure. */
+  #isResting(id: AgentId, { term, failures }: Spec): boolean {
+    const { clock } = this.#parts;
+    if (failures === 0) return false;
+    let rest = this.#resting.get(id);
+    if (rest?.term !== term) {
+      const restMs = Math.min(longestRestMs, firstRestMs * 2 ** (failures - 1));
+      rest = { term, until: clock.now() + restMs };
+      this.#resting.set(id, rest);
+      clock.after(restMs, () => this.#parts.lookAt(id));
+    }
+    if (clock.now() < rest.until) return true;
+    this.#resting.delete(id);
+    return false;
+  }
+
+  async #save(run: Run, state: Value): Promise<void> {
+    const spec = this.#specs.newest(run.id)?.spec;
+    // The node that stopped the agent may have seen only an earlier term.
+    const isEnding = spec?.ending !== undefined && spec.term <= run.term + 1;
+    if (spec === undefined || !(isEnding || (spec.term === run.term && spec.host === this.#self))) {
+      const text = `The state of agent '${run.id}' was not saved: it runs elsewhere now, or has ended.`;
+      throw new QuorateError('NOT_REGISTERED', text, { agent: run.id });
+    }
+    const saved = this.#specs.nextSave(run.id, spec, run.saved ?? spec, state);
+    this.#specs.write(run.id, spec, saved);
+    // The entry has a copy, which the agent cannot modify.
+    run.saved = savedOf(this.#specs.own(run.id) ?? saved);
+    await this.#parts.settled({ gathers: true });
+  }
+
+  #end(run: Run, reason: Error): Promise<void> {
+    return this.#context.run(run.end, run, reason);
+  }
+
+  /** Handles a run that finished or failed; `error` is undefined if it finished. */
+  async #ended(run: Run, error: unknown): Promise<void> {
+    const { id } = run;
+    if (this.#runs.get(id) !== run) return;
+    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }));
+    await run.leave();
+    if (this.#runs.get(id) === run) this.#runs.delete(id);
+    const spec = this.#specs.newest(id)?.spec;
+    if (spec?.term === run.term && spec.host === this.#self) this.#restart(run, spec, error);
+    this.#parts.lookAt(id);
+  }
+
+  #restart({ id, ranMs }: Run, spec: Spec, thrown: unknown): void {
+    const kind = this.#kinds.get(spec.kind);
+    if (kind === undefined) return;
+    const { restart, maxFailures = spec.hasWorked || spec.isDeclared ? 20 : 5 } = kind.terms;
+    const term = spec.term + 1;
+    if (thrown === undefined && restart !== 'permanent') {
+      this.#specs.end(id, 'done');
+      return;
+    }
+    if (thrown === undefined ? ranMs >= shortestRunMs : thrown === grantEnded && restart !== 'temporary') {
+      this.#specs.write(id, spec, { term, failures: 0, avoid: [] });
+      return;
+    }
+    const failures = ranMs >= goodRunMs ? 1 : spec.failures + 1;
+    const error = thrown === undefined ? finishesAtOnce : textOf(thrown);
+    if (restart === 'temporary' || failures > maxFailures) {
+      this.#specs.write(id, spec, { ...over, term, failures, error, ending: 'failed' });
+      this.#parts.onFailed({ agent: id, kind: spec.kind, error });
+    } else if (failures === 1) this.#specs.write(id, spec, { term, failures, error, avoid: [] });
+    else {
+      // A second failure may be the fault of this node.
+      const avoid = [...new Set([...spec.avoid, this.#self])].slice(-mostAvoided);
+      const [host] = this.#parts.place([{ id, kind: spec.kind, zone: spec.zone, avoid }]);
+      this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), failures, error, avoid, host });
+    }
+  }
+
+  #onLost(run: Run, { reason, winner, record }: LostEvent): void {
+    // It lost to another run of the same agent, whose spec may still be in flight.
+    if (reason === 'conflict' && winner?.kind === record.kind) return;
+    const why = reason === 'lease' ? grantEnded : new Error('Its id belongs to another registration.');
+    this.#parts.go(run.id, this.#ended(run, why));
+  }
+
+  /** Ends the local run, because another run replaces it or the agent has ended. */
+  async yield(id: AgentId, spec: Spec): Promise<void> {
+    const run = this.#runs.get(id);
+    if (run === undefined) return;
+    const reason = new QuorateError('STOPPED', `Agent '${id}' ends here: it runs elsewhere now, or was stopped.`, {
+      agent: id,
+    });
+    this.#runs.delete(id);
+    this.#leaving.set(id, run);
+    // The node that stopped the agent may have missed its last save.
+    if (spec.ending !== undefined && !includes(spec, run.saved ?? spec)) this.#specs.write(id, spec);
+    await this.#end(run, reason);
+    await this.#noteEnd(id);
+    // Normally the run stays registered, so that messages wait for the new run to take the id.
+    // A stand-in or a run that waits for a grant cannot take it.
+    const isInTheWay = spec.aside !== undefined || this.#kinds.get(run.kind)?.terms.consistency === 'strong';
+    // Nor can a run whose claim is already the lowest possible, as after a forged spec.
+    if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.leave();
+    this.#parts.lookAt(id);
+  }
+
+  /**
+   * Combines the states that this node has seen of an agent that it hosts. Restarts the agent if its state changes.
+   * Returns whether it wrote a spec.
+   */
+  reconcile(id: AgentId, spec: Spec, rivals: readonly Saved[]): boolean {
+    const run = this.#runs.get(id);
+    const current = run?.saved ?? spec;
+    let saved = current;
+    for (const other of [spec, ...rivals]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
+    if (saved === current && includes(spec, current)) return false;
+    const mustRestart = run?.saved !== undefined && !isSameSave(saved, current);
+    this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: spec.term + 1 }) });
+    if (run?.saved !== undefined && !mustRestart) run.saved = saved;
+    return true;
+  }
+
+  /** Returns the state with which the agent continues, given one that `own` does not include. */
+  #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
+    const merge = this.#kinds.get(spec.kind)?.terms.merge;
+    if (includes(other, own)) return supersede(other, own);
+    // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
+    if (spec.aside !== undefined && isSavedAbove(other, claimStamp(spec))) return own;
+    const [winner, loser] = ranked(own, other);
+    const kept = supersede(winner, loser);
+    if (merge === undefined || loser.state === undefined) return kept;
+    try {
+      const state = merge(copyPayload(winner.state) as Value, copyPayload(loser.state) as Value);
+      checkStateSize(id, state);
+      return this.#specs.nextSave(id, spec, kept, state);
+    } catch (error) {
+      this.#parts.onError(error, `merge of the kind '${spec.kind}'`);
+      return kept;
+    }
+  }
+
+  async move(id: AgentId, host: NodeId | undefined): Promise<void> {
+    const run = this.#runs.get(id);
+    if (run !== undefined) await this.#handOver(run, host);
+  }
+
+  async #handOver(run: Run, host: NodeId | undefined): Promise<void> {
+    const { id } = run;
+    await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' moves to another node.`, { agent: id }));
+    const spec = this.#specs.newest(id)?.spec;
+    if (spec?.term !== run.term) return;
+    this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host, next: undefined });
+    await this.#noteEnd(id);
+  }
+
+  /** Persists the end of the run, so that this node does not resume the agent if all nodes crash now. */
+  async #noteEnd(id: AgentId): Promise<void> {
+    try {
+      await this.#parts.settled();
+    } catch (error) {
+      this.#parts.onError(error, `the end of agent ${id}`);
+    }
+  }
+}
+
+/** Returns an error as text that fits into a spec. */
+function textOf(thrown: unknown): string {
+  const { name, message } = describeThrown(thrown);
+  return `${name}: ${message}`.slice(0, 1_024).toWellFormed();
+}

@@ -1,0 +1,240 @@
+/**
+ * The spec: the replicated record of a supervised agent, and the order that selects the current one. Pure.
+ *
+ * Intuition: the node that runs an agent writes a spec to its own feed, with the state that the agent saved last.
+ * Every node has a copy of every feed. When the host is lost, any other node can restart the agent with that state.
+ *
+ * Invariants: nodes with the same entries select the same spec of an id, in whatever order the entries arrived.
+ * `term` rises whenever a new run replaces the current one. This order selects the run only. The lineage selects the
+ * state (`lineage.ts`).
+ */
+import * as v from 'valibot';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import { includes, latestSave, lineageSchema, maxStateBytes, type Saved, stamp } from './lineage.ts';
+
+/** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
+export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
+
+export interface Spec extends Saved {
+  readonly kind: string;
+  readonly input: Value;
+  /** Timestamp of the agent's first start. */
+  readonly born: number;
+  readonly term: number;
+  /**
+   * Set on a stand-in, a run placed by the smaller side of a partition: the term of the run that it stands in for.
+   * When the partition heals, the stand-in ends.
+   */
+  readonly aside: number | undefined;
+  /** Timestamp of this write. */
+  readonly at: number;
+  /** `at` of the last spec of the run on the previous host. */
+  readonly from: number;
+  /** The node that runs or will run the agent; undefined while no node fits, and after the agent has ended. */
+  readonly host: NodeId | undefined;
+  /** The run has begun. */
+  readonly hasBegun: boolean;
+  /** At least one run has begun since the agent was started. */
+  readonly hasWorked: boolean;
+  readonly ending: Ending | undefined;
+  /** Consecutive failures. A long enough run resets the count. */
+  readonly failures: number;
+  /** Nodes on which those failures happened, not counting the first failure. */
+  readonly avoid: readonly NodeId[];
+  /** The last error. */
+  readonly error: string | undefined;
+  /** The agent ends when this parent agent ends. */
+  readonly parent: string | undefined;
+  /** The only zone in which the agent may run. */
+  readonly zone: string | undefined;
+  /** Its kind declares it (`count`, `perZone` or `onEveryNode`); no caller started it. */
+  readonly isDeclared: boolean;
+  /** The agent never moves, and ends with its node. */
+  readonly isPinned: boolean;
+  /** The target of a requested move, which the host carries out. */
+  readonly next: NodeId | undefined;
+}
+
+/** A spec and the node that wrote it. */
+export interface WrittenSpec {
+  readonly author: NodeId;
+  readonly spec: Spec;
+}
+
+/** The fields that a caller sets when it starts an agent. */
+export type WantedSpec = Pick<Spec, 'kind'> & Partial<Spec>;
+
+/**
+ * A term has three parts. A start after the agent has ended begins a new life. Within a life, each change of host
+ * begins a new place. Within a place, each restart adds one. So restarts on a cut-off node never outrank a takeover.
+ */
+const termsPerPlace = 2 ** 8;
+const termsPerLife = 2 ** 24;
+/** Returns the first term of the next place. */
+export const nextPlace = (term: number): number => (Math.floor(term / termsPerPlace) + 1) * termsPerPlace;
+/** Returns whether this is the first run since the agent came to its host. */
+export const isFirstRunThere = ({ term }: Spec): boolean => term % termsPerPlace === 0;
+export const lifeOf = ({ term }: Spec): number => Math.floor(term / termsPerLife);
+
+/** Clears the fields that an ended agent does not need. */
+export const over = { host: undefined, next: undefined, input: undefined } as const;
+
+/** Returns the first spec of a new life. It inherits the state of `former`, the last spec of the previous life. */
+export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: number): Spec {
+  return {
+    born: former?.born ?? now,
+    term: former === undefined ? 0 : (lifeOf(former) + 1) * termsPerLife,
+    at: now,
+    from: former?.at ?? 0,
+    state: former?.kind === wanted.kind ? former.state : undefined,
+    savedAt: former?.savedAt ?? 0,
+    lineage: former?.lineage,
+    input: undefined,
+    aside: undefined,
+    host: undefined,
+    hasBegun: false,
+    hasWorked: false,
+    next: undefined,
+    ending: undefined,
+    parent: undefined,
+    zone: undefined,
+    failures: 0,
+    avoid: [],
+    error: undefined,
+    isDeclared: false,
+    isPinned: false,
+    ...wanted,
+  };
+}
+
+/** How far a term may exceed the latest valid timestamp. The limit rises with time, so a next term always exists. */
+const spareTerms = 2 ** 48;
+const short = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
+const node = v.custom<NodeId>(isNodeId);
+const schema = v.object({
+  kind: short,
+  input: v.optional(v.unknown()),
+  state: v.optional(v.unknown()),
+  savedAt: v.optional(stamp, 0),
+  lineage: v.optional(lineageSchema),
+  born: v.optional(stamp, 0),
+  term: v.optional(stamp, 0),
+  aside: v.optional(stamp),
+  at: stamp,
+  from: v.optional(stamp, 0),
+  host: v.optional(node),
+  hasBegun: v.optional(v.boolean(), false),
+  hasWorked: v.optional(v.boolean(), false),
+  ending: v.optional(v.picklist(['stopped', 'done', 'failed', 'unwanted'])),
+  failures: v.optional(stamp, 0),
+  avoid: v.optional(v.pipe(v.array(node), v.maxLength(16)), []),
+  error: v.optional(v.pipe(v.string(), v.maxLength(1_024))),
+  parent: v.optional(short),
+  zone: v.optional(short),
+  isDeclared: v.optional(v.boolean(), false),
+  isPinned: v.optional(v.boolean(), false),
+  next: v.optional(node),
+});
+
+/** Parses an untrusted entry. Returns undefined if it is malformed, or has a timestamp after `latest`. */
+export function readSpec(value: Value, latest: number = Number.POSITIVE_INFINITY): Spec | undefined {
+  const parsed = v.safeParse(schema, value);
+  if (!parsed.success) return undefined;
+  const { input, state, lineage, host, ending, error, parent, next, zone, aside, ...rest } = parsed.output;
+  const optional = { input: input as Value, state: state as Value, lineage, host, ending, error, parent, next, zone };
+  const spec = { ...rest, ...optional, aside };
+  const isAhead = Math.max(spec.at, spec.born, spec.from, latestSave(spec)) > latest;
+  return isAhead || spec.term > latest + spareTerms ? undefined : spec;
+}
+
+/** Fields in which 0 and false are not defaults, and must be written. */
+const oftenZero: readonly string[] = ['input', 'state', 'aside'];
+
+/** Returns the entry of a spec, without the fields that have their default value. */
+export function specEntry(spec: Spec): Value {
+  const isSaid = ([name, value]: [string, unknown]): boolean =>
+    value !== undefined &&
+    (oftenZero.includes(name) || (value !== 0 && value !== false && !(Array.isArray(value) && value.length === 0)));
+  return Object.fromEntries(Object.entries(spec).filter(isSaid));
+}
+
+/**
+ * Returns the timestamp with which a run claims its id in the registry. The earliest claim wins there, so each run
+ * claims slightly earlier than the run it replaces. A node that returns from a partition then loses to the new host.
+ */
+export const claimStamp = ({ born, term, aside }: Spec): number =>
+  Math.max(0, aside === undefined ? born - 2 * term : born - 2 * aside + 1);
+
+/** Returns whether a host was ever chosen. Until then the spec is a request, which several callers may have made. */
+export const isPlaced = ({ spec: { term, host } }: WrittenSpec): boolean => term > 0 || host !== undefined;
+
+const isOver = ({ ending }: Spec): boolean => ending !== undefined && ending !== 'failed';
+
+/** Returns whether `a` outranks `b`. The registry resolves a conflict between two runs the same way. */
+function isNewer(a: WrittenSpec, b: WrittenSpec): boolean {
+  if (isPlaced(a) !== isPlaced(b)) return isPlaced(a);
+  if (lifeOf(a.spec) !== lifeOf(b.spec)) return lifeOf(a.spec) > lifeOf(b.spec);
+  // The node that stopped the agent may have missed later moves.
+  if (isOver(a.spec) !== isOver(b.spec)) return isOver(a.spec);
+  const byClaim = claimStamp(a.spec) - claimStamp(b.spec);
+  if (byClaim !== 0) return byClaim < 0;
+  // All stand-ins for one run have the same claim.
+  if (a.spec.term !== b.spec.term) return a.spec.term > b.spec.term;
+  const [hasEnded, otherHasEnded] = [a.spec.ending !== undefined, b.spec.ending !== undefined];
+  if (hasEnded !== otherHasEnded) return hasEnded;
+  const [host, otherHost] = [a.spec.host ?? '~', b.spec.host ?? '~'];
+  if (host !== otherHost) return host < otherHost;
+  if (a.spec.at !== b.spec.at) return a.spec.at > b.spec.at;
+  // Other nodes may hold copies of the host's spec. Prefer the original.
+  return a.author === a.spec.host || (b.author !== b.spec.host && a.author > b.author);
+}
+
+/** Returns the current spec. While the host of the highest-ranking spec is not live, a stand-in takes its place. */
+export function newestOf(
+  written: Iterable<WrittenSpec>,
+  isLive: (host: NodeId) => boolean = () => true,
+): WrittenSpec | undefined {
+  const all = [...written];
+  const newest = first(all);
+  if (newest?.spec.host === undefined || newest.spec.ending !== undefined || isLive(newest.spec.host)) return newest;
+  const standIns = all.filter(({ spec }) => spec.aside !== undefined && lifeOf(spec) === lifeOf(newest.spec));
+  // A lost node cannot delete its stand-in spec. One from before the host took over is stale.
+  return first(standIns.filter(({ author, spec }) => isLive(author) || spec.at > newest.spec.from)) ?? newest;
+}
+
+/** Returns the specs without those of an earlier agent that had the same id. */
+export function ofLatestAgent(written: readonly WrittenSpec[]): readonly WrittenSpec[] {
+  // A node that never received the spec of an ended agent may have started a new agent with the same id.
+  const endedAt = Math.max(-1, ...written.map(({ spec }) => (spec.ending === undefined ? -1 : spec.at)));
+  const since = written.filter(({ spec }) => spec.born > endedAt);
+  return since.length > 0 ? since : written;
+}
+
+function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
+  let newest: WrittenSpec | undefined;
+  for (const each of ofLatestAgent(written)) if (newest === undefined || isNewer(each, newest)) newest = each;
+  return newest;
+}
+
+/** Returns whether `other` has a state that the current spec must still take into account. */
+export function isRival(other: Spec, current: Spec): boolean {
+  const isDropped = other.ending !== undefined && other.state === undefined;
+  if (other.kind !== current.kind || isDropped || includes(current, other)) return false;
+  // A forged state might not fit into the host's entry.
+  return encodeValue(other.state ?? null).length <= maxStateBytes;
+}
+
+/** Further rivals are found when these have been resolved. */
+const maxRivals = 4;
+
+/** Returns a few of the rivals, none of which includes another. */
+export function latestOf(rivals: readonly WrittenSpec[]): readonly WrittenSpec[] {
+  let latest: readonly WrittenSpec[] = [];
+  for (const { author, spec } of rivals) {
+    if (latest.some((other) => includes(other.spec, spec))) continue;
+    latest = [...latest.filter((other) => !includes(spec, other.spec)), { author, spec }].slice(0, maxRivals);
+  }
+  return latest;
+}

@@ -1,0 +1,208 @@
+/**
+ * Teams: agents that are found or started for a purpose, and answer together.
+ *
+ * Intuition: a team is itself an agent. It runs on the node that created it, under a grant of the validators, so that
+ * its name is unique. The agents started for it are its children: the mesh keeps them running, and ends them with it.
+ */
+import * as v from 'valibot';
+import { checked, checkOptions, functionOf, numberFrom, oneOf, text, wholeFrom } from '../../base/checks/arguments.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { Criteria } from '../../crdt/registry/criteria.ts';
+import type { Infrastructure } from '../../protocols/infrastructure/infrastructure.ts';
+import type { RateLimiter } from '../../protocols/infrastructure/limiter/limiter.ts';
+import { firstGood, type JointAnswer } from '../../protocols/messaging/answers.ts';
+import type { Answers, Messaging } from '../../protocols/messaging/messaging.ts';
+import { copyOptions } from '../../protocols/messaging/outgoing.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import type { AgentContext, Agents } from '../agents.ts';
+import type { AskAllOptions, Team, TeamOptions, TeamRole } from './team.ts';
+
+export interface TeamTools {
+  readonly self: NodeId;
+  readonly agents: Pick<Agents, 'define' | 'list' | 'stop'>;
+  readonly startHere: Agents['start'];
+  readonly registry: Pick<Registry, 'lookup' | 'resolve'>;
+  readonly messaging: Pick<Messaging, 'callAll'>;
+  readonly infrastructure: Pick<Infrastructure, 'circuitBreaker' | 'rateLimiter'>;
+}
+
+const role = v.pipe(
+  v.strictObject({
+    count: v.optional(wholeFrom(1, 1_000), 1),
+    find: v.optional(v.custom<Criteria>((given) => typeof given === 'object' && given !== null, 'must be criteria')),
+    kind: v.optional(text(128)),
+  }),
+  v.check(({ find, kind }) => find !== undefined || kind !== undefined, 'needs `find`, `kind` or both'),
+);
+const schema = v.strictObject({
+  name: text(64),
+  roles: v.record(text(128), role),
+  answer: v.optional(functionOf<NonNullable<TeamOptions['answer']>>(), () => firstGood),
+  breaker: v.optional(
+    v.custom<NonNullable<TeamOptions['breaker']>>((given) => typeof given === 'object'),
+    {},
+  ),
+  requestsPerSecond: v.optional(numberFrom(1e-6, 1e9)),
+});
+type Terms = ReturnType<typeof checkOptions<(typeof schema)['entries']>>;
+
+/** How long a team may take until all its members run. Milliseconds. */
+const assemblyMs = 120_000;
+
+export async function makeTeam<Reply>(
+  tools: TeamTools,
+  name: string,
+  options: TeamOptions<Reply>,
+): Promise<Team<Reply>> {
+  const terms = checkOptions('team', schema, { ...options, name });
+  const id = `team/${name}`;
+  const members = new Members(tools, terms);
+  const { answer } = terms as unknown as Required<TeamOptions<Reply>>;
+  const askArguments = v.object({ role: v.optional(oneOf(...Object.keys(terms.roles))) });
+  let limiter: RateLimiter | undefined;
+  const askAll = async (message: unknown, given: AskAllOptions = {}): Promise<Answers<Reply>> => {
+    const { role, ...asked } = copyOptions(given);
+    checked(askArguments, { role });
+    const copy = copyPayload(message); // The caller may change it meanwhile.
+    const agents = Object.entries(await members.all()).flatMap(([each, ids]) => ((role ?? each) === each ? ids : []));
+    await limiter?.acquire(asked.signal && { signal: asked.signal });
+    return tools.messaging.callAll<Reply>(agents, copy, { method: 'ask', ...asked });
+  };
+  const ask = async (message: unknown, asked?: AskAllOptions): Promise<JointAnswer<Reply>> =>
+    answer(await askAll(message, asked));
+
+  // Each node defines its own kind, so that the team runs on the node that created it.
+  const kind = tools.agents.define(
+    `${id}@${tools.self}`,
+    async (context: AgentContext) => {
+      await members.assemble(context.startChild);
+      return {
+        ask: (message: Value, { signal }: { readonly signal: AbortSignal }) => ask(message, { signal }),
+        members: () => members.all(),
+      };
+    },
+    { restart: 'temporary', consistency: 'strong', startTimeoutMs: assemblyMs, description: `The team ${name}` },
+  );
+  const dissolve = async (): Promise<void> => {
+    try {
+      // Another node may have a team of that name.
+      if (tools.agents.list().some((agent) => agent.id === id && agent.kind === kind.name)) await tools.agents.stop(id);
+    } catch (error) {
+      // The team ends with its node.
+      if (!isQuorateError(error, 'STOPPED')) throw error;
+    }
+    await kind[Symbol.asyncDispose]();
+    members[Symbol.dispose]();
+    limiter?.[Symbol.dispose]();
+  };
+  const { requestsPerSecond } = terms;
+  try {
+    if (requestsPerSecond !== undefined) limiter = tools.infrastructure.rateLimiter({ id, requestsPerSecond });
+    await tools.startHere(kind.name, { id, timeoutMs: assemblyMs });
+  } catch (error) {
+    await dissolve();
+    if (!isQuorateError(error, 'ALREADY_REGISTERED')) throw error;
+    const text = `Another node has a team '${name}' already. Choose another name, or call that one: mesh.call('${id}', …, { method: 'ask' }). If that node has crashed, try again in about half a minute.`;
+    throw new QuorateError('ALREADY_EXISTS', text, { id }, { cause: error });
+  }
+  return { id, ask, askAll, members: () => members.all(), [Symbol.asyncDispose]: dissolve };
+}
+
+/** Which agents have which role. */
+class Members implements Disposable {
+  readonly #tools: TeamTools;
+  readonly #terms: Terms;
+  readonly #byRole = new Map<string, readonly AgentId[]>();
+  readonly #started = new Set<AgentId>();
+  readonly #breakers = new Map<AgentId, Disposable>();
+  #hasEnded = false;
+  // Set by `assemble`.
+  #start!: AgentContext['startChild'];
+
+  constructor(tools: TeamTools, terms: Terms) {
+    this.#tools = tools;
+    this.#terms = terms;
+  }
+
+  async assemble(start: AgentContext['startChild']): Promise<void> {
+    this.#start = start;
+    await this.all();
+  }
+
+  /** Replaces lost members, and returns all members by role. */
+  async all(): Promise<Readonly<Record<string, readonly AgentId[]>>> {
+    if (this.#hasEnded) throw new QuorateError('STOPPED', `The team '${this.#terms.name}' has ended. Make a new one.`);
+    const roles = Object.keys(this.#terms.roles);
+    const filled = await Promise.all(roles.map((name) => this.#fill(name)));
+    return Object.fromEntries(roles.map((name, index) => [name, filled[index] ?? []]));
+  }
+
+  async #fill(name: string): Promise<readonly AgentId[]> {
+    const { count, find, kind } = this.#terms.roles[name] as Required<TeamRole>;
+    const { registry, agents } = this.#tools;
+    // The mesh restarts the agents that the team started, so they remain members unless they failed or were stopped.
+    const ended = new Set(
+      agents.list().flatMap(({ id, state }) => (state === 'ended' || state === 'failed' ? [id] : [])),
+    );
+    const ids = (this.#byRole.get(name) ?? []).filter(
+      (id) => registry.lookup(id) !== undefined || (this.#started.has(id) && !ended.has(id)),
+    );
+    while (find !== undefined && ids.length < count) {
+      const found = registry.resolve(find, { exclude: [...ids, ...this.#taken()] });
+      if (found === undefined) break;
+      ids.push(found.id);
+    }
+    if (kind === undefined && ids.length < count) {
+      const message = `The team '${this.#terms.name}' has ${ids.length} of ${count} agents for the role '${name}', and no other matches. Start some, or give the role a kind.`;
+      throw new QuorateError('NO_MATCH', message, { role: name, found: ids.length, count });
+    }
+    // Before anything is awaited, so that no other role takes them.
+    this.#byRole.set(name, ids);
+    const missing: AgentId[] = [];
+    for (let number = 1; ids.length + missing.length < count; number++) {
+      const id = `${this.#terms.name}/${name}-${number}`;
+      if (!ids.includes(id) && !ended.has(id)) missing.push(id);
+    }
+    await Promise.all(missing.map((id) => this.#startOne(kind, id)));
+    const all = [...ids, ...missing];
+    this.#byRole.set(name, all);
+    for (const id of all) this.#protect(id);
+    this.#unprotectFormer();
+    return all;
+  }
+
+  async #startOne(kind: string, id: AgentId): Promise<void> {
+    await this.#start(kind, { id });
+    this.#started.add(id);
+  }
+
+  /** Returns the agents that already have a role. An agent has at most one. */
+  #taken(): readonly AgentId[] {
+    return [...this.#byRole.values()].flat();
+  }
+
+  #protect(agent: AgentId): void {
+    if (this.#breakers.has(agent)) return;
+    const { breaker, name } = this.#terms;
+    const id = `team/${name}/${agent}`;
+    this.#breakers.set(agent, this.#tools.infrastructure.circuitBreaker({ scope: 'node', ...breaker, id, agent }));
+  }
+
+  #unprotectFormer(): void {
+    const members = new Set(this.#taken());
+    for (const [agent, breaker] of this.#breakers) {
+      if (members.has(agent)) continue;
+      breaker[Symbol.dispose]();
+      this.#breakers.delete(agent);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#hasEnded = true;
+    for (const breaker of this.#breakers.values()) breaker[Symbol.dispose]();
+    this.#breakers.clear();
+  }
+}

@@ -1,0 +1,324 @@
+/**
+ * Workflows: ordinary code that survives its process. The result of each step is written to a journal that the
+ * validators store. If the process exits, another node that defines the workflow runs the code again. Finished steps
+ * return their stored results immediately, and execution continues from there.
+ *
+ * The code between steps must therefore be deterministic: no clock, no randomness and no I/O outside of steps.
+ */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+
+export interface Workflows {
+  /**
+   * Registers a workflow in this process. The process then executes its share of the runs, including those that another
+   * process left unfinished. Call it at startup on every node that should run the workflow. Throws `INVALID_ARGUMENT`,
+   * or `ALREADY_EXISTS` if this process already defines the version.
+   *
+   * @example
+   * const release = mesh.workflows.define('release', async (flow, tag: string) => {
+   *   const notes = await flow.step('notes', () => writeNotes(tag));
+   *   await flow.approve('publish', { tag, notes });
+   *   return flow.step('publish', () => publish(tag), { undo: () => unpublish(tag) });
+   * });
+   * const run = await release.start('v2.0.0');
+   */
+  define<Input = Value, Result = Value>(
+    name: string,
+    code: (flow: Flow, input: Input) => Result | Promise<Result>,
+    options?: WorkflowOptions,
+  ): Workflow<Input, Result>;
+  /**
+   * Starts a run, and resolves when the run is stored. The run waits until some node defines the workflow. If `id` is
+   * in use with the same workflow and input, returns the existing run.
+   *
+   * Throws `ALREADY_EXISTS` (`id` is in use with another workflow or input), `PAYLOAD_TOO_LARGE` (input above 32 KiB),
+   * `LIMIT_EXCEEDED`, and the errors of any command.
+   *
+   * @example
+   * const run = await mesh.workflows.start('release', 'v2.0.0', { id: 'release-2.0.0' });
+   * console.log(await run.result());
+   */
+  start<Result = Value>(workflow: string, input?: unknown, options?: StartRunOptions): Promise<WorkflowRun<Result>>;
+  /** Returns a handle for a run, without checking that the run exists. */
+  get<Result = Value>(id: string): WorkflowRun<Result>;
+  /** Lists runs, newest first. */
+  list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]>;
+  /** Returns the names of up to 200 workflows that live nodes define. */
+  defined(options?: Patience): Promise<readonly string[]>;
+}
+
+export interface WorkflowOptions {
+  /**
+   * The version of the code. Increase it when you change the steps. An integer of at least 1; default 1.
+   *
+   * A new run uses the latest version of the node that starts it. If that node does not define the workflow, the run
+   * uses the latest version of most nodes. A run continues only on nodes that define its version.
+   */
+  readonly version?: number;
+  /**
+   * The oldest version whose runs this code can continue. `flow.version` is the version of a run. Default: `version`.
+   */
+  readonly since?: number;
+  /**
+   * Maximum number of steps that run at once in this process, across all runs of this definition. Default 100.
+   *
+   * A step that waits for another run keeps its slot, but `flow.child` uses none. A step that ignores its aborted
+   * `signal` loses its slot after 5 s.
+   */
+  readonly concurrency?: number;
+}
+
+export interface Workflow<Input, Result> {
+  readonly name: string;
+  readonly version: number;
+  /** Starts a run, like `mesh.workflows.start`. The input may be omitted if the workflow takes none. */
+  start(
+    ...given: undefined extends Input
+      ? [input?: Input, options?: StartRunOptions]
+      : [input: Input, options?: StartRunOptions]
+  ): Promise<WorkflowRun<Result>>;
+}
+
+interface Patience {
+  readonly signal?: AbortSignal | undefined;
+  /** The longest time to wait, in milliseconds. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface StartRunOptions extends Patience {
+  /** 1 to 256 characters. Default: the name of the workflow, followed by twelve random characters. */
+  readonly id?: string | undefined;
+}
+
+export interface ListRunsOptions extends Patience {
+  readonly workflow?: string | undefined;
+  /** `true` lists only runs that have not ended, `false` only runs that have. */
+  readonly open?: boolean | undefined;
+  /** Default 100. */
+  readonly limit?: number | undefined;
+}
+
+/** A handle for a run on any node. All methods throw `NOT_FOUND` if no run has this id. */
+export interface WorkflowRun<Result = Value> {
+  readonly id: string;
+  /**
+   * Resolves with the return value of the workflow. By default it waits until the run ends or `signal` aborts.
+   *
+   * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. If the run is
+   * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed) or `WORKFLOW_FAILED` (a step keeps crashing its
+   * process). Rejects with `TIMED_OUT` after `timeoutMs`.
+   */
+  result(options?: Patience): Promise<Result>;
+  status(options?: Patience): Promise<WorkflowStatus>;
+  /**
+   * Yields the current status, and a new one whenever the run begins to wait, changes state or moves to another node.
+   * Ends with the run, or when `signal` aborts or the mesh stops.
+   *
+   * @example
+   * for await (const { waitsFor } of run.watch()) for (const { name, question } of waitsFor) ask(name, question);
+   */
+  watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<WorkflowStatus>;
+  /** Returns the events of the run so far, in order. Step results are dropped when the run ends; approvals are kept. */
+  history(options?: Patience): Promise<readonly WorkflowEvent[]>;
+  /** Lets running steps finish, and starts no new ones until `resume`. */
+  pause(options?: Patience): Promise<void>;
+  /**
+   * Resumes a run that is paused or stuck. Called on any other run that has recorded nothing for 10 s, it moves the run
+   * to another node, which repeats the unfinished steps.
+   */
+  resume(options?: Patience): Promise<void>;
+  /**
+   * Cancels the run and undoes its finished steps. Resolves when the request is stored; use `result` to wait for the
+   * end. Repeating the call on a run that makes no progress moves it to another node, like `resume`. Throws
+   * `NOT_PERMITTED` if the run has already ended.
+   */
+  cancel(options?: Patience): Promise<void>;
+  /**
+   * Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the
+   * run has ended.
+   */
+  signal(event: string, value?: unknown, options?: Patience): Promise<void>;
+  /**
+   * Answers `flow.approve(name)`. Throws `NOT_FOUND` if the run is not waiting for this approval; `data.open` lists the
+   * pending ones.
+   *
+   * @example
+   * await mesh.workflows.get('release-2.0.0').approve('publish', { approved: true, by: 'ada' });
+   */
+  approve(name: string, decision: boolean | Approval, options?: Patience): Promise<void>;
+}
+
+export interface Approval {
+  readonly approved: boolean;
+  /** The person who decided. */
+  readonly by?: string | undefined;
+  readonly note?: string | undefined;
+}
+
+export interface WorkflowStatus {
+  readonly id: string;
+  readonly workflow: string;
+  /** Undefined until a node has taken the run. */
+  readonly version: number | undefined;
+  /**
+   * - `waiting`: no live node defines this workflow in this version.
+   * - `stuck`: the code does not match the journal, or 16 processes in a row exited during one step. `result` reports
+   *   which. Fix the cause, and call `resume`.
+   * - `undoing`: the run failed or was cancelled, and its steps are being undone.
+   */
+  readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
+  /** The node that executes the run. */
+  readonly node: NodeId | undefined;
+  /** Milliseconds since 1970, like all times of a run. */
+  readonly startedAt: number;
+  readonly endedAt: number | undefined;
+  /** How many steps, waits and child runs have ended. */
+  readonly steps: number;
+  /** The first 16 events and approvals that the run waits for. */
+  readonly waitsFor: readonly WorkflowWait[];
+}
+
+export interface WorkflowWait {
+  readonly kind: 'event' | 'approval';
+  readonly name: string;
+  readonly since: number;
+  /** The question for the approver. */
+  readonly question: Value;
+}
+
+export interface WorkflowEvent {
+  readonly at: number;
+  /**
+   * - `taken`, `lost`, `left`: `node` took the run, lost it, or released it at shutdown.
+   * - `done`, `failed`: a step, wait or child run ended. An event or approval appears as the `done` of its wait.
+   * - `waits`: the run waits for an event or an approval.
+   * - `failing`: the workflow threw an error, so its steps are being undone.
+   * - `refused`: the run is stuck.
+   */
+  readonly what:
+    | 'started'
+    | 'taken'
+    | 'lost'
+    | 'left'
+    | 'done'
+    | 'failed'
+    | 'waits'
+    | 'cancel'
+    | 'pause'
+    | 'resume'
+    | 'failing'
+    | 'undone'
+    | 'notUndone'
+    | 'refused'
+    | 'ended';
+  readonly node: NodeId;
+  /**
+   * The name of the step. Other calls are named `sleep`, `event <name>`, `approval <name>` and `run <workflow>`. For
+   * `taken`, `lost` and `left` it is the name that the node had at the time.
+   */
+  readonly name: string | undefined;
+  /** The number of attempts made by the node that finished the step. */
+  readonly tries: number | undefined;
+  /** A result, an input, a question or an error. */
+  readonly value: Value;
+}
+
+/**
+ * The steps, waits and child runs of a workflow. Each call is recorded by its position, and returns the same result
+ * when another node continues the run. It is safe to await these promises later, even if they reject. That is not true
+ * of your own async functions: as anywhere in Node.js, await them at once, with `all` for example.
+ */
+export interface Flow {
+  /** The id of the run. */
+  readonly id: string;
+  /** The version in which the run began. */
+  readonly version: number;
+  /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
+  readonly now: number;
+  /**
+   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 32
+   * KiB (`PAYLOAD_TOO_LARGE`): store large results elsewhere, and return a reference. If the node dies before the
+   * result is stored, the step runs again elsewhere, so send `key` or `token` with each write. Rejects with
+   * `HANDLER_FAILED` when the last attempt has failed.
+   *
+   * @example
+   * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
+   */
+  step<T>(name: string, run: (context: StepContext) => T | Promise<T>, options?: StepOptions<T>): Promise<T>;
+  /**
+   * Runs functions concurrently, at most `concurrency` (default 10) at once, and resolves with their results in order.
+   */
+  all<const Tasks extends readonly (() => unknown)[]>(
+    tasks: Tasks,
+    options?: ConcurrencyOptions,
+  ): Promise<{ -readonly [Index in keyof Tasks]: Awaited<ReturnType<Tasks[Index]>> }>;
+  /**
+   * Calls `each` for every item, at most `concurrency` (default 10) at once, and resolves with the results in order.
+   *
+   * @example
+   * await flow.map(files, (file) => flow.step(`compile ${file}`, () => compile(file)), { concurrency: 4 });
+   */
+  map<Item, T>(
+    items: readonly Item[],
+    each: (item: Item, index: number) => T | Promise<T>,
+    options?: ConcurrencyOptions,
+  ): Promise<T[]>;
+  /** Waits, even for weeks. Time counts even while no node is running the workflow. */
+  sleep(ms: number): Promise<void>;
+  /** Waits for `run.signal(name, value)`. Rejects with `TIMED_OUT` after `timeoutMs`, if given. */
+  event<T = Value>(name: string, options?: WaitOptions): Promise<T>;
+  /**
+   * Waits for approval through `run.approve(name, …)` or `quorate workflows approve`. Rejects with `NOT_PERMITTED` if
+   * approval is denied, and with `TIMED_OUT` after `timeoutMs`, if given.
+   */
+  approve(name: string, question?: unknown, options?: WaitOptions): Promise<Approval>;
+  /**
+   * Starts another workflow, and resolves with its result. Rejects like a step. If this run fails or is cancelled, the
+   * child is cancelled too, unless it already existed under the same `id`.
+   */
+  child<T = Value>(workflow: string, input?: unknown, options?: { readonly id?: string }): Promise<T>;
+}
+
+export interface ConcurrencyOptions {
+  readonly concurrency?: number;
+}
+
+export interface WaitOptions {
+  /** Ends the wait after this time, and withdraws the question. With `Promise.race` the question would stay open. */
+  readonly timeoutMs?: number;
+}
+
+export interface StepOptions<T> {
+  /** Time limit per attempt, in milliseconds. When it expires, `signal` aborts and the attempt fails. Default: none. */
+  readonly timeoutMs?: number;
+  /**
+   * The number of retries. Default 0. An attempt that throws `RATE_LIMITED` does not count, and is retried when the
+   * limit allows it. A step whose result cannot be stored fails without a retry.
+   */
+  readonly retries?: number;
+  /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */
+  readonly backoffMs?: number;
+  /** The value of `context.key`. Default: unique for each step of each run. */
+  readonly key?: string;
+  /**
+   * Undoes the step when the run fails or is cancelled. It receives the step's result, and has the same retry options.
+   * Steps are undone in reverse order.
+   */
+  readonly undo?: (result: T, context: StepContext) => unknown;
+}
+
+export interface StepContext {
+  /**
+   * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
+   */
+  readonly key: string;
+  /**
+   * A fencing token that rises whenever a node takes over the run. A resource can use it to refuse the previous node
+   * (`TokenGuard`).
+   */
+  readonly token: number;
+  /** Starts at 1, and again at 1 when another node takes over the run. */
+  readonly attempt: number;
+  /** Aborts when the attempt times out, the run fails or is cancelled, or this node loses the run. */
+  readonly signal: AbortSignal;
+}

@@ -1,0 +1,372 @@
+/**
+ * Decodes the output of `PayloadWriter`, received from peers that may be malicious. Any input either yields a value or
+ * throws `MalformedFrame`, which the boundary catches.
+ *
+ * Time and memory are linear in the length of the frame. Declared lengths are checked before allocating, nesting is
+ * limited, and maps with colliding keys are rejected (`map-keys.ts`).
+ *
+ * Invalid UTF-8 and duplicate keys are rejected rather than repaired, so that all readers decode the same bytes to the
+ * same value.
+ */
+import { isUtf8 } from 'node:buffer';
+import { maxDepth, type Value } from '../value.ts';
+import { collide } from './map-keys.ts';
+import { emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
+
+/** The bytes violate the protocol. The channel on which they arrived must be aborted. */
+export class MalformedFrame extends Error {
+  override readonly name = 'MalformedFrame';
+}
+
+/** Maximum number of values (arrays, maps, strings and so on) per message. 4 MiB of ordinary records have fewer. */
+export const maxItems = 500_000;
+/** A byte string shorter than `below` counts as `items` items, because allocating it is much slower than a number. */
+export const shortBytes = { below: 16, items: 4 } as const;
+
+/** Memory overhead per value in bytes, measured with V8. */
+const sizeOf = { item: 24, record: 40, map: 170, bytes: 210 } as const;
+
+const shortKey = 32;
+const keyCacheSize = 1024;
+/** After this many new field names in one message, its objects are created in dictionary mode (`emptyDictionary`). */
+const manyNames = 1_000;
+/** The replacement character. Decoding produces it for invalid UTF-8, but valid text may also contain it. */
+const replacement = '\ufffd';
+
+/**
+ * A small direct-mapped cache of field names, agent ids and methods, which repeat across messages. It avoids creating
+ * and interning the same string again. It holds at most 1,024 strings of up to 32 bytes.
+ */
+class KeyCache {
+  readonly #keys = new Array<string>(keyCacheSize).fill('');
+  /** The names in the current message that missed the cache, up to `manyNames`. */
+  readonly #fresh = new Set<string>();
+
+  /** Resets the per-message state. */
+  begin(): void {
+    if (this.#fresh.size > 0) this.#fresh.clear();
+  }
+
+  get areMany(): boolean {
+    return this.#fresh.size >= manyNames;
+  }
+
+  count(name: string): void {
+    if (!this.areMany && !isNumbered(name)) this.#fresh.add(name);
+  }
+
+  /** Returns the string at that position, or undefined if it is not ASCII. */
+  read(bytes: Buffer, at: number, length: number): string | undefined {
+    let hash = length;
+    for (let index = 0; index < length; index++) {
+      const byte = bytes[at + index] as number;
+      if (byte > 0x7f) return undefined;
+      hash = (Math.imul(hash, 31) + byte) | 0;
+    }
+    const slot = (hash ^ (hash >>> 10)) & (keyCacheSize - 1);
+    const known = this.#keys[slot] as string;
+    if (known.length === length) {
+      let index = 0;
+      while (index < length && known.charCodeAt(index) === bytes[at + index]) index++;
+      if (index === length) return known;
+    }
+    const key = bytes.toString('latin1', at, at + length);
+    this.#keys[slot] = key;
+    this.count(key);
+    return key;
+  }
+}
+
+const names = new KeyCache();
+
+export class PayloadReader {
+  #bytes: Buffer = Buffer.alloc(0);
+  #at = 0;
+  #end = 0;
+  #items = 0;
+  #mostItems = 0;
+  #heavyBytes = 0;
+  #trusted = false;
+
+  /** Starts reading a frame. A reader handles one frame at a time. If `trusted`, maps may have colliding keys. */
+  begin(frame: Uint8Array, items: number = maxItems, trusted = false): void {
+    this.#trusted = trusted;
+    names.begin();
+    this.#bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength);
+    this.#at = 0;
+    this.#end = frame.byteLength;
+    // Each item takes at least one byte, and counts as at most `shortBytes.items` items.
+    this.#items = Math.min(items, shortBytes.items * frame.byteLength);
+    this.#mostItems = this.#items;
+    this.#heavyBytes = 0;
+  }
+
+  get remaining(): number {
+    return this.#end - this.#at;
+  }
+
+  /** The estimated memory of the decoded frame. One input byte can produce a byte string of about 200 bytes. */
+  get memoryBytes(): number {
+    return this.#end + (this.#mostItems - this.#items) * sizeOf.item + this.#heavyBytes;
+  }
+
+  get offset(): number {
+    return this.#at;
+  }
+
+  #need(length: number): void {
+    if (length > this.#end - this.#at) throw new MalformedFrame('The frame ends before its content does.');
+  }
+
+  u8(): number {
+    this.#need(1);
+    return this.#bytes[this.#at++] as number;
+  }
+
+  u16(): number {
+    this.#need(2);
+    const bytes = this.#bytes;
+    return ((bytes[this.#at++] as number) << 8) | (bytes[this.#at++] as number);
+  }
+
+  u32(): number {
+    this.#need(4);
+    const bytes = this.#bytes;
+    return (
+      (((bytes[this.#at++] as number) << 24) |
+        ((bytes[this.#at++] as number) << 16) |
+        ((bytes[this.#at++] as number) << 8) |
+        (bytes[this.#at++] as number)) >>>
+      0
+    );
+  }
+
+  u64(): number {
+    const high = this.u32();
+    const low = this.u32();
+    if (high > 0x1f_ffff) throw new MalformedFrame('A number is above 2^53.');
+    return high * 0x1_0000_0000 + low;
+  }
+
+  /** Reads UTF-8 text of at most `limit` bytes, with a two-byte length prefix. */
+  text(limit: number): string {
+    const length = this.u16();
+    if (length > limit) throw new MalformedFrame(`A name has ${length} bytes; ${limit} are allowed.`);
+    return this.#name(length);
+  }
+
+  /** Reads text that is likely to repeat across messages. */
+  #name(length: number): string {
+    this.#need(length);
+    const known = length <= shortKey ? names.read(this.#bytes, this.#at, length) : undefined;
+    if (known === undefined) {
+      const name = this.#utf8(length);
+      names.count(name);
+      return name;
+    }
+    this.#at += length;
+    return known;
+  }
+
+  #utf8(length: number): string {
+    const at = this.#at;
+    this.#at = at + length;
+    const text = this.#bytes.toString('utf8', at, at + length);
+    if (text.includes(replacement) && !isUtf8(this.#bytes.subarray(at, at + length))) {
+      throw new MalformedFrame('A text is not UTF-8.');
+    }
+    return text;
+  }
+
+  /** Reads one CBOR item, which must fill the rest of the frame. */
+  value(): Value {
+    const value = this.#item(0);
+    if (this.#at !== this.#end) throw new MalformedFrame('There are bytes after the payload.');
+    if (this.#items < 0) throw tooMany();
+    return value;
+  }
+
+  #argument(minor: number): number {
+    if (minor < 24) return minor;
+    if (minor === 24) return this.u8();
+    if (minor === 25) return this.u16();
+    if (minor === 26) return this.u32();
+    if (minor === 27) return this.u64();
+    throw new MalformedFrame('Indefinite lengths and reserved values are not used.');
+  }
+
+  #item(depth: number): Value {
+    if (--this.#items < 0) throw tooMany();
+    const initial = this.u8();
+    const minor = initial & 31;
+    switch (initial >> 5) {
+      case 0:
+        return this.#argument(minor);
+      case 1:
+        return -1 - this.#argument(minor);
+      case 2: {
+        const bytes = this.#byteString(minor);
+        this.#heavyBytes += sizeOf.bytes;
+        if (bytes.length < shortBytes.below) {
+          this.#items -= shortBytes.items - 1;
+          // The extra items count toward the item limit, but not toward the memory estimate.
+          this.#heavyBytes -= sizeOf.item * (shortBytes.items - 1);
+        }
+        return bytes;
+      }
+      case 3:
+        return this.#string(minor);
+      case 4:
+        return this.#array(minor, depth + 1);
+      case 5:
+        return this.#record(minor, depth + 1);
+      case 6:
+        return this.#tagged(minor, depth + 1);
+      default:
+        return this.#simple(minor);
+    }
+  }
+
+  #byteString(minor: number): Uint8Array {
+    const length = this.#argument(minor);
+    this.#need(length);
+    const at = this.#at;
+    this.#at = at + length;
+    // Copy the bytes, so that the field does not retain the whole frame or change when the buffer is reused.
+    return new Uint8Array(this.#bytes.subarray(at, at + length));
+  }
+
+  #string(minor: number): string {
+    const length = this.#argument(minor);
+    this.#need(length);
+    if (length > 24) return this.#utf8(length);
+    const bytes = this.#bytes;
+    const at = this.#at;
+    let text = '';
+    for (let index = at; index < at + length; index++) {
+      const byte = bytes[index] as number;
+      if (byte > 0x7f) return this.#utf8(length);
+      text += String.fromCharCode(byte);
+    }
+    this.#at = at + length;
+    return text;
+  }
+
+  #array(minor: number, depth: number): Value[] {
+    const length = this.#argument(minor);
+    this.#need(length);
+    this.#checkDepth(depth);
+    const list: Value[] = [];
+    for (let index = 0; index < length; index++) list.push(this.#item(depth));
+    return list;
+  }
+
+  #record(minor: number, depth: number): Value {
+    const length = this.#argument(minor);
+    this.#need(length * 2);
+    this.#checkDepth(depth);
+    this.#heavyBytes += sizeOf.record;
+    let record: Record<string, Value> = {};
+    let numbered = false;
+    for (let index = 0; index < length; index++) {
+      const initial = this.u8();
+      if (initial >> 5 !== 3) throw new MalformedFrame('A field name is not a string.');
+      const key = this.#name(this.#argument(initial & 31));
+      if (key === '__proto__') throw new MalformedFrame('A field is named __proto__.');
+      if (isNumbered(key)) {
+        // The first numeric key may follow non-numeric keys.
+        if (!numbered) makeSparse(record);
+        numbered = true;
+      } else if (index === 0 && names.areMany) record = emptyDictionary();
+      record[key] = this.#item(depth);
+    }
+    if (Object.keys(record).length !== length) throw new MalformedFrame('A field comes twice.');
+    return record;
+  }
+
+  #tagged(minor: number, depth: number): Value {
+    const tag = this.#argument(minor);
+    this.#checkDepth(depth);
+    if (tag === 259) return this.#map(depth);
+    if (tag === 1) {
+      const seconds = this.#item(depth);
+      if (typeof seconds !== 'number') throw new MalformedFrame('A date is not a number.');
+      return dateOfSeconds(seconds);
+    }
+    if (tag !== 2 && tag !== 3) throw new MalformedFrame(`Tag ${tag} is not used.`);
+    const initial = this.u8();
+    if (initial >> 5 !== 2) throw new MalformedFrame('A big number is not a byte string.');
+    const hex = Buffer.from(this.#byteString(initial & 31)).toString('hex');
+    const magnitude = hex === '' ? 0n : BigInt(`0x${hex}`);
+    return tag === 2 ? magnitude : -1n - magnitude;
+  }
+
+  #map(depth: number): Map<Value, Value> {
+    const initial = this.u8();
+    if (initial >> 5 !== 5) throw new MalformedFrame('Tag 259 is not on a map.');
+    const length = this.#argument(initial & 31);
+    this.#need(length * 2);
+    this.#heavyBytes += sizeOf.map;
+    const keys: Value[] = [];
+    const values: Value[] = [];
+    for (let index = 0; index < length; index++) {
+      keys.push(this.#item(depth));
+      values.push(this.#item(depth));
+    }
+    if (!this.#trusted && collide(keys)) throw new MalformedFrame('The keys of a map are made to collide.');
+    const map = new Map<Value, Value>();
+    for (const [index, key] of keys.entries()) map.set(key, values[index]);
+    if (map.size !== length) throw new MalformedFrame('A key comes twice.');
+    return map;
+  }
+
+  #simple(minor: number): Value {
+    switch (minor) {
+      case 20:
+        return false;
+      case 21:
+        return true;
+      case 22:
+        return null;
+      case 23:
+        return undefined;
+      case 25:
+        return halfFloat(this.u16());
+      case 26:
+        this.#need(4);
+        this.#at += 4;
+        return this.#bytes.readFloatBE(this.#at - 4);
+      case 27:
+        this.#need(8);
+        this.#at += 8;
+        return this.#bytes.readDoubleBE(this.#at - 8);
+      default:
+        throw new MalformedFrame('An unknown simple value.');
+    }
+  }
+
+  #checkDepth(depth: number): void {
+    if (depth > maxDepth) throw new MalformedFrame(`A message nests deeper than ${maxDepth} levels.`);
+  }
+}
+
+const tooMany = (): MalformedFrame => new MalformedFrame(`A message has more than ${maxItems} items.`);
+
+/** Decodes an IEEE 754 binary16 number. */
+function halfFloat(bits: number): number {
+  const exponent = (bits >> 10) & 0x1f;
+  const fraction = bits & 0x3ff;
+  const sign = bits & 0x8000 ? -1 : 1;
+  if (exponent === 0) return sign * fraction * 2 ** -24;
+  if (exponent === 31) return fraction === 0 ? sign * Number.POSITIVE_INFINITY : Number.NaN;
+  return sign * (1 + fraction / 1024) * 2 ** (exponent - 15);
+}
+
+/**
+ * Converts tag 1 (seconds as a double) to a Date. Multiplying by 1,000 can be off by one millisecond for dates in the
+ * far past or future. So this picks the millisecond that converts back to exactly these seconds.
+ */
+function dateOfSeconds(seconds: number): Date {
+  const near = Math.round(seconds * 1000);
+  return new Date([near, near - 1, near + 1].find((ms) => ms / 1000 === seconds) ?? near);
+}

@@ -1,0 +1,400 @@
+/**
+ * Encodes values as CBOR (RFC 8949), preceded by the fixed-width fields of a frame, into a reusable buffer.
+ *
+ * Every value has one encoding, except for the order of keys. Keys are either in insertion order, which is faster, or
+ * sorted (section 4.2.1), so that equal values give equal bytes. Date is tag 1, bigint tags 2 and 3, Map tag 259.
+ * Values that `PayloadReader` would not restore exactly are rejected.
+ */
+import { QuorateError } from '../errors.ts';
+import { maxDepth } from '../value.ts';
+import { collide } from './map-keys.ts';
+import { maxItems, shortBytes } from './payload-reader.ts';
+
+/** A buffer that grew beyond this size for one large message is released afterwards. */
+const keptBytes = 256 * 1024;
+/** Up to this length, a loop over the characters is faster than a call into the runtime. */
+const shortString = 40;
+
+const objectPrototype = Object.prototype;
+const floats = new DataView(new ArrayBuffer(4));
+
+export class PayloadWriter {
+  #bytes: Buffer = Buffer.allocUnsafeSlow(16 * 1024);
+  #at = 0;
+  #limit = 0;
+  #items = 0;
+  #sorted = false;
+  #trusted = false;
+
+  /**
+   * Starts a new frame of at most `limit` bytes, and discards any unfinished one. If `sorted`, equal values give equal
+   * bytes. If `trusted`, Maps may have colliding keys, and the reader must also be in trusted mode.
+   */
+  begin(limit: number, sorted = false, trusted = false): void {
+    this.#trusted = trusted;
+    this.#at = 0;
+    this.#limit = limit;
+    this.#items = 0;
+    this.#sorted = sorted;
+  }
+
+  get length(): number {
+    return this.#at;
+  }
+
+  /** Returns a copy of the frame. */
+  finish(): Uint8Array {
+    // Sorted frames are long-lived, so they get their own memory instead of a slice that retains a pool.
+    const frame = this.#sorted ? new Uint8Array(this.#at) : Buffer.allocUnsafe(this.#at);
+    frame.set(this.#bytes.subarray(0, this.#at));
+    if (this.#bytes.length > keptBytes) this.#bytes = Buffer.allocUnsafeSlow(16 * 1024);
+    return frame;
+  }
+
+  #room(bytes: number): void {
+    const needed = this.#at + bytes;
+    if (needed <= this.#bytes.length) return;
+    // A string reserves three bytes per character, hence the factor. The exact length is checked at the end.
+    if (needed > this.#limit * 3 + 1024) this.#tooLarge(needed);
+    const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2));
+    grown.set(this.#bytes.subarray(0, this.#at));
+    this.#bytes = grown;
+  }
+
+  #tooLarge(bytes: number): never {
+    throw new QuorateError(
+      'PAYLOAD_TOO_LARGE',
+      `The message takes more than the ${this.#limit} bytes allowed; stream it in pieces, or raise calls.maxMessageBytes on every node.`,
+      { bytes, limit: this.#limit },
+    );
+  }
+
+  u8(value: number): void {
+    this.#room(1);
+    this.#bytes[this.#at++] = value;
+  }
+
+  u16(value: number): void {
+    this.#room(2);
+    const bytes = this.#bytes;
+    bytes[this.#at++] = value >>> 8;
+    bytes[this.#at++] = value;
+  }
+
+  u32(value: number): void {
+    this.#room(4);
+    const bytes = this.#bytes;
+    bytes[this.#at++] = value >>> 24;
+    bytes[this.#at++] = value >>> 16;
+    bytes[this.#at++] = value >>> 8;
+    bytes[this.#at++] = value;
+  }
+
+  /** Writes an integer up to 2^53 as 8 bytes. */
+  u64(value: number): void {
+    this.u32(Math.floor(value / 0x1_0000_0000));
+    this.u32(value >>> 0);
+  }
+
+  /** Writes UTF-8 text with a two-byte length prefix. */
+  text(value: string): void {
+    const start = this.#at;
+    this.#room(2 + value.length * 3);
+    this.#at = start + 2;
+    const length = this.#utf8(value);
+    if (length > 0xffff) this.#tooLarge(length);
+    this.#bytes[start] = length >>> 8;
+    this.#bytes[start + 1] = length;
+  }
+
+  /** Writes one CBOR item. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`, after which the frame is unusable. */
+  value(value: unknown): void {
+    this.#item(value, 0);
+    if (this.#at > this.#limit) this.#tooLarge(this.#at);
+    // The item limit applies only to messages, not to stored values.
+    const isMessage = !this.#sorted && !this.#trusted;
+    if (isMessage && this.#items > maxItems) this.#tooMany();
+  }
+
+  #tooMany(): never {
+    throw new QuorateError(
+      'PAYLOAD_TOO_LARGE',
+      `The message has more than the ${maxItems} values allowed, counting each number, text and list in it; stream it in pieces, or send large arrays of numbers as a Uint8Array.`,
+      { items: this.#items, limit: maxItems },
+    );
+  }
+
+  /** Writes the text at the cursor and returns the number of bytes. The caller must have reserved the space. */
+  #utf8(value: string): number {
+    const bytes = this.#bytes;
+    const start = this.#at;
+    const length = value.length;
+    if (length <= shortString) {
+      let index = 0;
+      for (; index < length; index++) {
+        const code = value.charCodeAt(index);
+        if (code > 0x7f) break;
+        bytes[start + index] = code;
+      }
+      if (index === length) {
+        this.#at = start + length;
+        return length;
+      }
+    }
+    if (!value.isWellFormed()) throw unsupported('a text with half a surrogate pair, which UTF-8 cannot hold');
+    const written = bytes.write(value, start, 'utf8');
+    this.#at = start + written;
+    return written;
+  }
+
+  #head(major: number, argument: number): void {
+    const bytes = this.#bytes;
+    if (argument < 24) bytes[this.#at++] = major | argument;
+    else if (argument < 0x100) {
+      bytes[this.#at++] = major | 24;
+      bytes[this.#at++] = argument;
+    } else if (argument < 0x1_0000) {
+      bytes[this.#at++] = major | 25;
+      bytes[this.#at++] = argument >>> 8;
+      bytes[this.#at++] = argument;
+    } else if (argument < 0x1_0000_0000) {
+      bytes[this.#at++] = major | 26;
+      this.#at = bytes.writeUInt32BE(argument, this.#at);
+    } else {
+      bytes[this.#at++] = major | 27;
+      this.#at = bytes.writeUInt32BE(Math.floor(argument / 0x1_0000_0000), this.#at);
+      this.#at = bytes.writeUInt32BE(argument >>> 0, this.#at);
+    }
+  }
+
+  #string(value: string): void {
+    const length = value.length;
+    this.#room(9 + length * 3);
+    // Size the head for one byte per character. If the real head is longer, write the text again.
+    const start = this.#at;
+    const width = length < 24 ? 1 : length < 0x100 ? 2 : length < 0x1_0000 ? 3 : 5;
+    this.#at = start + width;
+    const written = this.#utf8(value);
+    const end = this.#at;
+    this.#at = start;
+    this.#head(0x60, written);
+    if (this.#at === start + width) this.#at = end;
+    else this.#utf8(value);
+  }
+
+  #number(value: number): void {
+    this.#room(9);
+    if (Number.isSafeInteger(value) && !Object.is(value, -0)) {
+      if (value >= 0) this.#head(0x00, value);
+      else this.#head(0x20, -1 - value);
+      return;
+    }
+    const bytes = this.#bytes;
+    if (Math.fround(value) !== value && !Number.isNaN(value)) {
+      bytes[this.#at++] = 0xfb;
+      this.#at = bytes.writeDoubleBE(value, this.#at);
+      return;
+    }
+    const half = halfOf(value);
+    if (half >= 0) {
+      bytes[this.#at++] = 0xf9;
+      this.#at = bytes.writeUInt16BE(half, this.#at);
+    } else {
+      bytes[this.#at++] = 0xfa;
+      this.#at = bytes.writeFloatBE(value, this.#at);
+    }
+  }
+
+  #item(value: unknown, depth: number): void {
+    this.#items++;
+    switch (typeof value) {
+      case 'string':
+        this.#string(value);
+        return;
+      case 'number':
+        this.#number(value);
+        return;
+      case 'boolean':
+        this.u8(value ? 0xf5 : 0xf4);
+        return;
+      case 'undefined':
+        this.u8(0xf7);
+        return;
+      case 'bigint':
+        this.#bigint(value);
+        return;
+      case 'object':
+        if (value === null) this.u8(0xf6);
+        else this.#object(value, depth + 1);
+        return;
+      default:
+        throw unsupported(`a ${typeof value}`);
+    }
+  }
+
+  #object(value: object, depth: number): void {
+    if (depth > maxDepth) throw tooDeep();
+    if (Array.isArray(value)) {
+      this.#room(9);
+      this.#head(0x80, value.length);
+      for (let index = 0; index < value.length; index++) this.#item(value[index], depth);
+      return;
+    }
+    const prototype: unknown = Object.getPrototypeOf(value);
+    if (prototype === objectPrototype || prototype === null) this.#record(value as Record<string, unknown>, depth);
+    else this.#instance(value, depth);
+  }
+
+  #record(value: Record<string, unknown>, depth: number): void {
+    const keys = Object.keys(value);
+    if (this.#sorted) sortKeys(keys);
+    this.#room(9);
+    this.#head(0xa0, keys.length);
+    for (let index = 0; index < keys.length; index++) {
+      const key = keys[index] as string;
+      if (key === '__proto__') throw unsupported('a field named __proto__');
+      this.#string(key);
+      this.#item(value[key], depth);
+    }
+  }
+
+  #instance(value: object, depth: number): void {
+    if (value instanceof Uint8Array) {
+      if (value.length < shortBytes.below) this.#items += shortBytes.items - 1;
+      this.#room(9 + value.length);
+      this.#head(0x40, value.length);
+      this.#bytes.set(value, this.#at);
+      this.#at += value.length;
+    } else if (value instanceof Date) {
+      this.u8(0xc1);
+      this.#item(value.getTime() / 1000, depth);
+    } else if (value instanceof Map) {
+      if (!this.#trusted) refuseColliding(value);
+      this.#room(12);
+      this.#head(0xc0, 259);
+      this.#head(0xa0, value.size);
+      if (this.#sorted) this.#sortedEntries(value, depth);
+      else {
+        for (const [key, entry] of value) {
+          this.#item(key, depth);
+          this.#item(entry, depth);
+        }
+      }
+    } else this.#record(fieldsOf(value), depth);
+  }
+
+  /** Writes the entries sorted by the encoded bytes of their keys, which works for keys of any type. */
+  #sortedEntries(map: ReadonlyMap<unknown, unknown>, depth: number): void {
+    const entries = [...map].map(([key, entry]) => {
+      const start = this.#at;
+      this.#item(key, depth);
+      const written = Buffer.from(this.#bytes.subarray(start, this.#at));
+      this.#at = start;
+      return { written, entry };
+    });
+    entries.sort((a, b) => Buffer.compare(a.written, b.written));
+    for (const [index, { written, entry }] of entries.entries()) {
+      if (index > 0 && written.equals((entries[index - 1] as { written: Buffer }).written)) {
+        throw unsupported('a Map with two keys that are different objects of equal content');
+      }
+      this.#room(written.length);
+      this.#bytes.set(written, this.#at);
+      this.#at += written.length;
+      this.#item(entry, depth);
+    }
+  }
+
+  #bigint(value: bigint): void {
+    const negative = value < 0n;
+    const magnitude = negative ? -1n - value : value;
+    let hex = magnitude.toString(16);
+    if (magnitude === 0n) hex = '';
+    else if (hex.length % 2 === 1) hex = `0${hex}`;
+    const length = hex.length / 2;
+    this.#room(10 + length);
+    this.#bytes[this.#at++] = negative ? 0xc3 : 0xc2;
+    this.#head(0x40, length);
+    this.#at += this.#bytes.write(hex, this.#at, 'hex');
+  }
+}
+
+/**
+ * Sorts keys by their encoded bytes, shorter keys first. Uses insertion sort for short lists, which are common and
+ * often already sorted.
+ */
+function sortKeys(keys: string[]): void {
+  const order = keys.every(isAscii) ? byAscii : byUtf8;
+  if (keys.length > 16) {
+    keys.sort(order);
+    return;
+  }
+  for (let from = 1; from < keys.length; from++) {
+    const key = keys[from] as string;
+    let to = from;
+    for (; to > 0 && order(keys[to - 1] as string, key) > 0; to--) keys[to] = keys[to - 1] as string;
+    keys[to] = key;
+  }
+}
+
+function isAscii(text: string): boolean {
+  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0x7f) return false;
+  return true;
+}
+
+const byAscii = (a: string, b: string): number => a.length - b.length || (a < b ? -1 : 1);
+
+function byUtf8(a: string, b: string): number {
+  const [first, second] = [Buffer.from(a), Buffer.from(b)];
+  return first.length - second.length || Buffer.compare(first, second);
+}
+
+/** Returns the exact binary16 encoding of a number, or −1 if there is none. The number must be a float32 or NaN. */
+function halfOf(value: number): number {
+  if (Number.isNaN(value)) return 0x7e00;
+  floats.setFloat32(0, value);
+  const bits = floats.getUint32(0);
+  const sign = (bits >>> 16) & 0x8000;
+  const exponent = ((bits >>> 23) & 0xff) - 127;
+  const fraction = bits & 0x7f_ffff;
+  if (exponent === 128) return sign | 0x7c00;
+  if (exponent > 15) return -1;
+  if (exponent >= -14) return (fraction & 0x1fff) === 0 ? sign | ((exponent + 15) << 10) | (fraction >>> 13) : -1;
+  if (value === 0) return sign;
+  // Below 2^-14 the steps are of 2^-24.
+  const steps = Math.abs(value) * 2 ** 24;
+  return Number.isInteger(steps) ? sign | steps : -1;
+}
+
+/** Returns a class instance for encoding as a plain object. Throws for built-in types that would lose their data. */
+export function fieldsOf(value: object): Record<string, unknown> {
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+    throw unsupported(`a ${value.constructor.name}; wrap its memory in a Uint8Array`);
+  }
+  if (value instanceof Set) throw unsupported('a Set; send an array');
+  if (value instanceof Promise) throw unsupported('a Promise; await it first');
+  if (value instanceof Error) throw unsupported('an Error; send its message, or throw it');
+  // Others, such as a URL, name their type and have no fields. They would arrive as an empty object.
+  const tag = Object.prototype.toString.call(value);
+  if (tag !== '[object Object]' && Object.keys(value).length === 0) {
+    throw unsupported(`an object of the type ${tag.slice('[object '.length, -1)}; send its text or its data`);
+  }
+  return value as Record<string, unknown>;
+}
+
+export function refuseColliding(map: ReadonlyMap<unknown, unknown>): void {
+  if (collide([...map.keys()])) throw unsupported('a Map whose keys are made to collide, which nobody would read');
+}
+
+export const tooDeep = (): QuorateError =>
+  new QuorateError(
+    'UNSUPPORTED_VALUE',
+    `This value nests deeper than ${maxDepth} levels, or contains itself; flatten it.`,
+    { maxDepth },
+  );
+
+export function unsupported(what: string): QuorateError {
+  return new QuorateError(
+    'UNSUPPORTED_VALUE',
+    `This value cannot be sent or stored: it contains ${what}. Use plain objects, arrays, strings, numbers, booleans, null, undefined, bigint, Date, Map and Uint8Array.`,
+  );
+}

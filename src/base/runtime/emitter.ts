@@ -1,0 +1,81 @@
+/**
+ * Helpers for invoking application callbacks, such as listeners and loggers. An exception or a rejected promise in a
+ * callback never reaches the caller and never ends the process.
+ */
+import { QuorateError } from '../errors.ts';
+
+export type Listener<T> = (event: T) => void;
+
+/** Calls a function without awaiting it. If it throws or its promise rejects, `onError` receives the error. */
+export function tell<Args extends unknown[]>(
+  listener: (...args: Args) => unknown,
+  args: Args,
+  onError: (error: unknown) => void,
+): void {
+  try {
+    const returned = listener(...args);
+    if (isThenable(returned)) returned.then(undefined, onError);
+  } catch (error) {
+    onError(error);
+  }
+}
+
+/** Suppresses the unhandled rejection if a callback that should be synchronous returned a promise. */
+export function ignorePromise(answer: unknown): void {
+  if (isThenable(answer)) answer.then(undefined, () => undefined);
+}
+
+/** Wraps an async function so that callers need not await it: its promise never causes an unhandled rejection. */
+export function neverUnhandled<Call extends (...given: never[]) => Promise<unknown>>(call: Call): Call {
+  const calling = (...given: Parameters<Call>): Promise<unknown> => {
+    const promise = call(...given);
+    ignorePromise(promise);
+    return promise;
+  };
+  return calling as Call;
+}
+
+/** Reports whether the value is a promise or another object with a `then` method. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function';
+}
+
+/** A typed event emitter for cores and drivers. Listeners are called in the order in which they were added. */
+export class Emitter<Events extends object> {
+  readonly #listeners = new Map<keyof Events, Set<Listener<never>>>();
+  readonly #onListenerError: (error: unknown, type: string) => void;
+
+  constructor(onListenerError: (error: unknown, type: string) => void) {
+    this.#onListenerError = onListenerError;
+  }
+
+  /**
+   * Calls `listener` for each event of that type until the returned function is called. Throws `INVALID_ARGUMENT` if
+   * `listener` is not a function.
+   */
+  on<K extends keyof Events>(type: K, listener: Listener<Events[K]>): () => void {
+    if (typeof listener !== 'function') throw new QuorateError('INVALID_ARGUMENT', 'The listener must be a function.');
+    let listeners = this.#listeners.get(type);
+    if (listeners === undefined) {
+      listeners = new Set();
+      this.#listeners.set(type, listeners);
+    }
+    listeners.add(listener as Listener<never>);
+    return () => {
+      const left = this.#listeners.get(type);
+      left?.delete(listener as Listener<never>);
+      if (left?.size === 0) this.#listeners.delete(type);
+    };
+  }
+
+  emit<K extends keyof Events>(type: K, event: Events[K]): void {
+    const listeners = this.#listeners.get(type);
+    if (listeners === undefined) return;
+    const onError = (error: unknown): void => this.#onListenerError(error, String(type));
+    for (const listener of [...listeners]) tell(listener as Listener<Events[K]>, [event], onError);
+  }
+
+  listenerCount(type: keyof Events): number {
+    return this.#listeners.get(type)?.size ?? 0;
+  }
+}

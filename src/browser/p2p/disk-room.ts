@@ -1,7 +1,0 @@
-/** Returns the free part of this origin's storage quota. */
-import type { DiskRoom } from '../../p2p/disk-room.ts';
-
-export async function lookAtDisk(): Promise<DiskRoom> {
-  const { quota = Number.POSITIVE_INFINITY, usage = 0 } = await navigator.storage.estimate();
-  return { freeBytes: quota - usage };
-}

@@ -1,0 +1,43 @@
+/**
+ * Reads the mesh's pre-shared key from a file or the environment, and never prints it. It is not accepted as an
+ * argument, because other users can see arguments and shells keep them in their history.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import { messageOf, QuorateError } from '../../base/errors.ts';
+
+export const networkKeyVariable = 'QUORATE_NETWORK_KEY';
+
+/** Throws `KEY_INVALID` for a file that cannot be read, does not hold a valid key, or can be read by other users. */
+export function readNetworkKey(file: string | undefined, env: NodeJS.ProcessEnv = process.env): string | undefined {
+  if (file === undefined) {
+    const key = env[networkKeyVariable]?.trim();
+    if (key === undefined || key === '') return undefined;
+    return checked(key, `the environment variable ${networkKeyVariable}`);
+  }
+  let text: string;
+  let mode: number;
+  try {
+    text = readFileSync(file, 'utf8');
+    mode = statSync(file).mode;
+  } catch (cause) {
+    const why = messageOf(cause);
+    throw new QuorateError('KEY_INVALID', `The network key file cannot be read: ${why}.`, { file }, { cause });
+  }
+  if ((mode & 0o077) !== 0) {
+    throw new QuorateError(
+      'KEY_INVALID',
+      `Other users of this machine can read the network key file ${file}, and join with it. Run: chmod 600 ${file}`,
+      { file },
+    );
+  }
+  return checked(text.trim(), file);
+}
+
+function checked(key: string, source: string): string {
+  if (/^[0-9a-fA-F]{64}$/.test(key)) return key;
+  throw new QuorateError(
+    'KEY_INVALID',
+    `The network key in ${source} is not valid: it must have 64 hex digits, and has ${key.length} characters. Make one with 'quorate keygen --network'.`,
+    { length: key.length },
+  );
+}

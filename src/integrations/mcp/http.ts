@@ -1,0 +1,118 @@
+/**
+ * One HTTP server for all coding agent sessions on this machine. Other local users can reach loopback too, so every
+ * request must carry the secret.
+ *
+ * `/mcp/ada` serves the tools for the agent `ada`, `/hook/ada` answers its hooks, and `/node` identifies the node.
+ */
+import { createMcpHandler, type McpServer } from '@modelcontextprotocol/server';
+import * as v from 'valibot';
+import type { ControlServer } from '../../admin.ts';
+import { parseMessage } from '../../control/json.ts';
+import { answerHook } from '../repo/hook.ts';
+import { Checkout } from '../sessions/checkout.ts';
+import type { Session } from '../sessions/session.ts';
+import { Sessions, type SessionsOptions } from '../sessions/sessions.ts';
+import { type Answer, type Route, serveWeb, type WebServer } from '../web/server.ts';
+import { named, OpenCalls } from './open-calls.ts';
+import { mcpServer } from './server.ts';
+
+/** Hooks carry the whole file that an agent is about to write. */
+const maxBodyBytes = 16 * 1024 * 1024;
+
+export interface HttpOptions extends SessionsOptions {
+  /** 0 selects a free port. */
+  readonly port: number;
+  readonly secret: string;
+  /** The control socket, if a node in this process serves one. */
+  readonly control?: Pick<ControlServer, 'path'> | undefined;
+  /** Creates the MCP server for a session. Default: `mcpServer`. */
+  readonly serverFor?: (session: Session) => McpServer;
+}
+
+export async function serveHttp(served: HttpOptions): Promise<WebServer> {
+  const { port, secret, control, serverFor = mcpServer, ...options } = served;
+  const sessions = new Sessions(options);
+  await sessions.resume();
+  const handler = createMcpHandler(({ authInfo }) => serverFor(authInfo?.extra?.['session'] as Session), {
+    maxRequestBodySize: maxBodyBytes,
+  });
+  const calls = new OpenCalls();
+  const answerTool = async (request: Request): Promise<Response> => {
+    const { agent, root } = doorOf(request);
+    if (agent === undefined) return nameless();
+    const text = await request.text();
+    const body = parseMessage(text)?.value;
+    const session = sessions.of(agent, callerIn(agent, body, sessions))?.session;
+    if (session === undefined) return new Response('Too many sessions.', { status: 503 });
+    if (root !== undefined) session.checkout ??= new Checkout(root);
+    const signal = calls.signalOf(request, body);
+    const whole = new Request(request, { signal, ...(text !== '' && { body: text }) });
+    const authInfo = { token: '', clientId: agent, scopes: [], extra: { session } };
+    return named(await handler.fetch(whole, { authInfo }), body);
+  };
+  const answerToHook = async (request: Request): Promise<Response> => {
+    const { agent, root, pid } = doorOf(request);
+    if (agent === undefined) return nameless();
+    const body = parseMessage(await request.text())?.value;
+    const answer = root && (await answerHook({ agent, root, ...(pid && { pid }) }, body, sessions));
+    return answer ? Response.json(answer) : new Response('This is not a valid hook request.', { status: 400 });
+  };
+  const route = (answer: Answer): Route => ({
+    answer: (request) => Promise.resolve(answer(request)).finally(() => sessions.save()),
+  });
+  const server = await serveWeb({
+    port,
+    token: secret,
+    maxBodyBytes,
+    routes: {
+      '/mcp/': route(answerTool),
+      '/hook/': route(answerToHook),
+      ...(control && { '/node': route(() => Response.json({ pid: process.pid, control: control.path })) }),
+    },
+  }).catch((error) => {
+    sessions.stop();
+    throw error;
+  });
+  return {
+    ...server,
+    async stop() {
+      await handler.close();
+      await server.stop();
+      sessions.stop();
+    },
+  };
+}
+
+/** Extracts the agent, the repository and the process id from a URL such as `/mcp/ada?in=/work&pid=4711`. */
+function doorOf({ url }: Request): {
+  readonly agent?: string | undefined;
+  readonly root?: string;
+  readonly pid?: number;
+} {
+  const { pathname, searchParams } = new URL(url);
+  const [, agent] = /^\/\w+\/([\w.-]{1,64})$/.exec(pathname) ?? [];
+  const root = searchParams.get('in');
+  const pid = Number(searchParams.get('pid'));
+  return { agent, ...(root !== null && { root }), ...(pid && { pid }) };
+}
+
+const nameless = (): Response => new Response('Name the session: /mcp/<agent>', { status: 404 });
+
+const id = v.optional(v.pipe(v.string(), v.maxLength(128)));
+const toolCall = v.object({
+  method: v.literal('tools/call'),
+  params: v.object({
+    _meta: v.optional(v.object({ sessionId: id, 'claudecode/toolUseId': id }), {}),
+  }),
+});
+
+/**
+ * Returns the id of the session that is calling a tool. Codex sends the session id. Claude Code sends a call id that a
+ * hook has announced. For other programs, returns the session that most recently announced a call.
+ */
+function callerIn(agent: string, body: unknown, sessions: Sessions): string | undefined {
+  const call = v.safeParse(toolCall, body);
+  if (!call.success) return undefined;
+  const { sessionId, 'claudecode/toolUseId': use = '' } = call.output.params._meta;
+  return sessionId ?? sessions.caller(use) ?? sessions.caller(agent);
+}

@@ -1,0 +1,60 @@
+/** Tools that reach other agents of the mesh. */
+import * as z from 'zod';
+import { plainValue } from '../../../control/json.ts';
+import { typeOf } from '../../../control/schema-text.ts';
+import { few } from '../../../control/text.ts';
+import type { AgentRecord, Value } from '../../../index.ts';
+import { longestWaitSeconds, tool } from '../../sessions/tool.ts';
+
+/** Some models reject tools that have a parameter of unrestricted type. */
+const message = z.union([z.string(), z.number(), z.looseObject({}).meta({ additionalProperties: true })]);
+
+const maxFound = 20;
+/** The maximum length of an agent's description, in characters. */
+const maxAbout = 500;
+const longestWaitMs = longestWaitSeconds * 1_000;
+
+export const agents = {
+  find_agents: tool({
+    description: 'Find agents that can do something for you.',
+    input: { capability: z.string().optional() },
+    isReadOnly: true,
+    async run(session, { capability }, signal) {
+      const find = async (criteria: Readonly<Record<string, string>>): Promise<readonly AgentRecord[]> =>
+        (await session.ask('agents', { criteria, limit: maxFound }, signal)) as unknown as AgentRecord[];
+      const found = await find(capability === undefined ? {} : { capabilities: capability });
+      const lines = found.map((agent) => `\n${agent.id}: ${aboutOf(agent)}`);
+      if (found.length > 0) return `Call one with call_agent:${lines.join('')}`;
+      const others = new Set((await find({})).flatMap(({ capabilities }) => capabilities));
+      const instead = others.size === 0 ? 'Do it yourself' : `Others can: ${few([...others], maxFound)}`;
+      return `No agent can do that. ${instead}.`;
+    },
+  }),
+  call_agent: tool({
+    description: 'Send a message to an agent and get its reply.',
+    input: { agent: z.string(), message, method: z.string().optional() },
+    async run(session, { agent, message, method }, signal) {
+      const named = method === undefined ? {} : { method };
+      const call = { agent, message: message as Value, timeoutMs: longestWaitMs, ...named };
+      return plainValue(await session.ask('call', call, signal));
+    },
+  }),
+  decide_together: tool({
+    description: 'Have agents vote on a proposal; more than half must agree.',
+    input: { proposal: z.string(), voters: z.array(z.string()) },
+    async run(session, { proposal, voters }, signal) {
+      const participants = voters.map((voter) => [voter, 1] as const);
+      const asked = { proposal, participants, deadlineMs: longestWaitMs };
+      const decision = (await session.ask('propose', asked, signal)) as { readonly accepted: boolean };
+      return decision.accepted ? 'Accepted: go ahead.' : 'Not accepted: change the proposal.';
+    },
+  }),
+};
+
+/** Describes an agent's purpose and inputs, such as `Reviews a change; review { diff: string }`. */
+function aboutOf({ description, capabilities, inputSchema, methods }: AgentRecord): string {
+  const takes = (schema: unknown): string => (schema === undefined ? '' : ` ${typeOf(schema)}`);
+  const own = inputSchema === undefined ? [] : [`Takes${takes(inputSchema)}`];
+  const named = Object.entries(methods).map(([name, method]) => `${name}${takes(method.inputSchema)}`);
+  return [description ?? capabilities.join(', '), ...own, ...named].join('; ').slice(0, maxAbout);
+}

@@ -1,0 +1,84 @@
+/** Tools for work that a team shares: each task has one agent at a time. */
+import * as z from 'zod';
+import { isQuorateError } from '../../../base/errors.ts';
+import { plainValue } from '../../../control/json.ts';
+import { plural } from '../../../control/text.ts';
+import type { Session, TaskAction } from '../../sessions/session.ts';
+import { longestWaitSeconds, tool, waitSeconds } from '../../sessions/tool.ts';
+
+/** A note is limited to 4 KiB. Longer text belongs in a file. */
+const maxText = 4_000;
+
+const actions = {
+  progress: 'progress',
+  done: 'finish',
+  failed: 'fail',
+  give_back: 'giveBack',
+  ask_human: 'askHuman',
+} as const satisfies Record<string, TaskAction>;
+type Status = keyof typeof actions;
+
+export const tasks = {
+  take_task: tool({
+    description: 'Get the next task that nobody works on yet.',
+    input: { waitSeconds: waitSeconds('wait for one') },
+    async run(session, { waitSeconds: seconds = 0 }, signal) {
+      const task = await session.take(seconds * 1_000, signal);
+      if (task === undefined) {
+        return `There is no task in '${session.queue}' now. Call again with waitSeconds, or stop here.${others(session)}`;
+      }
+      const { key, input, note, failures } = task;
+      const failed = failures === 0 ? '' : `\nIt has failed before: ${plural(failures, 'time')}.`;
+      const before = note === undefined ? '' : `\nThe agent before you said: ${plainValue(note)}`;
+      return `Do task ${key}, then call update_task: ${plainValue(input)}${failed}${before}${others(session, key)}`;
+    },
+  }),
+  update_task: tool({
+    description: 'Report on your task. Always end it: done, failed or give_back.',
+    input: {
+      task: z.string(),
+      status: z.enum(Object.keys(actions) as [Status, ...Status[]]),
+      text: z.string().max(maxText).optional().describe('the note, result, reason or question'),
+      waitSeconds: waitSeconds('for the answer to ask_human'),
+    },
+    async run(session, { task, status, text, waitSeconds: seconds = longestWaitSeconds }, signal) {
+      if (status === 'ask_human') return ask(session, task, text ?? '', seconds, signal);
+      await session.update(task, actions[status], text, signal);
+      return next(session, task, status);
+    },
+  }),
+};
+
+/** Reminds the model of its other tasks. It may have forgotten them, or its host may have dropped the reply. */
+function others({ tasks: all }: Session, key?: string): string {
+  const rest = all.filter((task) => task.key !== key);
+  const named = rest.map((task) => `${task.key} (${plainValue(task.input).slice(0, 80)})`);
+  return rest.length === 0 ? '' : `\nYou also have ${named.join(', ')}: give back what you do not work on.`;
+}
+
+async function ask(
+  session: Session,
+  task: string,
+  question: string,
+  seconds: number,
+  signal: AbortSignal,
+): Promise<string> {
+  // A shorter timeout could expire before the question is even recorded.
+  const late = AbortSignal.timeout(Math.max(1, seconds) * 1_000);
+  try {
+    const answer = await session.update(task, 'askHuman', question, AbortSignal.any([signal, late]));
+    return `The answer: ${plainValue(answer)}`;
+  } catch (error) {
+    if (signal.aborted || !late.aborted || isQuorateError(error)) throw error;
+    return 'No human has answered yet. Do what does not depend on it, then ask the same again.';
+  }
+}
+
+function next({ paths }: Session, task: string, status: Exclude<Status, 'ask_human'>): string {
+  if (status === 'progress') return `Noted. Go on with task ${task}.`;
+  const over = { done: 'is done', failed: 'has failed, and may be tried again', give_back: 'is free for others' }[
+    status
+  ];
+  const release = paths.length === 0 ? '' : `release ${paths.join(', ')}, then `;
+  return `Task ${task} ${over}. To go on, ${release}call take_task.`;
+}

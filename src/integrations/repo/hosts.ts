@@ -1,0 +1,151 @@
+/**
+ * The supported coding agents: their settings files, and the entries that make them check before each edit. Every hook
+ * runs the script from `hook-script.ts`.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { quote } from '../../control/shell/join-line.ts';
+import type { Door } from './background.ts';
+import type { Entry } from './files.ts';
+import type { HookMode } from './hook-script.ts';
+
+export interface Host {
+  readonly name: string;
+  /** A step that the user must perform once in this agent. */
+  readonly next?: string;
+  /** Reports whether the user has installed or used this agent. */
+  isHere(): boolean;
+  /** Returns why the agent cannot be set up, for problems that checking its entries does not reveal. */
+  problem?(place: Place): string | undefined;
+  entries(place: Place): readonly Entry[];
+}
+
+export interface Place {
+  readonly door: Door;
+  /** The root of the checkout. */
+  readonly root: string;
+  /** The main worktree. Claude Code stores the MCP servers of all worktrees under this path. */
+  readonly main: string;
+}
+
+/** Returns an agent's settings folder: the value of `variable`, or `folder` in the home directory. */
+const homeOf = (variable: string, folder: string): string => process.env[variable] ?? join(homedir(), folder);
+
+/** Reports whether the program is on the `PATH`. */
+export function isInstalled(program: string): boolean {
+  const folders = (process.env['PATH'] ?? '').split(delimiter);
+  return folders.some((folder) => ['', '.exe', '.cmd'].some((end) => existsSync(join(folder, program + end))));
+}
+
+const caller = (agent: string, root: string): string => `${agent}?in=${encodeURIComponent(root)}`;
+const address = (agent: string, { door, root }: Place): string =>
+  `http://127.0.0.1:${door.port}/mcp/${caller(agent, root)}`;
+const headers = ({ door }: Place): object => ({ Authorization: `Bearer ${door.secret}` });
+
+/**
+ * Returns the hook command. It contains neither the port nor the secret, because Codex asks the user to trust every
+ * changed command. `$PPID` is the agent's process id.
+ */
+function command(agent: string, { door, root }: Place, mode?: HookMode): string {
+  const words = ['sh', door.hook, caller(agent, root)].map(quote).join(' ');
+  return `${words} $PPID${mode === undefined ? '' : ` ${mode} ${quote(root)}`}`;
+}
+
+const claudeCode: Host = {
+  name: 'Claude Code',
+  isHere: () => isInstalled('claude') || existsSync(homeOf('CLAUDE_CONFIG_DIR', '.claude')),
+  entries(place) {
+    const file = join(place.root, '.claude/settings.local.json');
+    const hooks = [{ type: 'command', command: command('claude', place), timeout: 10 }];
+    const edit = [{ type: 'command', command: command('claude', place, 'edit'), timeout: 10 }];
+    const start = [{ type: 'command', command: command('claude', place, 'start'), timeout: 10 }];
+    const server = { type: 'http', url: address('claude', { ...place, root: place.main }), headers: headers(place) };
+    const own = process.env['CLAUDE_CONFIG_DIR'] ?? homedir();
+    return [
+      { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
+      {
+        file,
+        at: ['hooks', 'PreToolUse', ''],
+        value: { matcher: 'Edit|MultiEdit|Write|NotebookEdit|mcp__quorate__.*', hooks: edit },
+      },
+      { file, at: ['hooks', 'Stop', ''], value: { hooks } },
+      { file, at: ['hooks', 'SubagentStop', ''], value: { hooks } },
+      { file, at: ['hooks', 'Notification', ''], value: { matcher: 'idle_prompt', hooks } },
+      { file, at: ['hooks', 'SessionEnd', ''], value: { hooks } },
+      { file: join(own, '.claude.json'), at: ['projects', place.main, 'mcpServers', 'quorate'], value: server },
+    ];
+  },
+};
+
+/** Matches a server named `quorate` that this program did not add. */
+const foreignTable =
+  /^\s*\[\s*mcp_servers\s*\.\s*["']?quorate["']?\s*\]\s*\n(?!url = "http:\/\/127\.0\.0\.1:\d+\/mcp\/codex\?in=)/m;
+
+const codex: Host = {
+  name: 'Codex',
+  next: 'type /hooks there once, and trust the hooks of quorate',
+  isHere: () => isInstalled('codex') || existsSync(homeOf('CODEX_HOME', '.codex')),
+  /** Codex rejects duplicate tables, and merges the user's settings with the project's. */
+  problem({ root }) {
+    const folders = [homeOf('CODEX_HOME', '.codex'), join(root, '.codex')];
+    const files = folders.map((folder) => join(folder, 'config.toml')).filter((file) => existsSync(file));
+    const file = files.find((one) => foreignTable.test(readFileSync(one, 'utf8')));
+    return file && `${file} has a server 'quorate' already. Remove it (codex mcp remove quorate), then run this again.`;
+  },
+  entries(place) {
+    const file = join(place.root, '.codex/hooks.json');
+    const hooks = [{ type: 'command', command: command('codex', place), timeout: 10 }];
+    const edit = [{ type: 'command', command: command('codex', place, 'edit'), timeout: 10 }];
+    const start = [{ type: 'command', command: command('codex', place, 'start'), timeout: 10 }];
+    const server = `[mcp_servers.quorate]\nurl = ${JSON.stringify(address('codex', place))}\nhttp_headers = { Authorization = "Bearer ${place.door.secret}" }\n`;
+    return [
+      { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
+      { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: 'apply_patch|mcp__quorate__.*', hooks: edit } },
+      { file, at: ['hooks', 'Stop', ''], value: { hooks } },
+      { file, at: ['hooks', 'SubagentStop', ''], value: { hooks } },
+      { file, at: ['hooks', 'Interrupt', ''], value: { hooks } },
+      { file: join(place.root, '.codex/config.toml'), value: server },
+    ];
+  },
+};
+
+const gemini: Host = {
+  name: 'Gemini CLI',
+  isHere: () => isInstalled('gemini') || existsSync(join(homedir(), '.gemini')),
+  entries(place) {
+    const file = join(place.root, '.gemini/settings.json');
+    const hooks = [{ type: 'command', command: command('gemini', place), timeout: 10_000 }];
+    const edit = [{ type: 'command', command: command('gemini', place, 'edit'), timeout: 10_000 }];
+    const start = [{ type: 'command', command: command('gemini', place, 'start'), timeout: 10_000 }];
+    const server = { httpUrl: address('gemini', place), headers: headers(place) };
+    return [
+      { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
+      { file, at: ['hooks', 'BeforeTool', ''], value: { matcher: 'write_file|replace|mcp_.*', hooks: edit } },
+      { file, at: ['hooks', 'AfterAgent', ''], value: { hooks } },
+      { file, at: ['hooks', 'SessionEnd', ''], value: { hooks } },
+      { file, at: ['mcpServers', 'quorate'], value: server },
+    ];
+  },
+};
+
+const cursor: Host = {
+  name: 'Cursor',
+  isHere: () => isInstalled('cursor') || existsSync(join(homedir(), '.cursor')),
+  entries(place) {
+    const file = join(place.root, '.cursor/hooks.json');
+    const hook = { command: command('cursor', place) };
+    const server = { url: address('cursor', place), headers: headers(place) };
+    return [
+      { file, at: ['version'], value: 1 },
+      { file, at: ['hooks', 'preToolUse', ''], value: { ...hook, matcher: 'Write|Delete|MCP' } },
+      { file, at: ['hooks', 'stop', ''], value: hook },
+      { file, at: ['hooks', 'subagentStart', ''], value: hook },
+      { file, at: ['hooks', 'subagentStop', ''], value: hook },
+      { file, at: ['hooks', 'sessionEnd', ''], value: hook },
+      { file: join(place.root, '.cursor/mcp.json'), at: ['mcpServers', 'quorate'], value: server },
+    ];
+  },
+};
+
+export const hosts: readonly Host[] = [claudeCode, codex, gemini, cursor];

@@ -1,0 +1,39 @@
+/** Defines MCP tools. A tool has a description and an input schema, and replies with text that names the next step. */
+import * as z from 'zod';
+import { isQuorateError } from '../../base/errors.ts';
+import { few } from '../../control/text.ts';
+import type { Session } from './session.ts';
+
+/** Hosts give up on a tool after a minute. */
+export const longestWaitSeconds = 50;
+
+/** The number of paths listed for a claim. The rest are only counted. */
+const maxPaths = 5;
+
+export interface Tool<Fields extends z.ZodRawShape = z.ZodRawShape> {
+  readonly description: string;
+  readonly input: Fields;
+  readonly isReadOnly?: boolean;
+  /** Returns the text that the model reads. `signal` aborts when the host stops waiting. */
+  run(session: Session, input: z.infer<z.ZodObject<Fields>>, signal: AbortSignal): Promise<string>;
+}
+
+/** Declares a tool, and infers the input type of `run` from its fields. */
+export const tool = <Fields extends z.ZodRawShape>(declared: Tool<Fields>): Tool => declared as unknown as Tool;
+
+export const waitSeconds = (meaning: string): z.ZodOptional<z.ZodInt> =>
+  z.int().min(0).max(longestWaitSeconds).optional().describe(meaning);
+
+/** Converts a `QuorateError` to an ordinary reply, so that the tool call does not fail. Rethrows other errors. */
+export function refusal(error: unknown): string {
+  if (!isQuorateError(error)) throw error;
+  const { code, data } = error;
+  if (code !== 'TIMED_OUT' || data['purpose'] === undefined) return error.message;
+  return `${claimed(data)}. Do something else first, or claim again with waitSeconds.`;
+}
+
+/** Describes the holder and purpose of a claim, or of a conflict error. A waiting claim has no token, or token 0. */
+export function claimed({ agent, paths, purpose, token }: Readonly<Record<string, unknown>>): string {
+  const names = few([paths].flat().map(String), maxPaths);
+  return `${agent ?? 'Another agent'} ${token ? 'holds' : 'waits for'} ${names} (${purpose})`;
+}

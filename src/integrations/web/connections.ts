@@ -1,0 +1,102 @@
+/**
+ * Limits what clients can make the HTTP server do. Attackers may reach it, and health probes must still be answered.
+ *
+ * A new connection is therefore always accepted. If there are too many, the address with the most loses its oldest.
+ */
+import { IncomingMessage, Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { subnetOf } from '../../base/identity/subnet.ts';
+import { SlicedSocket } from './sliced-socket.ts';
+
+/** An estimate. A node has few HTTP clients, and each connection uses a file descriptor that the mesh may need. */
+const maxConnections = 256;
+/** The maximum number of unanswered requests on a connection. Few clients pipeline requests at all. */
+const maxWaiting = 8;
+/** A body may arrive in this many chunks, plus one for every `pieceBytes`. Ordinary packets are larger than that. */
+const freePieces = 64;
+const pieceBytes = 256;
+
+export function limitedServer(patienceMs: number): Server {
+  const times = { headersTimeout: patienceMs, requestTimeout: patienceMs, connectionsCheckingInterval: patienceMs / 4 };
+  // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
+  const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
+  server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
+
+  const waiting = new WeakMap<Socket, number>();
+  const count = (socket: Socket, change: 1 | -1): number => {
+    const now = (waiting.get(socket) ?? 0) + change;
+    waiting.set(socket, now);
+    return now;
+  };
+  server.on('request', (request: IncomingMessage, answer: ServerResponse) => {
+    const { socket } = request;
+    if (socket.destroyed) return;
+    if (count(socket, 1) > maxWaiting) {
+      socket.destroy();
+      return;
+    }
+    answer.once('close', () => {
+      count(socket, -1);
+      // Node.js would keep parsing the body of a rejected request, and its chunks would not be counted.
+      if (!request.complete && 'transfer-encoding' in request.headers) socket.destroy();
+    });
+    // A streamed response may be idle for a long time, but the client must read what was sent.
+    answer.setTimeout(patienceMs, () => {
+      if (answer.writableLength > 0) socket.destroy();
+    });
+  });
+  return server;
+}
+
+class LimitedServer extends Server {
+  readonly #places = new Places();
+
+  /** Counts each new connection, and wraps it. The `connection` event of an HTTP server accepts any `Duplex`. */
+  override emit(event: string, ...args: unknown[]): boolean {
+    if (event !== 'connection') return super.emit(event, ...args);
+    const socket = args[0] as Socket;
+    this.#places.take(socket);
+    return super.emit(event, new SlicedSocket(socket));
+  }
+}
+
+/** Closes the connection if a body arrives as a flood of tiny chunks. */
+class LimitedRequest extends IncomingMessage {
+  #piecesLeft = freePieces;
+
+  override push(piece: Buffer | null): boolean {
+    this.#piecesLeft += (piece?.length ?? 0) / pieceBytes - 1;
+    if (this.#piecesLeft < 0) this.socket.destroy();
+    return this.socket.destroyed || super.push(piece);
+  }
+}
+
+class Places {
+  /** The connections of each address, oldest first. */
+  readonly #byAddress = new Map<string, Set<Socket>>();
+  #taken = 0;
+
+  take(socket: Socket): void {
+    const address = subnetOf(socket.remoteAddress ?? '');
+    this.#byAddress.set(address, (this.#byAddress.get(address) ?? new Set()).add(socket));
+    this.#taken += 1;
+    socket.once('close', () => this.#leave(address, socket));
+    if (this.#taken > maxConnections) this.#makeRoom();
+  }
+
+  #makeRoom(): void {
+    const [[address, [oldest]]] = [...this.#byAddress].sort(([, a], [, b]) => b.size - a.size) as [
+      [string, Set<Socket>],
+    ];
+    if (oldest === undefined) return;
+    this.#leave(address, oldest);
+    oldest.destroy();
+  }
+
+  #leave(address: string, socket: Socket): void {
+    const there = this.#byAddress.get(address);
+    if (there?.delete(socket) !== true) return;
+    this.#taken -= 1;
+    if (there.size === 0) this.#byAddress.delete(address);
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * Builds a mesh. Every mode has the same parts, started in dependency order and stopped in reverse.
+ * Only the `Platform` differs between a single process, a cluster member and a simulation.
+ */
+
+import { LeftOutboxes } from '../agents/outbox/left-outboxes.ts';
+import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
+import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
+import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
+import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import { HybridClock } from '../base/runtime/hlc.ts';
+import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
+import type { StoreName } from '../crdt/feeds/feeds.ts';
+import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
+import type { CoordinationParts } from '../protocols/coordination/primitives.ts';
+import type { MemberInfo, Membership } from '../protocols/membership/membership.ts';
+import type { LocalMessaging, LocalMessagingOptions } from '../protocols/messaging/local.ts';
+import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
+import type { LocalRegistry, RegistryDependencies } from '../protocols/registry/local-registry.ts';
+import type { Registry } from '../protocols/registry/registry.ts';
+import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
+import { tellOthers } from './health/health.ts';
+import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
+import { agentsOver } from './wiring/agents.ts';
+import type { Locate } from './wiring/coordination-tools.ts';
+import { infrastructureOver, keepCapacityFresh } from './wiring/infrastructure.ts';
+import { variablesOver } from './wiring/variables.ts';
+import { noAgents } from './wiring/zone-only.ts';
+
+/** Provides the parts that depend on where the mesh runs. The methods are called once, in the order listed here. */
+export interface Platform<Custom> {
+  readonly self: NodeId;
+  readonly membership: Membership & {
+    announce(changes: Partial<Pick<MemberInfo, 'capacity' | 'unready'>>): void;
+    /** As in `MeshMembership`. */
+    readonly missing?: number;
+  };
+  registry(parts: RegistryDependencies<Custom>): LocalRegistry<Custom>;
+  entries(): PlatformEntries;
+  messaging(parts: LocalMessagingOptions): LocalMessaging;
+  coordination(locate: Locate): PlatformCoordination;
+  /** Resolves when this node has joined the mesh. All parts that handle remote messages exist before it is called. */
+  join(): Promise<void>;
+  /** The contents of the feeds when this node last ran. */
+  readonly former: readonly FormerFeed[];
+  /** Tells when this node has the latest saved states of agents. Undefined if no other node can have later ones. */
+  readonly resumption?: Resumption | undefined;
+  /** Starts persisting the feeds. Called once, after all parts have restored their state from `former`. */
+  keep(): void;
+  /**
+   * Resolves when all writes are on disk (if this node has one) and sent to peers. Rejects with `DATA_DIR_UNUSABLE`.
+   * With `gathers`, frequent writes wait up to 100 ms and are sent in one batch.
+   */
+  settled(options?: { readonly gathers?: boolean }): Promise<void>;
+  /** Undefined when there are no other nodes. */
+  readonly replicationLag: (() => number) | undefined;
+  readonly report: PlatformReport;
+}
+
+/** The shared entries, by store. */
+export interface PlatformEntries extends Readonly<Record<Extract<StoreName, 'variables' | 'counters'>, SharedEntries>> {
+  stop(): void;
+}
+
+export interface PlatformCoordination extends CoordinationParts {
+  readonly tools: CoordinationTools;
+  readonly registryNames: ExclusiveNames;
+  readonly giveUpSeat?: MeshParts<unknown>['giveUpSeat'];
+}
+
+export type PlatformReport = Pick<
+  MeshParts<unknown>,
+  | 'dataDir'
+  | 'addresses'
+  | 'peers'
+  | 'feeds'
+  | 'lag'
+  | 'traffic'
+  | 'joinFailures'
+  | 'refused'
+  | 'lastRefused'
+  | 'pendingCalls'
+  | 'solitude'
+  | 'lookAtDisk'
+>;
+
+export async function assemble<Custom>(
+  assembly: Assembly<Custom>,
+  platform: Platform<Custom>,
+): Promise<MeshParts<Custom>> {
+  const { options, clock, rng, lifecycle, telemetry } = assembly;
+  const of = (part: string): Assembly<Custom> => partOf(assembly, part);
+  const { self, membership, replicationLag, report } = platform;
+  const hlc = new HybridClock(() => clock.wallNow());
+  const registry = platform.registry({
+    self,
+    zone: options.zone,
+    hlc,
+    rng,
+    schema: options.metadata,
+    maxAgents: options.registry.maxAgentsPerNode,
+    names: () => coordination.registryNames,
+    pendingCalls: (agent) => messaging.pendingCalls(agent),
+    onListenerError: of('registry').onError,
+  });
+  lifecycle.add('registry', () => registry.stop());
+  // The parts below use only the common fields of agents, not the application's metadata.
+  const agents = registry as unknown as LocalRegistry;
+  const entries = platform.entries();
+  lifecycle.add('shared entries', () => entries.stop());
+  const settled: typeof platform.settled = (options) => platform.settled(options);
+  const receipts = new SharedReceipts({
+    entries: entries.counters,
+    former: platform.former,
+    settle: () => void settled().catch(() => undefined), // The health checks report a full disk.
+    onError: of('outbox').onError,
+  });
+  const messaging: LocalMessaging = platform.messaging({
+    self,
+    registry: agents,
+    handlers: registry.handlers,
+    clock: of('messaging').clock,
+    rng,
+    limits: messagingLimits(options.calls),
+    telemetry,
+    receipts,
+    onError: of('messaging').onError,
+  });
+  lifecycle.add('messaging', () => drainAndStop(messaging, clock));
+  const coordination: PlatformCoordination = platform.coordination((agent) => agents.lookup(agent));
+  lifecycle.add('coordination', () => coordination.stop());
+  await platform.join();
+
+  const variables = variablesOver(of('variables'), {
+    self,
+    entries: entries.variables,
+    hlc,
+    registry: agents as Registry<unknown>,
+    messaging,
+    coordination: coordination.coordination,
+    former: platform.former,
+  });
+  lifecycle.add('variables', () => variables.stop());
+  const infrastructure = infrastructureOver(of('infrastructure'), {
+    entries: entries.counters,
+    registry: agents,
+    membership,
+    messaging,
+    variables: variables.variables,
+    quotas: coordination.quotas,
+    onCoordinationLatency: (listener) => coordination.tools.client.onLatency(listener),
+    replicationLag,
+  });
+  lifecycle.add('infrastructure', () => infrastructure.stop());
+  keepCapacityFresh(of('capacity'), membership);
+  tellOthers(assembly.events, (unready) => membership.announce({ unready }));
+  const supervised =
+    options.replicate === 'zone'
+      ? noAgents()
+      : agentsOver(of('agents'), {
+          ...{ hlc, messaging, membership, infrastructure },
+          entries: entries.counters,
+          registry: agents,
+          settled,
+          former: () => platform.former,
+          resumption: platform.resumption ?? noResumption,
+        });
+  const outboxParts: OutboxParts = {
+    coordination: coordination.coordination,
+    tools: coordination.tools,
+    registry: agents,
+    messaging,
+    entries: entries.counters,
+    former: platform.former,
+    settled,
+    onUndelivered: (lost) => assembly.events.emit('undelivered', lost),
+  };
+  const outbox = new MeshOutbox(outboxParts);
+  platform.keep();
+  // Stopped before messaging, so that agents can move to other nodes while calls still work.
+  lifecycle.add('agents', () => supervised.close());
+  const workflows = new MeshWorkflows(coordination.tools);
+  lifecycle.add('tasks and workflows', async () => {
+    await Promise.all([coordination.drain(), workflows.stop()]);
+  });
+  lifecycle.add('outbox', () => outbox.stop());
+  // The outbox may hold items left by an earlier process.
+  if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
+  if (options.mode === 'hybrid') {
+    const left = new LeftOutboxes({
+      coordination: coordination.coordination,
+      tools: coordination.tools,
+      entries: entries.counters,
+      make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [] }),
+    });
+    outbox.others = () => left.all();
+    lifecycle.add('outboxes of others', () => left.stop());
+  }
+  return {
+    ...report,
+    id: self,
+    giveUpSeat: coordination.giveUpSeat,
+    registry,
+    messaging,
+    membership,
+    coordination: coordination.coordination,
+    agents: supervised,
+    agentsHeld: () => platform.resumption?.complaint,
+    workflows,
+    outbox,
+    variables: variables.variables,
+    infrastructure,
+    refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': entries.counters.malformed }),
+  };
+}

@@ -1,0 +1,159 @@
+/** Recovers a mesh that has lost too many validators, from one validator's data directory or backup. */
+import { mkdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import * as v from 'valibot';
+import { checkCall } from '../../base/checks/arguments.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { createIdentity, type Identity } from '../../base/identity/identity.ts';
+import { realClock } from '../../base/runtime/clock.ts';
+import { encodeDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
+import { type Recovery, recoverGroup } from '../../protocols/coordination/group/recovery.ts';
+import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
+import { createReducers } from '../../protocols/coordination/primitives.ts';
+import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
+import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
+import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
+import { replaceIdentity } from '../../storage/key-file.ts';
+import { replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { migrateFiles, withMachineForLog } from '../files/format-1/load.ts';
+import { memoryFile, validatorFiles } from '../files/validator-files.ts';
+import type { DefinedStateMachine } from '../options.ts';
+import { hasIdentity, joinedIn, nodesIn } from '../site/site-root.ts';
+import { verifyWith } from '../wiring/coordination-tools.ts';
+import { groupInFiles, type NodeFiles, type RestoredNode, readBackup, readDataDir } from './backup.ts';
+
+export interface RecoverOptions {
+  /** A file from `backupDataDir`. The directory must then hold no node. Default: the directory's own data. */
+  readonly backup?: string;
+  /** The state machines that the mesh runs, as in `coordination.machines`. Default none. */
+  readonly machines?: readonly DefinedStateMachine[];
+}
+
+export interface RecoveredNode extends RestoredNode {
+  /** The id of the new group of validators. For a hybrid node that validated two groups, that of its zone. */
+  readonly group: string;
+  /** When the last command that was carried over was agreed, in milliseconds since 1970. 0 if there was none. */
+  readonly asOf: number;
+}
+
+const recoverArguments = v.object({
+  backup: v.optional(v.string('must be a path')),
+  machines: v.optional(v.array(v.any(), 'must be a list of state machines from defineStateMachine'), []),
+});
+
+/** Agreed time may be ahead of a correct clock by seconds, but not by this many milliseconds. */
+const maxAheadMs = 3_600_000;
+
+/**
+ * Makes the stopped node of `dataDir` the only validator of a new group, which continues from that node's agreed state.
+ * The node gets a new identity. What was agreed without it, or after the backup, is lost. Fencing tokens keep rising.
+ *
+ * Use it on one node only, and only if the other validators are lost for good. Other nodes follow the new group.
+ * Throws `INVALID_ARGUMENT` if the node was not a validator, `STATE_MACHINE_MISSING`, `DATA_DIR_LOCKED` and
+ * `DATA_DIR_UNUSABLE`.
+ *
+ * @example
+ * await recoverDataDir('./node-1', { backup: '/mnt/backup/node-1' });
+ */
+export async function recoverDataDir(dataDir: string, options: RecoverOptions = {}): Promise<RecoveredNode> {
+  const { backup, machines } = checkCall('recoverDataDir', recoverArguments, options);
+  const backedUp = backup === undefined ? undefined : await readBackup(backup);
+  if (backedUp === undefined && !(await hasIdentity(dataDir))) throw await noNode(dataDir);
+  const lock = await lockDataDir(dataDir);
+  try {
+    if (backedUp !== undefined && (await hasIdentity(dataDir))) {
+      throw new Error('a node has run there already. Move it away, or choose a new directory');
+    }
+    await migrateFiles(dataDir);
+    const files = backedUp ?? (await readDataDir(dataDir));
+    const founder = createIdentity();
+    // A hybrid node has its second group in `mesh`.
+    const groups = await Promise.all(
+      ['', 'mesh/'].map(async (folder) => ({ folder, recovery: await recoverFrom(files, folder, founder, machines) })),
+    );
+    const first = groups.find(({ recovery }) => recovery !== undefined)?.recovery;
+    if (first === undefined) throw noValidator(backup ?? dataDir);
+    if (backedUp !== undefined) await checkLayout(dataDir);
+    for (const { folder, recovery } of groups) await writeGroup(dataDir, folder, recovery, files);
+    if (backedUp?.[feedsName] !== undefined) await replaceWhole(join(dataDir, feedsName), backedUp[feedsName]);
+    // The key comes last. After an interruption, the same command finds the same state again.
+    await replaceIdentity(dataDir, founder);
+    const [mesh, zone] = (groupInFiles(files, memoryFile) ?? first.definition).name.split('/');
+    return { id: founder.id, mesh, zone, group: idOf(first.definition), asOf: first.time };
+  } catch (error) {
+    throw unusable(dataDir, error);
+  } finally {
+    await lock.release();
+  }
+}
+
+/** Returns undefined if the files hold no log of the group that `folder` remembers. */
+async function recoverFrom(
+  files: NodeFiles,
+  folder: string,
+  founder: Identity,
+  machines: readonly DefinedStateMachine[],
+): Promise<Recovery | undefined> {
+  const former = groupInFiles(files, folder + memoryFile);
+  if (former === undefined) return undefined;
+  const logs = Object.entries(files).filter(([name]) => name.startsWith(folder) && name.endsWith(logName));
+  const log = logs.find(([, content]) => Buffer.compare(groupOfLog(content) ?? Buffer.of(), former.id) === 0);
+  if (log === undefined) return undefined;
+  const found = readLog(log[1], former.id);
+  if (!found.ok) throw new Error(`${log[0]} is damaged: at byte ${found.offset} ${found.why}`);
+  const wallMs = realClock.wallNow();
+  const recovery = await withMachineForLog(
+    () => createReducers(verifyWith(new SignatureVerifier()), machines.map(asStateMachine)),
+    (machine) => recoverGroup({ former, records: found.records, machine, founder, wallMs }),
+  ).catch((error: unknown) => {
+    throw error instanceof Error && isQuorateError(error.cause, 'STATE_MACHINE_MISSING') ? lacking(error.cause) : error;
+  });
+  if (recovery.time <= wallMs + maxAheadMs) return recovery;
+  const message = `The clock of this machine is earlier than the agreed state, ${new Date(recovery.time).toISOString()}. Fencing tokens continue from the clock, so set it first.`;
+  throw new QuorateError('INVALID_ARGUMENT', message, { time: recovery.time });
+}
+
+/** Writes the log of the new group, and then names that group. Without a recovery, keeps the group that was followed. */
+async function writeGroup(
+  dataDir: string,
+  folder: string,
+  recovery: Recovery | undefined,
+  files: NodeFiles,
+): Promise<void> {
+  const definition = recovery?.definition ?? groupInFiles(files, folder + memoryFile);
+  if (definition === undefined) return;
+  const directory = join(dataDir, folder);
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  const { openLog, memory } = validatorFiles(directory, true);
+  if (recovery !== undefined) {
+    const log = await openLog(definition);
+    const written = new Promise((onDurable, onFailed) => log.listen({ onDurable, onFailed }));
+    log.append(recovery.checkpoint);
+    await written.finally(() => log.close());
+  }
+  await memory.save(encodeDefinition(definition));
+}
+
+/** Names the nodes close by, because earlier releases kept most hosts' nodes in `joined`. */
+async function noNode(dataDir: string): Promise<QuorateError> {
+  const roots = [dataDir, dirname(dataDir)].flatMap((root) => [root, joinedIn(root)]);
+  // Only a hint: a folder that cannot be read must not hide the error.
+  const near = (await Promise.all(roots.map((root) => nodesIn(root).catch(() => [])))).flat();
+  const hint = near.length === 0 ? '' : `. This machine has ${[...new Set(near)].join(', ')}`;
+  return unusable(
+    dataDir,
+    new Error(`no node has run there. Choose the directory of a validator, or give a backup${hint}`),
+  );
+}
+
+function noValidator(source: string): QuorateError {
+  const message = `${source} holds no agreed state, because its node was not a validator. Use the disk or the backup of one that was. If none is left, start one host with an empty directory and --found now, and run 'quorate validators follow' with its group.`;
+  return new QuorateError('INVALID_ARGUMENT', message, { source });
+}
+
+function lacking(cause: QuorateError): QuorateError {
+  const message = `The mesh runs the state machine '${messageOf(cause.data['name'])}', and recovery must replay its commands. Pass it in 'machines', or add --load FILE with a FILE that exports it in 'machines'.`;
+  return new QuorateError('STATE_MACHINE_MISSING', message, cause.data, { cause });
+}

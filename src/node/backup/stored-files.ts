@@ -1,0 +1,131 @@
+/** Reads the files of a data directory as a start does, but changes nothing, so a node may be running there. */
+import { constants } from 'node:fs';
+import { access } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { Identity } from '../../base/identity/identity.ts';
+import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
+import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
+import { createReducers } from '../../protocols/coordination/primitives.ts';
+import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
+import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
+import type { LogRecord } from '../../protocols/pbft/effects.ts';
+import { restore } from '../../protocols/pbft/recovery.ts';
+import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { checkLayout, lockName, namesInDataDir } from '../../storage/data-dir.ts';
+import { loadOrCreateIdentity, readEpoch } from '../../storage/key-file.ts';
+import { openLogFiles } from '../../storage/log-files.ts';
+import { unusable } from '../../storage/whole-file.ts';
+import { withMachineForLog } from '../files/format-1/load.ts';
+import { groupMemory, memoryFile } from '../files/validator-files.ts';
+import { verifyWith } from '../wiring/coordination-tools.ts';
+
+const check = 'files';
+const prevents = 'The node cannot start until this is mended.';
+const lostVotes =
+  'The node cannot start without its votes. Put back the log exactly as the validator left it, or replace the validator. "Backups" in docs/data.md says how.';
+
+/**
+ * Checks whether a node can start with the files in `dataDir`. Returns a finding of level `fail` for each file that
+ * prevents it. It replays the log of a validator, in memory, and writes nothing.
+ *
+ * @example
+ * const canStart = (await checkStoredFiles('./node-1')).every(({ level }) => level !== 'fail');
+ */
+export async function checkStoredFiles(dataDir: string): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  const attempt = async <T>(path: string, read: () => Promise<T>): Promise<T | undefined> => {
+    try {
+      return await read();
+    } catch (error) {
+      findings.push(fail(check, unusable(path, error).message, prevents));
+      return undefined;
+    }
+  };
+  const names = await attempt(dataDir, async () => {
+    await access(dataDir, constants.R_OK | constants.W_OK | constants.X_OK);
+    const found = await namesInDataDir(dataDir);
+    // The other files of a newer layout cannot be judged.
+    if (found.includes('layout')) await checkLayout(dataDir);
+    return found;
+  });
+  if (names === undefined) return findings;
+  const ifPresent = async <T>(name: string, read: (path: string) => Promise<T>): Promise<T | undefined> =>
+    names.includes(name) ? attempt(join(dataDir, name), () => read(join(dataDir, name))) : undefined;
+
+  // Opening this file would free the lock, if this process holds it.
+  await ifPresent(lockName, (path) => access(path, constants.R_OK | constants.W_OK));
+  const identity = await ifPresent('node.key', () => loadOrCreateIdentity(dataDir));
+  await ifPresent('node.epoch', readEpoch);
+  // A node starts with the readable part of a damaged file.
+  await ifPresent(feedsName, () => readIn(dataDir, feedsName));
+  // A hybrid node has its second group in `mesh`.
+  for (const prefix of ['', 'mesh/']) {
+    const stored = await ifPresent(prefix + memoryFile, (path) => groupMemory(dirname(path)).load());
+    const group = stored && decodeDefinition(stored);
+    if (stored !== undefined && group === undefined) {
+      const advice = 'The node learns its validators again from other nodes, or from its options. Check the disk.';
+      findings.push(warn(check, `${join(dataDir, prefix, memoryFile)} is damaged`, advice));
+    }
+    if (names.includes(`${prefix}validator/volatile`)) {
+      const found = `the validator in ${join(dataDir, prefix)} kept its log in memory only`;
+      findings.push(warn(check, found, 'It cannot start a second time. Replace it by a node with another key.'));
+    }
+    const used = names.filter((name) => name.startsWith(`${prefix}validator`) && /\/(started|pbft\.log)$/.test(name));
+    for (const folder of new Set(used.map((name) => join(dataDir, dirname(name))))) {
+      findings.push(...((await attempt(folder, () => checkValidator(folder, group, identity))) ?? []));
+    }
+  }
+  return findings.length > 0 ? findings : [ok(check, `no file in ${dataDir} prevents a start`)];
+}
+
+const readIn = async (folder: string, name: string): Promise<Buffer | undefined> => {
+  const content = await (await openLogFiles(folder)).read(name);
+  return content && Buffer.from(content.buffer, content.byteOffset, content.length);
+};
+
+async function checkValidator(folder: string, group?: GroupDefinition, identity?: Identity): Promise<Finding[]> {
+  await access(folder, constants.W_OK);
+  const file = join(folder, logName);
+  const content = await readIn(folder, logName);
+  const mark = (await readIn(folder, 'started'))?.toString('latin1') ?? '';
+  const id = (content && groupOfLog(content)) ?? Buffer.from(mark, 'hex');
+  // The log of an earlier group is kept, and not opened.
+  if (group !== undefined && id.length === group.id.length && Buffer.compare(id, group.id) !== 0) return [];
+  if (content === undefined) return [fail(check, `the log of the validator is gone: ${file}`, lostVotes)];
+  // `readLog` modifies its input, so pass a copy.
+  const found = readLog(Uint8Array.from(content), id);
+  if (found.ok)
+    return group === undefined || identity === undefined ? [] : replay(file, found.records, group, identity);
+  const isBeingWritten = (await readIn(folder, logName))?.equals(content) === false;
+  if (isBeingWritten) return [ok(check, `${file} was not checked: a running validator writes it`)];
+  return [fail(check, `${file} cannot be used: at byte ${found.offset} ${found.why}`, lostVotes)];
+}
+
+/** Whole records may still hold a state that this version cannot read. */
+async function replay(
+  file: string,
+  records: readonly LogRecord[],
+  group: GroupDefinition,
+  identity: Identity,
+): Promise<Finding[]> {
+  const { name, founders, parameters } = group;
+  const setup = { self: identity.id, sign: (bytes: Uint8Array) => identity.sign(bytes), name, founders, parameters };
+  try {
+    await withMachineForLog(
+      () => createReducers(verifyWith(new SignatureVerifier()), []),
+      (application) => restore({ ...setup, application }, records),
+    );
+    return [];
+  } catch (error) {
+    const missing = missingMachine(error);
+    if (missing === undefined) return [fail(check, `${file} cannot be replayed: ${messageOf(error)}`, prevents)];
+    return [ok(check, `${file} is whole. Only a program that defines the state machine '${missing}' can run it`)];
+  }
+}
+
+function missingMachine(error: unknown): string | undefined {
+  if (isQuorateError(error, 'STATE_MACHINE_MISSING')) return String(error.data['name']);
+  return error instanceof Error ? missingMachine(error.cause) : undefined;
+}

@@ -1,0 +1,103 @@
+/**
+ * A machine that follows the rules of format 1 until an ordered command ends that format.
+ *
+ * No validator can convert its state at its start. Its log does not say which of its last commands were decided, and
+ * those must have the effect that their clients were told of. But the agreement protocol orders every new command after
+ * all that may have been decided. So the command that ends format 1 comes after them, at one place for all validators.
+ */
+
+import { sameBytes } from '../../../base/encoding/byte-fields.ts';
+import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { encodePayload } from '../../../base/encoding/payload.ts';
+import { isExpected } from '../../../protocols/coordination/client/client.ts';
+import type { CoordinationTools } from '../../../protocols/coordination/client/tools.ts';
+import { coordinationParameters } from '../../../protocols/coordination/machine/limits.ts';
+import { CoordinationMachine } from '../../../protocols/coordination/machine/machine.ts';
+import type { AnyReducer } from '../../../protocols/coordination/machine/reducer.ts';
+import type { VerifySignature } from '../../../protocols/coordination/primitives/barrier/reducer.ts';
+import type { AnyStateMachine } from '../../../protocols/coordination/primitives/state-machines/state-machines.ts';
+import { createReducers } from '../../../protocols/coordination/primitives.ts';
+import type { CommandContext } from '../../../protocols/pbft/application.ts';
+import { withOldRules } from './rules.ts';
+import { fromFormat1, toFormat1 } from './state.ts';
+
+/** A plain tick for every other machine. Release d54ad5b0 never sent a tick with this field. */
+export const endOfFormat1 = { kind: 'tick', format: 5 } as const;
+const endBytes = encodePayload(endOfFormat1, 64);
+
+export class MigratingMachine extends CoordinationMachine {
+  readonly #freshReducers: () => readonly AnyReducer[];
+  #isOld = true;
+  #isMigrated = false;
+
+  constructor(freshReducers: () => readonly AnyReducer[]) {
+    super(freshReducers().map(withOldRules));
+    this.#freshReducers = freshReducers;
+  }
+
+  /** True once there is a snapshot in today's format. */
+  get isMigrated(): boolean {
+    return this.#isMigrated;
+  }
+
+  /** Format 1 gave clients no budget for a batch, so none of its commands may be postponed. */
+  override get work(): number {
+    return this.#isOld ? Number.NEGATIVE_INFINITY : super.work;
+  }
+
+  /** Commands of format 1 may still be waiting in a log. */
+  override isBlank(): boolean {
+    return !this.#isOld && super.isBlank();
+  }
+
+  override apply(command: Uint8Array, context: CommandContext): Uint8Array {
+    if (this.#isOld && sameBytes(command, endBytes)) {
+      // By way of format 1, so that a validator that restored a snapshot of it gets the same bytes.
+      this.#load(false, encodeValue(fromFormat1(this.snapshot())));
+    }
+    return super.apply(command, context);
+  }
+
+  override snapshot(): Uint8Array {
+    if (this.#isOld) return toFormat1(super.snapshot());
+    this.#isMigrated = true;
+    return super.snapshot();
+  }
+
+  override restore(snapshot: Uint8Array): void {
+    const decoded = decodeValue(snapshot);
+    const isOld = decoded.ok && !Object.hasOwn(Object(decoded.value), 'format');
+    this.#load(isOld, isOld ? encodeValue(fromFormat1(snapshot)) : snapshot);
+    this.#isMigrated = !isOld;
+  }
+
+  #load(isOld: boolean, snapshot: Uint8Array): void {
+    const reducers = this.#freshReducers();
+    this.useReducers(isOld ? reducers.map(withOldRules) : reducers);
+    this.#isOld = isOld;
+    super.restore(snapshot);
+  }
+}
+
+export interface MachineParts {
+  readonly verify: VerifySignature;
+  readonly machines: readonly AnyStateMachine[];
+  readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
+  readonly signal: AbortSignal;
+}
+
+/** Returns the machine for this node's validator, and ends format 1 as soon as there is a quorum. */
+export function startMigration(parts: MachineParts): MigratingMachine {
+  const machine = new MigratingMachine(() => createReducers(parts.verify, parts.machines));
+  endFormat1(machine, parts).catch((error: unknown) => {
+    if (!isExpected(error)) parts.tools.onError(error, 'migrating the agreed state');
+  });
+  return machine;
+}
+
+/** Repeats the command up to the next checkpoint, so that the logs and later validators no longer meet format 1. */
+async function endFormat1(machine: MigratingMachine, { tools, signal }: MachineParts): Promise<void> {
+  for (let sent = 0; sent < coordinationParameters.checkpointInterval && !machine.isMigrated; sent++) {
+    await tools.client.repeat(endOfFormat1, { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true });
+  }
+}

@@ -1,0 +1,162 @@
+/** A validator's files in the data directory: its log, and marker files that record that a log existed for a group. */
+import { mkdir, open, readFile, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { wrongOptions } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { GroupDefinition } from '../../protocols/coordination/group/definition.ts';
+import type { GroupMemory } from '../../protocols/coordination/group/finder.ts';
+import { groupOfLog, headerBytes } from '../../protocols/pbft/driver/log-frames.ts';
+import {
+  createMemoryLog,
+  logName,
+  openFileLog,
+  type WriteAheadLog,
+} from '../../protocols/pbft/driver/write-ahead-log.ts';
+import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
+
+/** The validator state that a node persists across restarts. */
+export interface ValidatorFiles {
+  /** The group that this node follows. */
+  readonly memory: GroupMemory;
+  openLog(definition: GroupDefinition): Promise<WriteAheadLog>;
+  /** Returns when this node created its log for the group, in milliseconds since 1970, or undefined if it has none. */
+  beganAt(definition: GroupDefinition): Promise<number | undefined>;
+}
+
+export const validatorFiles = (dataDir: string | undefined, durable: boolean): ValidatorFiles => ({
+  memory: groupMemory(dataDir),
+  openLog: (definition) => openValidatorLog({ dataDir, durable }, definition),
+  beganAt: (definition) => validatorBeganAt(dataDir, definition),
+});
+
+const logDirectory = 'validator';
+/** The marker files. Each holds the id of the group in hexadecimal. */
+const volatileMark = 'volatile';
+const durableMark = 'started';
+export const memoryFile = 'validators';
+
+const hexOf = ({ id }: Pick<GroupDefinition, 'id'>): string => Buffer.from(id).toString('hex');
+
+/**
+ * Returns the log directory for this group. The log of an earlier group is kept, so that the node still honours its
+ * votes if it returns to that group.
+ */
+async function directoryFor(dataDir: string, definition: GroupDefinition): Promise<string> {
+  const first = join(dataDir, logDirectory);
+  const group = hexOf(definition);
+  const inLog = await groupIn(join(first, logName));
+  const marks = [await read(join(first, durableMark)), await read(join(first, volatileMark))];
+  const isOfAnother = inLog === undefined ? marks.some((mark) => isOther(mark, group)) : inLog !== group;
+  return isOfAnother ? `${first}-${group.slice(0, 16)}` : first;
+}
+
+/** Reports whether a marker names another group. A damaged marker does not, so its log is never abandoned. */
+const isOther = (mark: string | undefined, group: string): boolean =>
+  mark !== undefined && mark !== group && /^[0-9a-f]+$/.test(mark) && mark.length === group.length;
+
+/** Returns the group id from the log's checksummed header, or undefined if the log is missing or damaged. */
+async function groupIn(file: string): Promise<string | undefined> {
+  const header = await kept(file, headerOf(file));
+  const group = header && groupOfLog(header);
+  return group && Buffer.from(group).toString('hex');
+}
+
+async function headerOf(file: string): Promise<Uint8Array> {
+  const handle = await open(file, 'r');
+  try {
+    return (await handle.read(Buffer.alloc(headerBytes), 0, headerBytes, 0)).buffer;
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Opens a validator's log. An in-memory log is allowed only once, because a restart would forget earlier votes. */
+export async function openValidatorLog(
+  { dataDir, durable }: { readonly dataDir: string | undefined; readonly durable: boolean },
+  definition: GroupDefinition,
+): Promise<WriteAheadLog> {
+  if (dataDir === undefined) {
+    if (durable) throw noDirectory();
+    return createMemoryLog();
+  }
+  const directory = await directoryFor(dataDir, definition);
+  if (durable) return openDurableLog(directory, definition);
+  const mark = join(directory, volatileMark);
+  let isFirst: boolean;
+  try {
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    isFirst = await createWhole(mark, hexOf(definition));
+  } catch (error) {
+    throw unusable(directory, error);
+  }
+  if (isFirst) return createMemoryLog();
+  throw new QuorateError(
+    'VALIDATOR_FAILED',
+    `This validator has run before with its log in memory only, so it has forgotten its votes and must not vote again. Replace it by a node with another key (\`validators.replace\`), or found groups with coordination.durable true. (${mark})`,
+    { reason: 'forgotten', file: mark },
+  );
+}
+
+/** Opens the log on disk. A marker file distinguishes a lost log from a first start. */
+async function openDurableLog(directory: string, definition: GroupDefinition): Promise<WriteAheadLog> {
+  const mark = join(directory, durableMark);
+  const file = join(directory, logName);
+  if ((await changedAt(mark)) !== undefined && (await changedAt(file)) === undefined) {
+    throw new QuorateError(
+      'VALIDATOR_FAILED',
+      `The log of this validator is gone: ${file}. Without it the validator could contradict its earlier votes. Put the file back, or replace the validator by a node with another key (\`validators.replace\`).`,
+      { reason: 'log-missing', file },
+    );
+  }
+  const log = await openFileLog(directory, definition.id);
+  try {
+    await createWhole(mark, hexOf(definition));
+  } catch (error) {
+    await log.close();
+    throw unusable(directory, error);
+  }
+  return log;
+}
+
+async function validatorBeganAt(dataDir: string | undefined, definition: GroupDefinition): Promise<number | undefined> {
+  if (dataDir === undefined) return undefined;
+  return changedAt(join(await directoryFor(dataDir, definition), durableMark));
+}
+
+/** Returns a hybrid node's directory for the mesh-wide group. The zone's group uses `dataDir` itself. */
+export const ofWholeMesh = (dataDir: string): string => join(dataDir, 'mesh');
+
+/** Persists the group definition. Every node stores it, not only validators. */
+export function groupMemory(dataDir: string | undefined): GroupMemory {
+  if (dataDir === undefined) return { load: async () => undefined, save: async () => undefined };
+  const file = join(dataDir, memoryFile);
+  return {
+    async load() {
+      const definition = await read(file);
+      return definition === undefined ? undefined : Buffer.from(definition, 'hex');
+    },
+    save: (definition) => replaceWhole(file, Buffer.from(definition).toString('hex')),
+  };
+}
+
+/** Awaits a read. Returns undefined if the file is missing, and throws `DATA_DIR_UNUSABLE` for other errors. */
+async function kept<T>(path: string, reading: Promise<T>): Promise<T | undefined> {
+  try {
+    return await ifThere(reading);
+  } catch (error) {
+    throw unusable(path, error);
+  }
+}
+
+const read = (path: string): Promise<string | undefined> => kept(path, readFile(path, 'latin1'));
+
+async function changedAt(path: string): Promise<number | undefined> {
+  const found = await kept(path, stat(path));
+  return found && Math.floor(found.mtimeMs);
+}
+
+export function noDirectory(): QuorateError {
+  const problem =
+    'a validator keeps its log on disk: set dataDir, or coordination.durable to false if this group may forget everything';
+  return wrongOptions({ dataDir: problem });
+}

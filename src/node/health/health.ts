@@ -1,0 +1,330 @@
+/**
+ * Determines whether this node is alive and ready, and if not, the cause and the remedy.
+ *
+ * Findings do not flap: a problem must persist before it is reported, and stay away before it is cleared. Numeric
+ * checks have separate thresholds for starting and ending. Checks run only after the first call of `health()`.
+ */
+
+import { duration } from '../../base/reporting/duration.ts';
+import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
+import { type Clock, every } from '../../base/runtime/clock.ts';
+import type { Emitter } from '../../base/runtime/emitter.ts';
+import type { FailingPart } from '../../base/runtime/supervisor.ts';
+import type { CoordinationStatus, OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import { describeFounding } from '../../protocols/coordination/group/founding.ts';
+import type { DiskRoom } from '../../storage/disk-room.ts';
+import type { MeshEvents } from '../parts.ts';
+import type { MeshStatus } from './status.ts';
+
+/** The inputs of the health checks. */
+export interface HealthFacts {
+  readonly state: MeshStatus['state'];
+  readonly isDrained: boolean;
+  readonly mode: MeshStatus['mode'];
+  readonly coordination: CoordinationStatus;
+  /** True if the options pin the group of validators. No other group then makes this node unready. */
+  readonly isPinned?: boolean;
+  /** Why agents cannot run here yet. */
+  readonly agentsHeld?: string | undefined;
+  readonly failing: readonly FailingPart[];
+  /** Why this node is alone although it expects other nodes. */
+  readonly solitude: string | undefined;
+  /** Undefined if the node has no data directory, or the disk has not been checked yet. */
+  readonly disk: DiskRoom | undefined;
+  readonly nameOf: (node: string) => string;
+}
+
+const lookMs = 1_000;
+/** In milliseconds. A guess: longer than a transient problem, and shorter than an operator will wait. */
+const beginsAfterMs = 3_000;
+const endsAfterMs = 5_000;
+/** The number of recent timers whose median lateness is checked. */
+const looks = 5;
+/** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
+const stalledLooks = 10;
+/** The thresholds at which a finding starts and ends. They are estimates. */
+const lateMs: Measure = { begins: 500, ends: 250 };
+/** A slow validator alone does not explain a command that is pending for this long. */
+const longWaitMs: Measure = { begins: 5_000, ends: 1_000 };
+/** Two healthy validators may be 16 batches apart. */
+const manyBatches: Measure = { begins: 64, ends: 16 };
+/** A validator needs tens of megabytes to rewrite its log. */
+const littleRoomBytes: Measure = { begins: 64 << 20, ends: 96 << 20 };
+const noRoomBytes: Measure = { begins: 1 << 20, ends: 4 << 20 };
+
+/** Yields the current problems. `open` returns a check's existing finding, if any. Pure. */
+export function* symptoms(
+  facts: HealthFacts,
+  latenessMs: number,
+  open: (check: string) => Finding | undefined,
+): Generator<Finding> {
+  const { state, isDrained, mode, coordination, solitude, disk } = facts;
+  if (state !== 'running') {
+    yield unready('stopping', `this node is ${state}`, 'Send work to other nodes; start it again if it should run.');
+    return;
+  }
+  if (isDrained) {
+    const advice = 'Stop it, or start it again to have agents run here.';
+    yield unready('stopping', 'this node was drained, and takes no more agents', advice);
+  }
+  if (disk !== undefined) yield* ofDisk(disk, open('disk'));
+  if (exceeds(latenessMs, lateMs, open('event loop'))) {
+    const advice =
+      'A long computation is blocking this process. Move it to a worker thread, or split it into short steps.';
+    yield unready('event loop', `this process is too busy: its timers fire ${duration(latenessMs)} late`, advice);
+  }
+  // A hybrid node depends only on the validators of its zone.
+  const group = mode === 'hybrid' ? coordination.zone : coordination;
+  const lost = group && (ofGroups(group, facts) ?? ofAgreement(group, open('agreement'), facts.nameOf));
+  if (lost !== undefined) yield lost;
+  if (group !== undefined) yield* ofValidator(group, open('validator'));
+  if (facts.agentsHeld !== undefined) {
+    yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
+  }
+  for (const part of facts.failing) yield ofPart(part);
+  if (solitude !== undefined && mode !== 'hybrid') {
+    const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
+    // If this node can still decide, it is the working part of the mesh, and the others are the ones cut off.
+    const decides = lost === undefined && coordination.quorum > 0;
+    yield (decides ? warn : unready)('link', solitude, advice);
+  }
+}
+
+function ofPart({ part, failures, error }: FailingPart): Finding {
+  const found = `a part of this node fails, ${part}: ${failures === 1 ? 'once' : `${failures} times`}, most recently with: ${error}`;
+  const advice =
+    'The other parts keep running, and this one tries again. If the problem persists, restart the node, and report what its log says: this is a fault in Quorate.';
+  return fail(`part ${part}`, found, advice);
+}
+
+interface Measure {
+  readonly begins: number;
+  readonly ends: number;
+}
+
+const exceeds = (value: number, { begins, ends }: Measure, open: Finding | undefined): boolean =>
+  value > (open === undefined ? begins : ends);
+const fallsBelow = (value: number, { begins, ends }: Measure, open: Finding | undefined): boolean =>
+  value < (open === undefined ? begins : ends);
+
+function* ofDisk({ freeBytes, problem }: DiskRoom, open: Finding | undefined): Generator<Finding> {
+  const found = `${Math.floor(freeBytes / 2 ** 20)} MiB are left where this node keeps its data`;
+  const advice = 'Free some disk space. This node then recovers by itself.';
+  if (problem !== undefined) {
+    yield unready(
+      'disk',
+      problem,
+      'Check the disk. Until this node can write again, new data is lost if the process ends.',
+    );
+  } else if (fallsBelow(freeBytes, noRoomBytes, open?.unready && open)) yield unready('disk', found, advice);
+  else if (fallsBelow(freeBytes, littleRoomBytes, open)) yield warn('disk', found, advice);
+}
+
+/** Checks that there is exactly one group of validators. */
+function ofGroups(status: OrderingStatus, { isPinned, nameOf }: HealthFacts): Finding | undefined {
+  const { group, validators, present, quorum, rival, founding, lacksValidators } = status;
+  if (lacksValidators === true) {
+    const found = 'this node knows no validators';
+    if (founding === undefined) {
+      return unready('agreement', found, "Start the nodes that decide, or correct this node's bootstrap addresses.");
+    }
+    const advice =
+      "Start those hosts, with the same list. To found a new mesh without them, start this node once with --found now (coordination.found: 'now').";
+    return unready('agreement', `${found}: ${describeFounding(founding)}`, advice);
+  }
+  if (rival === undefined || group === undefined) return undefined;
+  // Precedence does not say whose data matters: an old laptop can outrank a mesh. So name the hosts, and both choices.
+  const named = (id: string, nodes: readonly string[]): string =>
+    `${id.slice(0, 8)} (${nodes.map(nameOf).sort().join(', ')})`;
+  const [own, other] = [named(group, validators), named(rival.group, rival.validators)];
+  const keep = (kept: string): string => `To keep ${kept}, run: quorate validators follow ${kept.slice(0, 8)}`;
+  const givenUp = 'The locks, tasks and shared data of the other are given up.';
+  if (!rival.stands) {
+    if (isPinned === true || rival.isBlank === true) return undefined;
+    const found = `there are two groups of validators, ${own} and ${other}, and both hold data`;
+    return unready('agreement', found, `Choose one. ${givenUp} ${keep(own)}. ${keep(other)}`);
+  }
+  const found = `nothing can be decided: the validators that this node follows, ${own}, give way to another group, ${other}`;
+  const keepOwn =
+    present.length >= quorum
+      ? keep(own)
+      : `To keep ${group.slice(0, 8)}, start its validators, or if their disks are lost, use 'quorate recover' on one that is left`;
+  const hint = rival.isBlank === true ? ', which has decided nothing' : '';
+  return unready('agreement', found + hint, `Choose one. ${givenUp} ${keepOwn}. ${keep(other)}`);
+}
+
+function ofAgreement(
+  { validators, present, quorum, pending, waitingMs }: OrderingStatus,
+  open: Finding | undefined,
+  nameOf: HealthFacts['nameOf'],
+): Finding | undefined {
+  if (present.length < quorum) {
+    const missing = validators
+      .filter((id) => !present.includes(id))
+      .map(nameOf)
+      .sort();
+    const found = `nothing can be decided: ${present.length} of ${validators.length} validators are there, ${needed(quorum)}`;
+    const advice = `Start ${quorum - present.length} of these again, or repair the network to them: ${missing.join(', ')}. If their disks are lost, use 'quorate recover'.`;
+    return unready('agreement', found, advice);
+  }
+  if (!exceeds(waitingMs, longWaitMs, open)) return undefined;
+  const found = `commands wait for the validators: ${pending}, one of them for ${duration(waitingMs)}`;
+  return unready(
+    'agreement',
+    found,
+    "'quorate validators' shows which validators do not answer: check their logs, disks and network.",
+  );
+}
+
+function* ofValidator({ failure, replica, awaitsSeat }: OrderingStatus, open: Finding | undefined): Generator<Finding> {
+  const behind = replica?.behind ?? 0;
+  if (failure !== undefined) {
+    const advice =
+      'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
+    yield fail('validator', `the validator here does not run: ${failure}`, advice);
+  } else if (awaitsSeat === true) {
+    // A rolling update must not stop the next host before this one has the state.
+    const advice = "It gets the state within seconds, if the others can decide. See 'quorate validators'.";
+    yield unready('validator', 'this node is about to become a validator, and has no copy of the state yet', advice);
+  } else if (exceeds(behind, manyBatches, open)) {
+    const found = `the validator here is ${behind.toLocaleString('en-US')} batches behind the others`;
+    yield unready(
+      'validator',
+      found,
+      'It catches up by itself. If not, look at its disk, and at the network to the others.',
+    );
+  }
+}
+
+interface Noted {
+  readonly finding: Finding;
+  readonly beganAt: number;
+  seenAt: number;
+  /** Whether the problem has lasted long enough to be reported. */
+  readonly isSure: boolean;
+}
+
+/** Tracks when findings start and end. Pure. `now` is monotonic time, and `wallNow` is wall-clock time. */
+export class Findings {
+  readonly #noted = new Map<string, Noted>();
+  #startedAt: number | undefined;
+
+  open(check: string): Finding | undefined {
+    const noted = this.#noted.get(check);
+    return noted?.isSure === true ? noted.finding : undefined;
+  }
+
+  /** Returns the findings, worst first. Just after the start it includes unconfirmed ones, to err towards unready. */
+  all(now: number): readonly Finding[] {
+    const isNew = now - (this.#startedAt ?? now) < beginsAfterMs;
+    const weight = ({ unready: isUnready, level }: Finding): number => (isUnready ? 2 : level === 'fail' ? 1 : 0);
+    const shown = [...this.#noted.values()].filter(({ isSure }) => isSure || isNew);
+    return shown.map(({ finding }) => finding).sort((a, b) => weight(b) - weight(a));
+  }
+
+  /** Records the current problems. Returns the findings that started, changed severity or ended. */
+  look(seen: readonly Finding[], now: number, wallNow: number): MeshEvents['health'][] {
+    const changes: MeshEvents['health'][] = [];
+    this.#startedAt ??= now;
+    for (const found of seen) {
+      const before = this.#noted.get(found.check);
+      const beganAt = before?.beganAt ?? now;
+      const finding = { ...found, since: before?.finding.since ?? wallNow };
+      // Stopping is never transient, so report it immediately.
+      const isSure = before?.isSure === true || found.check === 'stopping' || now - beganAt >= beginsAfterMs;
+      this.#noted.set(found.check, { finding, beganAt, seenAt: now, isSure });
+      const isNews =
+        before?.isSure !== true || before.finding.level !== found.level || before.finding.unready !== found.unready;
+      if (isSure && isNews) changes.push({ finding, ended: false });
+    }
+    for (const [check, { finding, seenAt, isSure }] of this.#noted) {
+      if (seenAt === now || (isSure && now - seenAt < endsAfterMs)) continue;
+      this.#noted.delete(check);
+      if (isSure) changes.push({ finding, ended: true });
+    }
+    return changes;
+  }
+}
+
+/** The checks that other members cannot observe. A lost quorum is omitted, because every node sees it itself. */
+const unseen = ['disk', 'event loop', 'validator'];
+
+/** Announces to other members why this node is not ready. Findings last for seconds, so announcements are rare. */
+export function tellOthers(events: Emitter<MeshEvents>, announce: (unready: readonly string[]) => void): void {
+  let said: readonly string[] = [];
+  events.on('health', ({ finding: { check, unready: isUnready }, ended }) => {
+    if (!unseen.includes(check) || said.includes(check) === (isUnready === true && !ended)) return;
+    said = said.includes(check) ? said.filter((one) => one !== check) : [...said, check];
+    announce(said);
+  });
+}
+
+export interface HealthWatchParts {
+  readonly clock: Clock;
+  readonly events: Emitter<MeshEvents>;
+  readonly facts: () => Omit<HealthFacts, 'disk'>;
+  readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
+}
+
+export class HealthWatch {
+  readonly #parts: HealthWatchParts;
+  readonly #findings = new Findings();
+  readonly #late: number[] = [];
+  #disk: DiskRoom | undefined;
+  /** The number of checks that have been due since the disk last responded. */
+  #diskLooksDue = 0;
+  #stop: (() => void) | undefined;
+
+  constructor(parts: HealthWatchParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns the current health. The first call starts periodic checks, which run until `stop`. */
+  now(): NodeHealth {
+    const { clock, facts } = this.#parts;
+    this.#stop ??= this.#start();
+    this.#look();
+    const findings = this.#findings.all(clock.now());
+    return {
+      alive: facts().state !== 'stopped',
+      ready: !findings.some(({ unready: isUnready }) => isUnready),
+      findings,
+    };
+  }
+
+  stop(): void {
+    this.#stop?.();
+  }
+
+  #start(): () => void {
+    this.#lookAtDisk();
+    return every(this.#parts.clock, lookMs, (late) => {
+      this.#late.push(late);
+      if (this.#late.length > looks) this.#late.shift();
+      this.#look();
+      this.#lookAtDisk();
+    });
+  }
+
+  #look(): void {
+    const { clock, events, facts } = this.#parts;
+    const lateness = this.#late.toSorted((a, b) => a - b)[looks >> 1] ?? 0;
+    const seen = symptoms({ ...facts(), disk: this.#disk }, lateness, (check) => this.#findings.open(check));
+    const changes = this.#findings.look([...seen], clock.now(), clock.wallNow());
+    for (const change of changes) events.emit('health', change);
+  }
+
+  #lookAtDisk(): void {
+    const { lookAtDisk } = this.#parts;
+    if (lookAtDisk === undefined) return;
+    this.#diskLooksDue += 1;
+    if (this.#diskLooksDue > stalledLooks)
+      this.#disk = { freeBytes: 0, problem: 'the disk of the data directory is not responding' };
+    // One at a time: on a disk that hangs, each would block one of the few threads that Node.js has for files and DNS.
+    if (this.#diskLooksDue > 1) return;
+    void lookAtDisk().then((disk) => {
+      this.#diskLooksDue = 0;
+      this.#disk = disk;
+    });
+  }
+}

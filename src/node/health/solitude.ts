@@ -1,0 +1,103 @@
+/** Logs once when this node is alone and searching for others, and once when it has found them. */
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { BootstrapStatus } from '../../protocols/membership/bootstrap.ts';
+import { isGone, type Member, type Membership } from '../../protocols/membership/membership.ts';
+
+/** Nodes that start together find each other within this many milliseconds. A guess. */
+const graceMs = 2_000;
+/** The number of grace periods allowed for an address that has not responded yet. */
+const rounds = 4;
+/** The operating system accepts connections even for a suspended process. */
+const noAnswer = 'no answer yet; the process there may be suspended or overloaded';
+/** The maximum number of addresses in the message. */
+const maxNamed = 3;
+
+export interface SolitudeOptions {
+  readonly meshName: string;
+  readonly clock: Clock;
+  readonly logger: Pick<Logger, 'warn'>;
+  /** Returns the status of each bootstrap address. */
+  readonly bootstrap: () => readonly BootstrapStatus[];
+}
+
+export class Solitude {
+  readonly #membership: Membership;
+  readonly #options: SolitudeOptions;
+  readonly #unsubscribe: () => void;
+  /** Members whose processes have exited. Their absence does not mean that this node is cut off. */
+  readonly #ended = new Set<NodeId>();
+  #timer: Timer | undefined;
+  #found: string | undefined;
+  #round = 0;
+
+  constructor(membership: Membership, options: SolitudeOptions) {
+    this.#membership = membership;
+    this.#options = options;
+    this.#unsubscribe = membership.on('change', ({ member }) => {
+      if (this.#isOther(member)) this.#ended.delete(member.id);
+      else if (member.state === 'unreachable' && isGone(membership, member.id)) this.#ended.add(member.id);
+      if (this.#isOther(member)) this.#onOther();
+      else this.#wait();
+    });
+    this.#wait();
+  }
+
+  /** The logged message, for as long as this node is alone. */
+  get found(): string | undefined {
+    return this.#found;
+  }
+
+  stop(): void {
+    this.#unsubscribe();
+    this.#timer?.cancel();
+  }
+
+  #wait(): void {
+    if (this.#found === undefined) this.#timer ??= this.#options.clock.after(graceMs, () => this.#tell());
+  }
+
+  #onOther(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#round = 0;
+    if (this.#found === undefined) return;
+    this.#found = undefined;
+    const { logger, meshName } = this.#options;
+    logger.warn(`This node is not alone any more: others of mesh '${meshName}' answer.`);
+  }
+
+  #tell(): void {
+    this.#timer = undefined;
+    const { bootstrap, logger, meshName } = this.#options;
+    const members = this.#membership.members();
+    for (const id of this.#ended) if (this.#membership.get(id) === undefined) this.#ended.delete(id);
+    if (members.some((member) => this.#isOther(member))) return;
+    const silent = bootstrap().filter(
+      ({ error, peer }) => error?.code === 'PEER_UNREACHABLE' || (error === undefined && peer === undefined),
+    );
+    const lost = members.filter(
+      ({ id, state }) => (state === 'unreachable' || state === 'removed') && !this.#ended.has(id),
+    );
+    // The first node of a mesh, and the last one after the others have left, are alone as expected.
+    if (silent.length + lost.length === 0) return;
+    this.#round += 1;
+    // Another address that fails says nothing about the one that may still answer.
+    if (this.#round < rounds && lost.length === 0 && silent.some(({ error }) => error === undefined)) {
+      this.#wait();
+      return;
+    }
+    const named = silent.slice(0, maxNamed).map(({ address }) => address);
+    const more = silent.length > maxNamed ? ` and ${silent.length - maxNamed} more` : '';
+    const why = [...new Set(silent.map(({ error }) => error?.data['why'] ?? noAnswer))].join('; ');
+    const where = silent.length === 0 ? '' : ` Tried ${named.join(', ')}${more}: ${why}.`;
+    this.#found = `This node is alone in mesh '${meshName}', and keeps looking for others.${where}`;
+    logger.warn(this.#found);
+  }
+
+  #isOther({ id, state }: Member): boolean {
+    return id !== this.#membership.self && (state === 'alive' || state === 'suspect');
+  }
+}

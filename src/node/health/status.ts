@@ -1,0 +1,144 @@
+/** The result of `mesh.status()`: a plain, serialisable snapshot for logs, the command line and tests. */
+
+import { keepNewest } from '../../base/collections/newest.ts';
+import type { ErrorCode } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
+import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
+import type { InfrastructureStatus } from '../../protocols/infrastructure/infrastructure.ts';
+import type { Member, MemberState } from '../../protocols/membership/membership.ts';
+import type { MailboxStatus } from '../../protocols/messaging/messaging.ts';
+import type { VariableStatus } from '../../protocols/variables/variables.ts';
+
+export interface PeerStatus {
+  readonly id: NodeId;
+  /** Undefined until the peer's membership entry has arrived. */
+  readonly name: string | undefined;
+  readonly state: MemberState | 'unknown';
+  readonly zone: string | undefined;
+  /** The smoothed round-trip time in milliseconds, if measured. */
+  readonly rttMs: number | undefined;
+}
+
+export interface FeedStatus {
+  readonly author: NodeId;
+  readonly store: string;
+  readonly epoch: number;
+  readonly seq: number;
+  readonly entries: number;
+}
+
+export interface MeshStatus {
+  readonly mode: 'local' | 'cluster' | 'hybrid';
+  readonly state: 'running' | 'stopping' | 'stopped';
+  /** Name of the mesh. */
+  readonly mesh: string;
+  readonly id: NodeId;
+  /** Name of this node. */
+  readonly name: string;
+  readonly zone: string;
+  /** The directory of this node's identity and validator log. Undefined if the node persists nothing. */
+  readonly dataDir: string | undefined;
+  /** Whether other nodes of this user on this machine join this one without being given an address. */
+  readonly discoverable: boolean;
+  /** Version of the quorate package. */
+  readonly version: string;
+  /** The wall-clock time of the start, in milliseconds since 1970. */
+  readonly startedAt: number;
+  /** Multiaddrs that other nodes can use as `bootstrap`. */
+  readonly addresses: readonly string[];
+  /** The addresses at which the last attempt to join failed, and why. */
+  readonly joinFailures: readonly { readonly address: string; readonly code: ErrorCode; readonly message: string }[];
+  /** Nodes this one has a connection with. */
+  readonly peers: readonly PeerStatus[];
+  /** How many members are in each state, this node included. */
+  readonly members: Readonly<Record<MemberState, number>>;
+  readonly agents: { readonly here: number; readonly total: number };
+  readonly feeds: readonly FeedStatus[];
+  readonly calls: {
+    /** Calls sent by this node and not yet answered. */
+    readonly pending: number;
+    readonly mailboxes: readonly MailboxStatus[];
+    /** The calls since the start that this node retried, and that it rejected before they reached an agent. */
+    readonly retried: number;
+    readonly refused: number;
+  };
+  readonly lag: {
+    /** How late this process's timers fire, in milliseconds, as reported to the nodes that observe it. */
+    readonly eventLoopMs: number;
+    /** The number of neighbours whose feeds differ from this node's. It should fall to 0 when no node writes. */
+    readonly feedsBehind: number;
+  };
+  /** The validators, and the state of this process's validator. */
+  readonly coordination: CoordinationStatus;
+  /** The variables that this process defined. */
+  readonly variables: readonly VariableStatus[];
+  /** The breakers, limits and monitors that this process created. */
+  readonly infrastructure: InfrastructureStatus;
+  readonly traffic: { readonly bytesSent: number; readonly bytesReceived: number };
+  /** How often input from outside was refused, by reason. */
+  readonly refused: Readonly<Record<string, number>>;
+  /** The most recent refusals and their sources. */
+  readonly lastRefused: readonly Refusal[];
+}
+
+export function peerStatus(id: NodeId, member: Member | undefined): PeerStatus {
+  return { id, name: member?.name, state: member?.state ?? 'unknown', zone: member?.zone, rttMs: member?.rttMs };
+}
+
+const stores: readonly StoreName[] = ['members', 'registry', 'variables', 'counters'];
+
+export function feedStatus(feeds: Feeds): FeedStatus[] {
+  return stores.flatMap((store) =>
+    [...feeds.authors(store)].flatMap((author) => {
+      const head = feeds.head(author, store);
+      if (head === undefined) return [];
+      return [{ author, store, epoch: head.epoch, seq: head.seq, entries: feeds.entries(author, store).size }];
+    }),
+  );
+}
+
+/** A recent refusal of remote input. */
+export interface Refusal {
+  readonly reason: string;
+  /** The host that sent the input, if known. */
+  readonly from: string | undefined;
+  readonly times: number;
+  /** The time of the latest occurrence, in milliseconds since 1970. */
+  readonly at: number;
+}
+
+/** The number of recent refusals kept: about as many as an operator will read. */
+const maxRemembered = 16;
+
+/** The maximum number of distinct reasons. It must be bounded, because peers control some of the texts. */
+const maxReasons = 256;
+
+/** Counts refusals by reason. */
+export class RefusalCounts {
+  readonly #counts = new Map<string, number>();
+  /** The recent refusals, oldest first. */
+  readonly #last = new Map<string, Refusal>();
+  readonly #clock: Pick<Clock, 'wallNow'>;
+
+  constructor(clock: Pick<Clock, 'wallNow'>) {
+    this.#clock = clock;
+  }
+
+  add(reason: string, from?: string): void {
+    const about = `${from} ${reason}`;
+    const times = (this.#last.get(about)?.times ?? 0) + 1;
+    keepNewest(this.#last, about, { reason, from, times, at: this.#clock.wallNow() }, maxRemembered);
+    const key = this.#counts.has(reason) || this.#counts.size < maxReasons ? reason : 'other';
+    this.#counts.set(key, (this.#counts.get(key) ?? 0) + 1);
+  }
+
+  last(): readonly Refusal[] {
+    return [...this.#last.values()];
+  }
+
+  all(): Readonly<Record<string, number>> {
+    return Object.fromEntries(this.#counts);
+  }
+}

@@ -1,0 +1,27 @@
+import type { Identity } from '../base/identity/identity.ts';
+import type { Network } from '../p2p/network.ts';
+import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
+import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
+import type { DiskRoom } from '../storage/disk-room.ts';
+import type { ValidatorFiles } from './files/validator-files.ts';
+
+/** The environment of a member: this machine (`real-host.ts`), or a simulated one. */
+export interface Host {
+  readonly identity: Identity;
+  /** Increases with each start of the same identity. */
+  readonly epoch: number;
+  /** Not started yet. */
+  readonly network: Network;
+  /** The storage of this node's validator. */
+  readonly files: ValidatorFiles;
+  /** The storage for the mesh-wide group, if `files` belongs to a zone's group. */
+  readonly meshFiles?: ValidatorFiles;
+  /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
+  readonly journal?: FeedJournal | undefined;
+  /** Checks the disk that holds the journal. */
+  readonly lookAtDisk?: (() => Promise<DiskRoom>) | undefined;
+  /** Default: one that uses the thread pool. */
+  readonly verifier?: SignatureVerifier;
+  /** As in `ClientDriver`. */
+  readonly defer?: (run: () => void) => void;
+}

@@ -1,0 +1,466 @@
+/**
+ * The composition root. `createMesh` validates the options once, builds the parts for the chosen mode in order, and
+ * stops them in reverse order. It exposes only the interfaces defined in `protocols/`.
+ */
+
+import type { Agents } from '../agents/agents.ts';
+import type { Outbox } from '../agents/outbox/outbox.ts';
+import type { Workflows } from '../agents/workflows/workflows.ts';
+import { QuorateError } from '../base/errors.ts';
+import { endOfId, type NodeId } from '../base/identity/node-id.ts';
+import type { NodeHealth } from '../base/reporting/finding.ts';
+import { Log } from '../base/reporting/log.ts';
+import { type Clock, type Rng, realClock, realRng } from '../base/runtime/clock.ts';
+import { Emitter } from '../base/runtime/emitter.ts';
+import { Lifecycle } from '../base/runtime/lifecycle.ts';
+import { Supervisor } from '../base/runtime/supervisor.ts';
+import { untilAborted } from '../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../base/value.ts';
+import { tooOld, version } from '../base/version.ts';
+import type { Criteria } from '../crdt/registry/criteria.ts';
+import type { Coordination } from '../protocols/coordination/coordination.ts';
+import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
+import type { Member, MemberState, Members } from '../protocols/membership/membership.ts';
+import type {
+  CallAllOptions,
+  CallOptions,
+  CastAllOptions,
+  CastOptions,
+  StreamOptions,
+} from '../protocols/messaging/call-options.ts';
+import type { AgentLimits } from '../protocols/messaging/limits.ts';
+import type { Answers, CastResult, Messaging } from '../protocols/messaging/messaging.ts';
+import type { AgentRef } from '../protocols/messaging/ref.ts';
+import type { Registry } from '../protocols/registry/registry.ts';
+import type { Variables } from '../protocols/variables/variables.ts';
+import { assemble } from './assemble.ts';
+import { HealthWatch } from './health/health.ts';
+import type { MeshStatus } from './health/status.ts';
+import { localPlatform } from './modes/local.ts';
+import { type MeshOptions, type ResolvedOptions, resolveOptions } from './options.ts';
+import { type Assembly, checkEventName, type MeshEvents, type MeshParts } from './parts.ts';
+import type { NodeTelemetry } from './telemetry/figures.ts';
+import { openTelemetry } from './telemetry/open-telemetry.ts';
+
+export type { MeshEvents } from './parts.ts';
+
+/** A node of a mesh. It runs from `createMesh` until `stop`, and keeps the process alive during that time. */
+export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDisposable {
+  readonly id: NodeId;
+  readonly registry: Registry<Custom>;
+  readonly membership: Members;
+  /**
+   * Operations on which the whole mesh must agree: locks, elections, barriers, votes, auctions, shared counters and
+   * maps, and your own state machines.
+   *
+   * @example
+   * await using lock = await mesh.coordination.lock('reports/today');
+   */
+  readonly coordination: Coordination;
+  /**
+   * Agents that the mesh keeps running, even when the process that runs them ends.
+   *
+   * @example
+   * mesh.agents.define('researcher', ({ id, state }) => new Researcher(id, state));
+   * const ada = await mesh.agents.start('researcher', { id: 'ada' });
+   */
+  readonly agents: Agents;
+  /**
+   * Multi-step jobs that continue in another process if the process that runs them ends.
+   *
+   * @example
+   * const release = mesh.workflows.define('release', async (flow, tag: string) => flow.step('build', () => build(tag)));
+   * console.log(await (await release.start('v2.0.0')).result());
+   */
+  readonly workflows: Workflows;
+  /**
+   * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
+   *
+   * @example
+   * await mesh.outbox.cast('head-office', { sold: 3 });
+   */
+  readonly outbox: Outbox;
+  /**
+   * Shares settings among nodes, such as a temperature, a batch size or a model. Each node may contribute a value.
+   *
+   * @example
+   * const temperature = mesh.variables.float('temperature', { min: 0, max: 2, default: 0.7 });
+   */
+  readonly variables: Variables;
+  /**
+   * Circuit breakers, rate limits and monitors, for the whole mesh or for this node only.
+   *
+   * @example
+   * mesh.infrastructure.circuitBreaker({ agent: 'inference', failureThreshold: 5, fallbackAgents: ['backup'] });
+   */
+  readonly infrastructure: Infrastructure;
+  /**
+   * Returns an object with the typed methods of an agent.
+   *
+   * @example
+   * const counter = mesh.ref<typeof counterHandler>('counter');
+   * const words = await counter.count('to be or not to be');
+   */
+  ref<Api>(target: AgentId | Criteria): AgentRef<Api>;
+  /**
+   * Sets limits for one agent of this process. With `concurrency: 1`, the agent handles one message at a time. You may
+   * call this before the agent is registered. The limits are removed when its registration ends. Throws
+   * `INVALID_ARGUMENT`.
+   */
+  setAgentLimits(agent: AgentId, limits: AgentLimits): void;
+  /** Returns a snapshot of this node. Its cost grows with the number of members and feeds. */
+  status(): MeshStatus;
+  /**
+   * Returns whether this node is alive and ready for work, with the reason and advice for each problem. After the first
+   * call, the node checks itself once a second and reports its findings through the `health` event.
+   *
+   * @example
+   * app.get('/readyz', (_, response) => response.sendStatus(mesh.health().ready ? 200 : 503));
+   */
+  health(): NodeHealth;
+  /**
+   * Calls `listener` for each event of that type, until you call the returned function. Throws `INVALID_ARGUMENT` for
+   * an unknown type.
+   */
+  on<K extends keyof MeshEvents>(type: K, listener: (event: MeshEvents[K]) => void): () => void;
+  /**
+   * Moves the agents of `mesh.agents` and their state from this node to other nodes, as `stop` does. Calls wait during
+   * the move, and none is lost. Resolves when the agents are running on their new nodes. An agent that no other node
+   * can run waits until one can.
+   */
+  drain(): Promise<void>;
+  /**
+   * Leaves the mesh. The node first waits up to 5 s for running tasks and workflow steps. It then rejects new calls,
+   * and waits up to 5 s for running calls. Finally it notifies the other members and closes its parts in reverse order.
+   *
+   * Idempotent. Resolves when everything is closed.
+   */
+  stop(): Promise<void>;
+}
+
+/**
+ * Starts a node: standalone (`mode: 'local'`, the default), as a member of a mesh (`'cluster'`), or as a member that
+ * also works offline (`'hybrid'`).
+ *
+ * Resolves when agents can be registered and called. In a cluster, that is when the node has joined through a bootstrap
+ * peer, or when `membership.joinTimeoutMs` has passed. After a timeout the node keeps trying, and the `joinFailed`
+ * event reports each failure.
+ *
+ * Rejects with:
+ * - `INVALID_OPTIONS`, which lists every invalid field.
+ * - `PORT_IN_USE`, `DATA_DIR_LOCKED`, `DATA_DIR_UNUSABLE` or `KEY_INVALID`.
+ * - `WRONG_MESH`, `WRONG_VERSION`, `WRONG_NETWORK_KEY`, `NOT_ALLOWED` or `IDENTITY_IN_USE`, if all bootstrap peers
+ *   reject this node.
+ * - `WRONG_VERSION`, if this version of Node.js is too old.
+ * - The reason of `signal`, if it aborts first.
+ *
+ * A failed start releases all resources of the node.
+ *
+ * @example
+ * await using mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/127.0.0.1/tcp/4700'] });
+ */
+export async function createMesh<Custom = Record<string, Value>>(
+  options: MeshOptions<Custom> = {},
+): Promise<Mesh<Custom>> {
+  const problem = tooOld(process.versions.node);
+  if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
+  return startNode(resolveOptions(options));
+}
+
+/** The environment in which a node runs. Simulations supply their own in place of the real machine. */
+export interface Ground {
+  readonly clock: Clock;
+  readonly rng: Rng;
+  /** Default: none. */
+  telemetry?(options: ResolvedOptions<unknown>): Promise<NodeTelemetry | undefined>;
+  assemble<Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>>;
+}
+
+/** Starts a node with options returned by `resolveOptions`. */
+export async function startNode<Custom>(options: ResolvedOptions<Custom>, ground?: Ground): Promise<Mesh<Custom>> {
+  const mesh = new Node(options, ground);
+  await mesh.start();
+  return mesh;
+}
+
+/**
+ * Keeps the process alive until the returned function is called. `Clock` timers do not do that, and a single-process
+ * mesh has no socket. Without this, a program that awaits a call, a lock or a change would exit early.
+ */
+function holdProcess(): () => void {
+  const timer = setInterval(() => undefined, 0x7fff_ffff);
+  return () => clearInterval(timer);
+}
+
+class Node<Custom> implements Mesh<Custom> {
+  readonly #options: ResolvedOptions<Custom>;
+  readonly #events: Emitter<MeshEvents>;
+  readonly #lifecycle: Lifecycle;
+  readonly #supervisor: Supervisor;
+  readonly #ground: Ground;
+  readonly #startedAt: number;
+  readonly #log: Log;
+  readonly #onError: (error: unknown, where: string) => void;
+  #state: MeshStatus['state'] = 'running';
+  #parts: MeshParts<Custom> | undefined;
+  #stopping: Promise<void> | undefined;
+  #failure: QuorateError | undefined;
+  #isDrained = false;
+  #health: HealthWatch | undefined;
+
+  constructor(options: ResolvedOptions<Custom>, ground: Ground = thisMachine) {
+    this.#options = options;
+    this.#ground = ground;
+    this.#startedAt = ground.clock.wallNow();
+    const { logger, logLevel: levels } = options;
+    const nameOf = (node: string): string => this.#parts?.membership.nameOf(node) ?? endOfId(node);
+    this.#log = new Log({ logger, levels, clock: ground.clock, nameOf });
+    this.#onError = this.#log.errorsOf('node');
+    this.#events = new Emitter((error, type) => this.#onError(error, `listener of '${type}'`));
+    this.#supervisor = new Supervisor(ground.clock, (part, error, failures) => {
+      // Log the first failure, and later ones exponentially less often.
+      if (Number.isInteger(Math.log2(failures))) this.#onError(error, `${part}, failure ${failures}`);
+    });
+    this.#lifecycle = new Lifecycle((part, error) => this.#onError(error, `stopping ${part}`));
+  }
+
+  async start(): Promise<void> {
+    const telemetry = await this.#ground.telemetry?.(this.#options as ResolvedOptions<unknown>);
+    const assembly: Assembly<Custom> = {
+      options: { ...this.#options, logger: this.#log.of('node') },
+      version,
+      clock: this.#supervisor.clockOf('node'),
+      rng: this.#ground.rng,
+      supervisor: this.#supervisor,
+      lifecycle: this.#lifecycle,
+      events: this.#events,
+      fail: (error) => this.#fail(error),
+      telemetry,
+      log: this.#log,
+      onError: this.#onError,
+    };
+    const { signal } = this.#options;
+    try {
+      signal?.throwIfAborted();
+      this.#lifecycle.add('process', holdProcess());
+      this.#parts = await this.#ground.assemble(assembly);
+      if (telemetry !== undefined)
+        this.#lifecycle.add(
+          'telemetry',
+          telemetry.observe(() => ({ ...this.status(), health: this.health() })),
+        );
+      signal?.throwIfAborted();
+    } catch (error) {
+      await this.#lifecycle.stop(); // Releases resources such as the lock on the data directory.
+      this.#log.stop();
+      this.#supervisor.stop();
+      throw error;
+    }
+    if (this.#failure !== undefined) {
+      await this.stop();
+      throw this.#failure;
+    }
+  }
+
+  /** Hands this node's role as a validator over to other members. */
+  async giveUpSeat(): Promise<void> {
+    await this.#running.giveUpSeat?.();
+  }
+
+  get id(): NodeId {
+    return this.#running.id;
+  }
+
+  get registry(): Registry<Custom> {
+    return this.#running.registry;
+  }
+
+  get membership(): Members {
+    return this.#running.membership;
+  }
+
+  get coordination(): Coordination {
+    return this.#running.coordination;
+  }
+
+  get agents(): Agents {
+    return this.#running.agents;
+  }
+
+  get workflows(): Workflows {
+    return this.#running.workflows;
+  }
+
+  get outbox(): Outbox {
+    return this.#running.outbox;
+  }
+
+  get variables(): Variables {
+    return this.#running.variables;
+  }
+
+  get infrastructure(): Infrastructure {
+    return this.#running.infrastructure;
+  }
+
+  call<Reply = Value>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply> {
+    return this.#running.messaging.call<Reply>(target, message, options);
+  }
+
+  cast(target: AgentId | Criteria, message: unknown, options?: CastOptions): Promise<void> {
+    return this.#running.messaging.cast(target, message, options);
+  }
+
+  callAll<Reply = Value>(
+    target: readonly AgentId[] | Criteria,
+    message: unknown,
+    options?: CallAllOptions,
+  ): Answers<Reply> {
+    return this.#running.messaging.callAll<Reply>(target, message, options);
+  }
+
+  castAll(target: readonly AgentId[] | Criteria, message: unknown, options?: CastAllOptions): Promise<CastResult> {
+    return this.#running.messaging.castAll(target, message, options);
+  }
+
+  stream<Item = Value>(target: AgentId | Criteria, message: unknown, options?: StreamOptions): AsyncIterable<Item> {
+    return this.#running.messaging.stream<Item>(target, message, options);
+  }
+
+  ref<Api>(target: AgentId | Criteria): AgentRef<Api> {
+    return this.#running.messaging.ref<Api>(target);
+  }
+
+  setAgentLimits(agent: AgentId, limits: AgentLimits): void {
+    this.#running.messaging.setAgentLimits(agent, limits);
+  }
+
+  on<K extends keyof MeshEvents>(type: K, listener: (event: MeshEvents[K]) => void): () => void {
+    checkEventName(String(type));
+    return this.#events.on(type, listener);
+  }
+
+  status(): MeshStatus {
+    const parts = this.#running;
+    const { name, zone } = parts.membership.get(parts.id) as Member;
+    const members: Record<MemberState, number> = { alive: 0, suspect: 0, unreachable: 0, removed: 0, left: 0 };
+    for (const member of parts.membership.members()) members[member.state] += 1;
+    const calls = parts.messaging.status();
+    return {
+      mode: this.#options.mode,
+      state: this.#state,
+      mesh: this.#options.mesh,
+      id: parts.id,
+      name,
+      zone,
+      dataDir: parts.dataDir,
+      discoverable: parts.discoverable ?? false,
+      version,
+      startedAt: this.#startedAt,
+      addresses: parts.addresses(),
+      peers: parts.peers(),
+      members,
+      agents: {
+        here: this.#state === 'running' ? parts.registry.count({}, { scope: 'node' }) : 0,
+        total: this.#state === 'running' ? parts.registry.count() : 0,
+      },
+      feeds: parts.feeds(),
+      calls: {
+        pending: parts.pendingCalls(),
+        mailboxes: calls.mailboxes,
+        retried: calls.retries,
+        refused: calls.refused,
+      },
+      coordination: parts.coordination.status(),
+      variables: parts.variables.status(),
+      infrastructure: parts.infrastructure.status(),
+      lag: parts.lag(),
+      traffic: parts.traffic(),
+      joinFailures: parts.joinFailures(),
+      refused: parts.refused(),
+      lastRefused: parts.lastRefused(),
+    };
+  }
+
+  health(): NodeHealth {
+    this.#health ??= this.#watchHealth();
+    return this.#health.now();
+  }
+
+  #watchHealth(): HealthWatch {
+    const { membership, coordination, solitude, lookAtDisk } = this.#running;
+    return new HealthWatch({
+      clock: this.#supervisor.clockOf('health'),
+      events: this.#events,
+      lookAtDisk,
+      facts: () => ({
+        state: this.#state,
+        isDrained: this.#isDrained,
+        mode: this.#options.mode,
+        coordination: coordination.status(),
+        isPinned: this.#options.coordination.group !== undefined,
+        agentsHeld: this.#running.agentsHeld(),
+        failing: this.#supervisor.failing(),
+        solitude: this.#options.bootstrap.length === 0 ? undefined : solitude(),
+        nameOf: (node) => membership.nameOf(node),
+      }),
+    });
+  }
+
+  drain(): Promise<void> {
+    this.#isDrained = true;
+    return this.#running.agents.drain();
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #stop(): Promise<void> {
+    this.#state = 'stopping';
+    await this.#lifecycle.stop();
+    this.#log.stop();
+    this.#supervisor.stop();
+    this.#state = 'stopped';
+    this.#health?.stop();
+    this.#events.emit('stopped', { error: this.#failure });
+  }
+
+  #fail(error: QuorateError): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = error;
+    this.#log.of('node').error(error.message, { code: error.code });
+    // During startup, `start` stops the node and throws the error itself. No other code has the node yet.
+    if (this.#parts !== undefined) void this.stop();
+  }
+
+  get #running(): MeshParts<Custom> {
+    if (this.#parts === undefined) throw new Error('unreachable: createMesh hands out only nodes that have started');
+    return this.#parts;
+  }
+}
+
+const thisMachine: Ground = {
+  clock: realClock,
+  rng: realRng,
+  telemetry: (options) => openTelemetry(options, version),
+  async assemble(assembly) {
+    const { mode, signal } = assembly.options;
+    if (mode === 'local') return assemble(assembly, localPlatform(assembly));
+    // Loaded lazily, because a single-process mesh does not need libp2p.
+    const { assembleOnSite } = await untilAborted(import('./site/on-site.ts'), signal);
+    return assembleOnSite(assembly, async (options) => {
+      const node = new Node(options);
+      await node.start();
+      const ended = new Promise<QuorateError | undefined>((resolve) => {
+        for (const event of ['stopped', 'validatorFailed'] as const) node.on(event, ({ error }) => resolve(error));
+      });
+      return { ended, giveUpSeat: () => node.giveUpSeat(), stop: () => node.stop() };
+    });
+  },
+};

@@ -1,0 +1,462 @@
+/**
+ * The platform of a cluster member: signed feeds, replicated over the host's network.
+ * A stopping node first ends its calls, then announces that it is leaving, and then closes its connections.
+ */
+
+import type { MeshResumption } from '../../agents/supervision/resumption.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
+import { defaultNodeName } from '../../base/identity/node-name.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import { FeedStore } from '../../crdt/feeds/feed-store.ts';
+import type { StoreName } from '../../crdt/feeds/feeds.ts';
+import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
+import type { Network } from '../../p2p/network.ts';
+import { answerCheckups } from '../../protocols/membership/checkup.ts';
+import { formerMembers } from '../../protocols/membership/entries.ts';
+import { holdsAll, zoneOnlyRole } from '../../protocols/membership/membership.ts';
+import { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
+import { ClusterMessaging, type RegistryHeads } from '../../protocols/messaging/cluster.ts';
+import type { LocalMessagingOptions } from '../../protocols/messaging/local.ts';
+import { ClusterRegistry } from '../../protocols/registry/cluster-registry.ts';
+import { answerFinds, Finds } from '../../protocols/registry/finds.ts';
+import type { RegistryDependencies } from '../../protocols/registry/local-registry.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import { HeldPart } from '../../protocols/replication/held-part.ts';
+import { Replication } from '../../protocols/replication/replication.ts';
+import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
+import type { DiskRoom } from '../../storage/disk-room.ts';
+import type { Platform, PlatformEntries, PlatformReport } from '../assemble.ts';
+import { Solitude } from '../health/solitude.ts';
+import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
+import type { Host } from '../host.ts';
+import { type Assembly, partOf } from '../parts.ts';
+import type { Locate } from '../wiring/coordination-tools.ts';
+import { sourceChoice } from '../wiring/zone-only.ts';
+import { type ClusterCoordination, clusterCoordination } from './coordination.ts';
+import { Departures } from './departures.ts';
+import { hybridCoordination } from './hybrid.ts';
+import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
+import { resumptionOver } from './resumption.ts';
+
+interface MemberEntries extends PlatformEntries {
+  readonly variables: FeedEntries;
+  readonly counters: FeedEntries;
+}
+
+export class ClusterPlatform<Custom> implements Platform<Custom> {
+  readonly self: NodeId;
+  readonly membership: MeshMembership;
+  readonly #assembly: Assembly<Custom>;
+  readonly #host: Host;
+  readonly #refusals: RefusalCounts;
+  readonly #reputation: Reputation;
+  /** The feeds that this node replicates. Undefined if it replicates all. */
+  readonly #held: HeldPart | undefined;
+  readonly #store: FeedStore;
+  readonly #replication: Replication;
+  readonly #departures: Departures;
+  readonly #solitude: Solitude;
+  // Created later, by the methods of the same names.
+  #registry!: ClusterRegistry<Custom>;
+  #finds: Finds | undefined;
+  #entries!: MemberEntries;
+  #resumption: MeshResumption | undefined;
+  #messaging!: ClusterMessaging;
+  #coordination!: ClusterCoordination;
+
+  constructor(assembly: Assembly<Custom>, host: Host) {
+    const { options, clock, rng, lifecycle } = assembly;
+    const { network } = host;
+    this.#assembly = assembly;
+    this.#host = host;
+    this.self = host.identity.id;
+    this.#reputation = new Reputation(clock);
+    this.#refusals = new RefusalCounts(clock);
+    // Closed last, after the feeds have recorded that this node is leaving.
+    lifecycle.add('feeds on disk', () => host.journal?.close());
+    lifecycle.add('network', () => network.stop());
+    network.on('refused', ({ peer, reason, violation, from }) => {
+      if (violation === true && peer !== undefined) this.#misbehaved(peer, reason);
+      else this.#refused(peer, reason, from);
+    });
+    const ofReplication = partOf(assembly, 'replication');
+    if (options.replicate === 'zone') {
+      this.#held = new HeldPart(options.zone, options.membership.liars + 1, ofReplication.onError);
+    }
+    this.#store = this.#openFeeds();
+    this.#held?.follow(this.#store);
+    this.#replication = new Replication({
+      meshName: options.mesh,
+      store: this.#store,
+      network,
+      clock: ofReplication.clock,
+      rng,
+      log: (level, message, data) => ofReplication.options.logger[level](message, data),
+      holdsAll: (peer) => holdsAll(this.membership.get(peer)),
+      part: this.#held && {
+        held: this.#held,
+        choice: sourceChoice({
+          membership: () => this.membership,
+          isConnected: (peer) => network.isConnected(peer),
+          rng,
+          liars: options.membership.liars,
+        }),
+      },
+    });
+    lifecycle.add('replication', () => this.#replication.stop());
+    const ofMembership = partOf(assembly, 'membership');
+    const membership = makeMembership(ofMembership, {
+      store: this.#store,
+      network,
+      former: this.former,
+      replication: this.#replication,
+      neededPeers: () => [...this.#replication.neededPeers(), ...this.#coordination.neededPeers()],
+      busyPeers: () => this.#messaging.busyPeers(),
+      onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
+    });
+    this.membership = membership;
+    if (options.listen.length > 0) answerCheckups({ network, clock, membership });
+    lifecycle.add('membership', async () => {
+      await membership.leave();
+      membership.stop();
+    });
+    this.#departures = new Departures(membership, clock, this.#store);
+    lifecycle.add('departures', () => this.#departures.stop());
+    this.#solitude = new Solitude(membership, {
+      meshName: options.mesh,
+      clock,
+      logger: ofMembership.options.logger,
+      bootstrap: () => membership.diagnostics().bootstrap,
+    });
+    lifecycle.add('solitude', () => this.#solitude.stop());
+  }
+
+  registry(parts: RegistryDependencies<Custom>): ClusterRegistry<Custom> {
+    const { clock, rng } = this.#assembly;
+    const { options, clock: ownClock } = partOf(this.#assembly, 'registry');
+    this.#registry = new ClusterRegistry<Custom>({
+      ...parts,
+      clock: ownClock,
+      feeds: this.#store,
+      membership: this.membership,
+      flush: () => this.#replication.flush(),
+      seek: (target) => this.#messaging.seek?.(target),
+      onPremature: (node, claimedAt) => {
+        const apart = duration(claimedAt - this.#assembly.clock.wallNow());
+        const name = this.membership.nameOf(node);
+        options.logger.warn(
+          `The clock here is at least ${apart} behind that of ${name}. Agents that have registered there cannot be called from here until it has caught up. Set the clock that is wrong.`,
+          { node },
+        );
+      },
+    });
+    const registry = this.#registry as Registry<unknown>;
+    answerFinds({ network: this.#host.network, clock, rng, registry });
+    if (this.#held !== undefined) this.#finds = this.#findOthers(this.#held, registry);
+    return this.#registry;
+  }
+
+  /** Sets up the search for agents whose feeds this node does not replicate. */
+  #findOthers(held: HeldPart, registry: Registry<unknown>): Finds {
+    const { clock, lifecycle } = this.#assembly;
+    const finds = new Finds({
+      self: this.self,
+      network: this.#host.network,
+      clock,
+      registry,
+      sources: () => this.#replication.sources(),
+      hold: async (node, source, signal) => {
+        const first = { epoch: 1, seq: 1 };
+        // Wait briefly for the member: one that has just joined appears soon, and a fabricated one never does.
+        using soon = new Deadline(clock, strangerMs);
+        await this.#replication.waitFor(node, 'members', first, soon.signal);
+        held.ask(node, source);
+        await this.#replication.waitFor(node, 'registry', first, signal);
+        await this.#registry.caughtUp(node, signal);
+      },
+    });
+    lifecycle.add('finds', () => finds.stop());
+    this.#store.on('head', ({ author, store }) => {
+      if (author === this.self && store === 'registry') finds.onRegistered();
+    });
+    return finds;
+  }
+
+  entries(): MemberEntries {
+    const { clock, onError } = this.#assembly;
+    const onHoldAll = (store: StoreName): void => this.#held?.include(store);
+    const parts = { feeds: this.#store, membership: this.membership, clock, onHoldAll, onError };
+    const variables = new FeedEntries({ ...parts, store: 'variables' });
+    const counters = new FeedEntries({ ...parts, store: 'counters' });
+    this.#entries = {
+      variables,
+      counters,
+      stop() {
+        counters.stop();
+        variables.stop();
+      },
+    };
+    this.#resumption = resumptionOver(partOf(this.#assembly, 'agents'), this.#host, {
+      entries: counters,
+      membership: this.membership,
+      exchanged: (peer) => this.#replication.exchanged(peer),
+      coordination: () => this.#coordination,
+    });
+    return this.#entries;
+  }
+
+  get resumption(): MeshResumption | undefined {
+    return this.#resumption;
+  }
+
+  messaging(parts: LocalMessagingOptions): ClusterMessaging {
+    this.#messaging = new ClusterMessaging({
+      ...parts,
+      network: this.#host.network,
+      membership: this.membership,
+      ensureConnected: (peer, signal) => this.membership.ensureConnected(peer, signal),
+      heads: registryHeads(this.#store, this.#replication, this.#registry),
+      seek: this.#finds && ((target) => this.#finds?.seek(target)),
+      onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `messaging: ${reason}`),
+    });
+    return this.#messaging;
+  }
+
+  coordination(locate: Locate): ClusterCoordination {
+    const decide = this.#assembly.options.mode === 'hybrid' ? hybridCoordination : clusterCoordination;
+    this.#coordination = decide(partOf(this.#assembly, 'coordination'), this.#host, {
+      membership: this.membership,
+      epochOf: (node) => this.#store.head(node, 'members')?.epoch,
+      locate,
+      entries: this.#entries.counters,
+      onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
+      onKnown: () => this.#registry.judgeAgain(),
+    });
+    return this.#coordination;
+  }
+
+  async join(): Promise<void> {
+    const { network } = this.#host;
+    this.#resumption?.readBeside((await this.#assembly.stoppedBeside?.()) ?? []);
+    await network.start();
+    await this.#assembly.onListening?.(network.addresses());
+    this.#replication.start();
+    this.membership.start();
+    await join(this.#assembly, this.membership);
+    this.#awaitAgents();
+    logRefusals(this.#assembly, this.membership);
+    await untilAborted(this.#coordination.start(), this.#assembly.options.signal);
+  }
+
+  /** Delays messages to unknown agents until this node has joined or failed to. A hybrid node starts before that. */
+  #awaitAgents(): void {
+    const messaging = this.#messaging;
+    const { seek } = messaging;
+    const joined = untilJoinedOrAlone(this.#assembly, this.membership).then(() => {
+      messaging.seek = seek;
+    });
+    messaging.seek = (target) => {
+      const isKnown = this.#registry.resolve(target, { strategy: 'random' }) !== undefined;
+      return isKnown ? undefined : joined.then(() => seek?.(target));
+    };
+  }
+
+  get former(): readonly FormerFeed[] {
+    return this.#host.journal?.former ?? [];
+  }
+
+  keep(): void {
+    this.#replication.flushNow();
+    this.#host.journal?.start(this.#store);
+  }
+
+  async settled({ gathers = false }: { readonly gathers?: boolean } = {}): Promise<void> {
+    // Unsigned writes are not in the journal yet.
+    if (gathers) await this.#replication.settled();
+    await Promise.all([this.#replication.flush(), this.#host.journal?.synced()]);
+  }
+
+  readonly replicationLag = (): number => this.#replication.lag().differingPeers;
+
+  get report(): PlatformReport {
+    const { network } = this.#host;
+    const { membership } = this;
+    return {
+      dataDir: this.#assembly.options.dataDir,
+      addresses: () => network.addresses(),
+      peers: () => network.peers().map((peer) => peerStatus(peer, membership.get(peer))),
+      feeds: () => feedStatus(this.#store),
+      lag: () => ({ eventLoopMs: membership.diagnostics().lagMs, feedsBehind: this.replicationLag() }),
+      traffic: () => ({ ...network.counters }),
+      joinFailures: () =>
+        membership.diagnostics().bootstrap.flatMap(({ address, error }) => {
+          const isFailure = error !== undefined && error.data['self'] !== true;
+          return isFailure ? [{ address, code: error.code, message: error.message }] : [];
+        }),
+      refused: () => this.#allRefused(),
+      lastRefused: () => this.#refusals.last(),
+      pendingCalls: () => this.#messaging.status().pending,
+      solitude: () => this.#solitude.found,
+      lookAtDisk: this.#host.lookAtDisk && (() => this.#lookAtDisk()),
+    };
+  }
+
+  /** Checks the disk. Includes the journal's failure, because a quota shows only on a write. */
+  async #lookAtDisk(): Promise<DiskRoom> {
+    const { journal, lookAtDisk } = this.#host;
+    const room = (await lookAtDisk?.()) ?? { freeBytes: Number.POSITIVE_INFINITY };
+    const problem = room.problem ?? journal?.failure?.message;
+    return problem === undefined ? room : { ...room, problem };
+  }
+
+  #allRefused(): Readonly<Record<string, number>> {
+    const { counters } = this.#replication;
+    return {
+      ...this.#refusals.all(),
+      ...Object.fromEntries([...this.#store.counters].filter(([outcome]) => !ordinaryOutcomes.has(outcome))),
+      ...Object.fromEntries(this.#coordination.refused()),
+      'registry: malformed entry': this.#registry.refused.malformed,
+      'registry: too many changes, looked at later': this.#registry.deferred,
+      'variables: too many changes, looked at later': this.#entries.variables.deferred,
+      'infrastructure: too many changes, looked at later': this.#entries.counters.deferred,
+      'replication: violation': counters.violations,
+      'replication: too many exchanges': counters.exchangesRefused,
+    };
+  }
+
+  #openFeeds(): FeedStore {
+    const { options, events, onError } = this.#assembly;
+    const { identity, epoch, network, verifier } = this.#host;
+    const allowed = options.allow === undefined ? undefined : new Set<NodeId>([...options.allow, this.self]);
+    const store = new FeedStore({
+      mesh: options.mesh,
+      identity,
+      epoch,
+      ...(allowed === undefined ? {} : { allowed: (author: NodeId) => allowed.has(author) }),
+      // `maxNodes` includes this node, and `maxAuthors` does not.
+      limits: { maxAuthors: options.registry.maxNodes - 1 },
+      holds: this.#held && ((author, name) => this.#held?.holds(author, name) === true),
+      makeRoom: () => this.#departures.makeRoom(),
+      verify: verifier && ((claim) => verifier.verify(claim)),
+      onListenerError: onError,
+    });
+    store.on('quarantined', ({ author, reason }) => {
+      events.emit('quarantined', { node: author, reason });
+      network.ban(author, store.limits.quarantineMs, `quarantined, ${reason}`);
+    });
+    tellWhenFull(this.#assembly, store);
+    store.on('ownFeedConflict', () => {
+      const { message } = sharedIdentity(this.self);
+      this.#refusals.add('an entry signed with the key of this node, by another process');
+      options.logger.error(message, { node: this.self });
+      events.emit('refused', { peer: this.self, reason: message });
+    });
+    return store;
+  }
+
+  #refused(peer: NodeId | undefined, reason: string, from?: string): void {
+    this.#refusals.add(reason, from);
+    this.#assembly.events.emit('refused', { peer, reason });
+  }
+
+  #misbehaved(peer: NodeId, reason: string): void {
+    this.#refused(peer, reason);
+    if (this.#reputation.rejected(peer)) this.#host.network.ban(peer, misbehaviourBanMs, reason);
+  }
+}
+
+/** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
+const tellFullEveryMs = 60_000;
+/** How long to wait for a reported node to become a known member. Short, because both come from the same source. */
+const strangerMs = 500;
+
+/** The normal outcomes of honest envelopes. Every other outcome that the feeds count is a refusal. */
+const ordinaryOutcomes: ReadonlySet<string> = new Set(['applied', 'duplicate', 'stale', 'gap', 'not held']);
+
+function makeMembership<Custom>(
+  { options, version, clock, rng, events, fail, neighbours = [] }: Assembly<Custom>,
+  parts: {
+    readonly store: FeedStore;
+    readonly network: Network;
+    readonly former: readonly FormerFeed[];
+    readonly replication: Replication;
+    readonly neededPeers: () => Iterable<NodeId>;
+    readonly busyPeers: () => Iterable<NodeId>;
+    readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
+  },
+): MeshMembership {
+  const { store, network, former, replication, neededPeers, busyPeers, onMisbehaviour } = parts;
+  const membership = new MeshMembership(
+    { feeds: store, network, clock, rng },
+    {
+      bootstrap: options.bootstrap,
+      neighbours,
+      isOptional: options.mode === 'hybrid',
+      former: formerMembers(former, network.self),
+      name: options.name ?? defaultNodeName(network.self, options.dataDir),
+      zone: options.zone,
+      roles: options.replicate === 'zone' ? [...options.roles, zoneOnlyRole] : options.roles,
+      capacity: options.capacity,
+      version,
+      logger: options.logger,
+      liars: options.membership.liars,
+      removeAfterMs: options.membership.removeAfterMs,
+      digest: () => replication.digest(),
+      onPeerDigest: (peer, digest) => replication.onPeerDigest(peer, digest),
+      synced: (peer) => replication.exchanged(peer),
+      neededPeers,
+      busyPeers,
+      flush: () => replication.flush(),
+      onMisbehaviour: (peer, reason) => onMisbehaviour(peer, `membership: ${reason}`),
+    },
+  );
+  membership.on('change', (change) => {
+    replication.onMemberChange();
+    events.emit('member', change);
+  });
+  membership.on('joinFailed', ({ address, error, final }) => {
+    events.emit('joinFailed', { address, error });
+    // `final` is set only before the first join, so no peer can make a member leave its mesh.
+    if (final) fail(error);
+  });
+  return membership;
+}
+
+/** Warns when `maxNodes` is exceeded. The surplus node warns too, because it reaches its own limit. */
+function tellWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
+  let toldAt = Number.NEGATIVE_INFINITY;
+  store.on('full', ({ author }) => {
+    if (clock.now() - toldAt < tellFullEveryMs) return;
+    toldAt = clock.now();
+    const { maxNodes } = options.registry;
+    const reason = `The mesh has more nodes than registry.maxNodes (${maxNodes}) allows, so this node does not see ${endOfId(author)} and its agents. Raise registry.maxNodes on all nodes, or stop nodes.`;
+    options.logger.warn(reason, { node: author, maxNodes });
+    events.emit('refused', { peer: author, reason });
+  });
+}
+
+function registryHeads<Custom>(
+  store: FeedStore,
+  replication: Replication,
+  registry: ClusterRegistry<Custom>,
+): RegistryHeads {
+  return {
+    flush: () => replication.flushNow('registry'),
+    head: () => store.head(store.self, 'registry'),
+    reached(node, head, signal) {
+      if (replication.has(node, 'registry', head)) return registry.caughtUp(node, signal);
+      return replication.waitFor(node, 'registry', head, signal).then(() => registry.caughtUp(node, signal));
+    },
+  };
+}
+
+function sharedIdentity(self: NodeId): QuorateError {
+  return new QuorateError(
+    'IDENTITY_IN_USE',
+    `Another process uses the identity of this node, ${self}: an entry signed with its key arrived that it has not written. Stop the other process, or give it a data directory of its own; if you know of none, the key was stolen.`,
+    { node: self },
+  );
+}

@@ -1,0 +1,65 @@
+/** Reports changes in the group of validators to the log and as mesh events. */
+import type { GroupEvent } from '../../protocols/coordination/group/group-ordering.ts';
+import type { Rivalry } from '../../protocols/coordination/group/rivals.ts';
+import type { SwitchReason } from '../../protocols/coordination/group/switching.ts';
+import type { Assembly } from '../parts.ts';
+import type { NameOf } from '../wiring/coordination-tools.ts';
+
+const whySwitched: Readonly<Record<SwitchReason, string>> = {
+  blank: 'its own had decided nothing.',
+  recovered: 'that group was recovered from its own.',
+  moved: 'the validators of its own have gone there.',
+  asked: 'an operator has chosen it. The locks, tasks and shared data of the former group are not carried over.',
+};
+
+export function tellOfGroup<Custom>(assembly: Assembly<Custom>, event: GroupEvent, nameOf: NameOf, name: string): void {
+  const { options, events } = assembly;
+  const { logger } = options;
+  if (event.kind === 'failed') {
+    logger.error(event.error.message, { code: event.error.code, ...event.error.data });
+    events.emit('validatorFailed', { error: event.error });
+  } else if (event.kind === 'rivalry') {
+    tellRivalry(assembly, event.rivalry, name);
+  } else if (event.kind === 'switched') {
+    const { former, group, reason } = event;
+    const message = `From now on this node follows another group of validators for '${name}': ${whySwitched[reason]}`;
+    logger[reason === 'blank' ? 'info' : 'warn'](message, { former, group });
+  } else if (event.kind === 'group') {
+    logger.info('The validators of this mesh have changed.', {
+      epoch: event.group.epoch,
+      validators: event.group.validators.map(nameOf),
+    });
+    events.emit('validators', { epoch: event.group.epoch, validators: event.group.validators, f: event.group.f });
+  } else if (event.kind === 'replica' && event.event.kind === 'evidence') {
+    const { offender, kind } = event.event.evidence;
+    logger.error(
+      `Validator ${nameOf(offender)} signed two contradicting ${kind} messages: it is malicious, or two processes use its key.`,
+    );
+    events.emit('equivocation', { node: offender, kind });
+  } else if (event.kind === 'replica' && event.event.kind === 'diverged') {
+    logger.error(
+      'The state of this validator differs from that of a quorum, so it adopts theirs; look for non-determinism in its state machines.',
+      {
+        seq: event.event.seq,
+      },
+    );
+  }
+}
+
+function tellRivalry<Custom>({ options, events }: Assembly<Custom>, rivalry: Rivalry | undefined, name: string): void {
+  const { logger } = options;
+  if (rivalry === undefined) {
+    logger.info(`There is one group of validators for '${name}' again.`);
+    return;
+  }
+  const { other, givesWay } = rivalry;
+  const outcome = givesWay
+    ? 'The group that this node follows gives way and orders nothing more: locks, votes and writes are refused here.'
+    : 'The other one gives way and orders nothing more; the group that this node follows keeps deciding.';
+  // A blank group leaves by itself, and the health checks report any rivalry that lasts.
+  logger[other.isBlank && !givesWay ? 'info' : 'error'](
+    `There are two groups of validators for '${name}'. ${outcome} If this lasts, 'quorate doctor' says how to join them.`,
+    { other: other.group, validators: other.validators },
+  );
+  events.emit('rivalValidators', { group: other.group, validators: other.validators, stands: givesWay });
+}

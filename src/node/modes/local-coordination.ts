@@ -1,0 +1,72 @@
+/**
+ * Coordination for a single-process mesh: the same reducers, with a local ordering.
+ * It is a separate file so that such a mesh does not load the agreement protocol.
+ */
+import type { Identity } from '../../base/identity/identity.ts';
+import { localGroupId } from '../../protocols/coordination/certificates/certificate.ts';
+import { LocalOrdering } from '../../protocols/coordination/client/local-ordering.ts';
+import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
+import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
+import { coordinationOver, createMachine } from '../../protocols/coordination/primitives.ts';
+import { scoped } from '../../protocols/coordination/scope.ts';
+import { LocalValidators } from '../../protocols/coordination/validators.ts';
+import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { foundingGroup } from '../../protocols/pbft/group.ts';
+import type { PlatformCoordination } from '../assemble.ts';
+import type { Assembly } from '../parts.ts';
+import {
+  declare,
+  type Locate,
+  type NameOf,
+  stateMachines,
+  toolsFor,
+  verifyWith,
+} from '../wiring/coordination-tools.ts';
+
+export function localCoordination<Custom>(
+  assembly: Assembly<Custom>,
+  identity: Identity,
+  nameOf: NameOf,
+  locate: Locate,
+): PlatformCoordination {
+  const verify = verifyWith(new SignatureVerifier());
+  const ordering = new LocalOrdering({
+    identity,
+    machine: createMachine(verify, stateMachines(assembly)),
+    clock: assembly.clock,
+    onListenerError: assembly.onError,
+  });
+  // The state does not outlive the process, so the epoch is always 0.
+  const tools = toolsFor(assembly, ordering, { identity, epoch: 0 }, nameOf, locate);
+  const group = localGroupId(identity.id);
+  const parts = coordinationOver(tools, {
+    validators: new LocalValidators(identity.id, group),
+    status: () => ({
+      group: Buffer.from(group).toString('hex'),
+      validators: [identity.id],
+      present: [identity.id],
+      quorum: 1,
+      f: 0,
+      epoch: 0,
+      pending: 0,
+      waitingMs: 0,
+      replica: undefined,
+      failure: undefined,
+      rival: undefined,
+    }),
+  });
+  void declare(tools, stateMachines(assembly));
+  witnessHomes(tools);
+  const alone = foundingGroup([identity.id], 0);
+  const registryNames = new RegistryNames(parts.names, () => ({ id: group, epoch: 0, groupAt: () => alone }));
+  return {
+    ...parts,
+    coordination: scoped({ zone: assembly.options.zone, ofCluster: parts.coordination, rng: assembly.rng }),
+    tools,
+    registryNames,
+    async stop() {
+      await parts.stop();
+      ordering.stop();
+    },
+  };
+}

@@ -1,0 +1,55 @@
+/** The platform of a single-process mesh: the same registry and messaging cores, without other nodes. */
+import { createIdentity } from '../../base/identity/identity.ts';
+import { defaultNodeName } from '../../base/identity/node-name.ts';
+import { LocalMembership } from '../../protocols/membership/local-membership.ts';
+import { LocalMessaging } from '../../protocols/messaging/local.ts';
+import { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { LocalEntries } from '../../protocols/sharing/local-entries.ts';
+import type { Platform } from '../assemble.ts';
+import type { Assembly } from '../parts.ts';
+import { localCoordination } from './local-coordination.ts';
+
+export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Custom> {
+  const { options, clock, onError } = assembly;
+  const identity = createIdentity();
+  const { id } = identity;
+  const membership = new LocalMembership(id, {
+    addresses: [],
+    name: options.name ?? defaultNodeName(id),
+    zone: options.zone,
+    roles: options.roles,
+    capacity: options.capacity,
+    version: assembly.version,
+    incarnation: 0,
+    startedAt: clock.wallNow(),
+  });
+  const nameOf = (node: string): string => membership.nameOf(node);
+  const entries = (): LocalEntries => new LocalEntries({ self: id, zone: options.zone, nameOf, onError });
+  return {
+    self: id,
+    membership,
+    registry: (parts) => new LocalRegistry<Custom>(parts),
+    entries: () => ({ variables: entries(), counters: entries(), stop: () => undefined }),
+    messaging: (parts) => new LocalMessaging(parts),
+    coordination: (locate) => localCoordination(assembly, identity, nameOf, locate),
+    join: async () => undefined,
+    former: [],
+    keep: () => undefined,
+    settled: async () => undefined,
+    replicationLag: undefined,
+    report: {
+      dataDir: undefined,
+      addresses: () => [],
+      peers: () => [],
+      feeds: () => [],
+      lag: () => ({ eventLoopMs: 0, feedsBehind: 0 }),
+      traffic: () => ({ bytesSent: 0, bytesReceived: 0 }),
+      joinFailures: () => [],
+      refused: () => ({}),
+      lastRefused: () => [],
+      pendingCalls: () => 0,
+      solitude: () => undefined,
+      lookAtDisk: undefined,
+    },
+  };
+}

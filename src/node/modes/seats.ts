@@ -1,0 +1,202 @@
+/** Manages which members are validators: promotes members while there are too few, and replaces one that leaves. */
+
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import { idOf } from '../../protocols/coordination/group/definition.ts';
+import type { GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
+import type { Offers } from '../../protocols/coordination/group/offers.ts';
+import {
+  type Candidate,
+  faultyOf,
+  Promotion,
+  validatorsWithout,
+} from '../../protocols/coordination/group/promotion.ts';
+import { isGone, type Membership } from '../../protocols/membership/membership.ts';
+import { type Group, isValidator, quorumOf } from '../../protocols/pbft/group.ts';
+import type { ResolvedOptions } from '../options.ts';
+import type { Assembly } from '../parts.ts';
+
+/** The role by which a member offers to become a validator. */
+export const validatorRole = 'validator';
+
+type ListOptions = Pick<ResolvedOptions, 'mode' | 'bootstrap' | 'discover'>;
+
+/**
+ * Returns true if the bootstrap list names several hosts. Addresses that end in the same node id are one host.
+ * Undefined for the second node of a process (`seat-keeper.ts`), which does not have the operator's list.
+ */
+export function isListed({ mode, bootstrap, discover }: ListOptions): boolean | undefined {
+  // The list of a hybrid node names the mesh's hosts, not those of its zone.
+  if (mode === 'hybrid') return false;
+  return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size > 1 : undefined;
+}
+
+export function promote<Custom>(
+  { options, clock, onError }: Assembly<Custom>,
+  ordering: GroupOrdering,
+  membership: Membership,
+  offers: Offers,
+): Promotion | undefined {
+  const { promoteUpTo = 0 } = options.coordination;
+  if (promoteUpTo === 0) return undefined;
+  return new Promotion({
+    clock,
+    upTo: promoteUpTo,
+    onError,
+    candidates: () => candidatesAmong(options, ordering, membership, offers),
+    isAlive: (id) => membership.get(id)?.state === 'alive',
+    isPresent: (id) => ordering.present.includes(id),
+    group: () => ordering.validator?.group,
+    leads: () => {
+      const { validator } = ordering;
+      if (validator === undefined || validator.nextGroup !== undefined) return false;
+      const { primary, active } = validator.replica.status();
+      return primary === ordering.self && active;
+    },
+    propose: (validators, f) => ordering.reconfigure(validators, f),
+  });
+}
+
+/** Returns the live members that offer to be validators of the group that this node follows. */
+function candidatesAmong(
+  options: ListOptions,
+  { definition, group }: GroupOrdering,
+  membership: Membership,
+  offers: Offers,
+): Candidate[] {
+  if (definition === undefined) return [];
+  const isListedHere = isListed(options) === true;
+  return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves, isListed = isListedHere }]) => {
+    const member = membership.get(id);
+    if (member?.state !== 'alive' || leaves) return [];
+    const namesake = group?.validators.find((other) => other !== id && membership.get(other)?.name === member.name);
+    return [{ id, startedAt: member.startedAt, isHome, isListed, namesake }];
+  });
+}
+
+/** Machines that stop together learn of each other within this many milliseconds, and then keep their seats. */
+const leaveTogetherMs = 1_000;
+/** How long a stopping node waits for others to take over, in milliseconds. */
+const handOverMs = 15_000;
+const lookMs = 50;
+
+/**
+ * Ensures that the mesh can still decide after this node stops. If enough validators remain, nothing changes, because
+ * this node may return soon. Otherwise the remaining members become the validators, if `validatorsWithout` allows it.
+ * Returns as soon as nobody is left to wait for. Once the quorum has exited, commands fail with `STOPPED`. Never rejects.
+ */
+export async function giveUpSeat<Custom>(
+  assembly: Assembly<Custom>,
+  ordering: GroupOrdering,
+  membership: Membership,
+  offers: Offers,
+): Promise<void> {
+  const { definition } = ordering;
+  const { promoteUpTo = 0 } = assembly.options.coordination;
+  if (promoteUpTo < 2 || definition === undefined) return;
+  const over = new AbortController();
+  try {
+    offers.leave(definition);
+    await handOver(assembly, { ordering, membership, offers, groupId: idOf(definition) }, over.signal);
+  } catch (error) {
+    assembly.onError(error, 'giving up the seat of a validator');
+  } finally {
+    over.abort();
+  }
+  const stopIfDeserted = (): void => {
+    if (!isDeserted(ordering, membership)) return;
+    ordering.stop().catch((error: unknown) => assembly.onError(error, 'stopping the validator'));
+  };
+  // Tasks and workflows stop next. They would each wait for a quorum to record their ends.
+  membership.on('change', stopIfDeserted);
+  stopIfDeserted();
+}
+
+/** Returns true if so many validators have exited that the rest are no quorum. */
+function isDeserted({ group }: GroupOrdering, membership: Membership): boolean {
+  return group !== undefined && group.validators.filter((id) => !isGone(membership, id)).length < quorumOf(group);
+}
+
+interface Departure {
+  readonly ordering: GroupOrdering;
+  readonly membership: Membership;
+  readonly offers: Offers;
+  /** Hexadecimal. */
+  readonly groupId: string;
+}
+
+async function handOver<Custom>(
+  { options, clock }: Assembly<Custom>,
+  departure: Departure,
+  signal: AbortSignal,
+): Promise<void> {
+  const { ordering } = departure;
+  const began = clock.now();
+  let voteAt = began;
+  let problem: unknown;
+  for (; clock.now() < began + handOverMs; await pause(clock, lookMs)) {
+    const { group } = ordering;
+    if (group === undefined) return;
+    const step = nextStep(options, departure, group, clock.now() >= began + leaveTogetherMs);
+    if (step.kind === 'go') return;
+    if (step.kind === 'await' && (await areDeciding(ordering, group, step.validators))) return;
+    if (step.kind !== 'vote' || clock.now() < voteAt || ordering.validator?.nextGroup !== undefined) continue;
+    // The vote is not awaited: the quorum that it needs may be leaving too. Another node's vote may also prevail.
+    voteAt = Number.POSITIVE_INFINITY;
+    void ordering
+      .reconfigure(step.validators, faultyOf(group, step.validators), { timeoutMs: handOverMs, signal })
+      .catch((error: unknown) => {
+        problem = error;
+      })
+      .finally(() => {
+        voteAt = clock.now() + leaveTogetherMs;
+      });
+  }
+  throw new QuorateError(
+    'TIMED_OUT',
+    `The other validators did not take over within ${duration(handOverMs)}. If the mesh stops deciding, start this node again with its data: they may still need its state.`,
+    { afterMs: handOverMs },
+    { cause: problem },
+  );
+}
+
+type Step =
+  | { readonly kind: 'go' | 'listen' }
+  /** Wait until a quorum of these validators decides, or vote for them. */
+  | { readonly kind: 'await' | 'vote'; readonly validators: readonly NodeId[] };
+
+function nextStep(
+  options: ListOptions,
+  { ordering, membership, offers, groupId }: Departure,
+  group: Group,
+  hasListened: boolean,
+): Step {
+  const { self } = ordering;
+  const offered = offers.of(groupId);
+  // A node that installs a large state may be too busy to answer probes.
+  const running = group.validators.filter((id) => ['alive', 'suspect'].includes(membership.get(id)?.state ?? ''));
+  if (running.length < quorumOf(group)) return { kind: 'go' };
+  if (!isValidator(group, self)) {
+    // The only validator may be handing its role back to this machine just now.
+    if (!hasListened && group.validators.length === 1 && offered.get(self)?.isHome === true) return { kind: 'listen' };
+    // New validators get the state from a former one.
+    return ordering.validator === undefined ? { kind: 'go' } : { kind: 'await', validators: running };
+  }
+  const stays = (id: NodeId): boolean =>
+    id !== self && membership.get(id)?.state === 'alive' && offered.get(id)?.leaves !== true;
+  const staying = group.validators.filter(stays);
+  if (staying.length >= quorumOf(group)) return { kind: 'await', validators: staying };
+  const candidates = candidatesAmong(options, ordering, membership, offers);
+  const successors = validatorsWithout(group, self, { candidates, isAlive: stays });
+  if (successors === undefined) return { kind: 'go' };
+  return hasListened ? { kind: 'vote', validators: successors } : { kind: 'listen' };
+}
+
+/** Returns true if a quorum of `validators` are active in the group's epoch. Then they have its state on disk. */
+async function areDeciding(ordering: GroupOrdering, group: Group, validators: readonly NodeId[]): Promise<boolean> {
+  const answers = await ordering.health({ timeoutMs: 1_000 });
+  const active = validators.filter((id) => answers.get(id)?.active === true && answers.get(id)?.epoch === group.epoch);
+  return active.length >= quorumOf(group);
+}

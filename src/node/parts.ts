@@ -1,0 +1,188 @@
+/** The parts of a mesh in every mode. `assemble` returns them, and `mesh.ts` wraps them. */
+
+import type { Agents, FailedAgent } from '../agents/agents.ts';
+import type { Outbox, Undelivered } from '../agents/outbox/outbox.ts';
+import type { StoppedNode } from '../agents/supervision/last-run.ts';
+import type { Workflows } from '../agents/workflows/workflows.ts';
+import { didYouMean } from '../base/checks/known-names.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { NodeId } from '../base/identity/node-id.ts';
+import type { Finding } from '../base/reporting/finding.ts';
+import type { Log } from '../base/reporting/log.ts';
+import type { Clock, Rng } from '../base/runtime/clock.ts';
+import type { Emitter } from '../base/runtime/emitter.ts';
+import type { Lifecycle } from '../base/runtime/lifecycle.ts';
+import type { Supervisor } from '../base/runtime/supervisor.ts';
+import { Deadline } from '../base/runtime/waiting.ts';
+import type { Coordination } from '../protocols/coordination/coordination.ts';
+import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
+import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
+import type { Alert } from '../protocols/infrastructure/monitor/monitor.ts';
+import type { Member, MemberState, Membership } from '../protocols/membership/membership.ts';
+import type { MessagingLimits } from '../protocols/messaging/limits.ts';
+import type { LocalMessaging } from '../protocols/messaging/local.ts';
+import type { Registry } from '../protocols/registry/registry.ts';
+import type { Variables } from '../protocols/variables/variables.ts';
+import type { DiskRoom } from '../storage/disk-room.ts';
+import type { FeedStatus, MeshStatus, PeerStatus } from './health/status.ts';
+import type { ResolvedOptions } from './options.ts';
+import type { NodeTelemetry } from './telemetry/figures.ts';
+
+/** The events of `mesh.on`. */
+export interface MeshEvents {
+  /** A member appeared (`previous` undefined) or changed its state. */
+  member: { readonly member: Member; readonly previous: MemberState | undefined };
+  /** A bootstrap address did not work; it is tried again for as long as the mesh runs. `error.code` says why. */
+  joinFailed: { readonly address: string; readonly error: QuorateError };
+  /** A node signed contradictory or invalid entries. This node ignores its entries from now on. */
+  quarantined: { readonly node: NodeId; readonly reason: string };
+  /** This node rejected a peer, or something that a peer sent. */
+  refused: { readonly peer: NodeId | undefined; readonly reason: string };
+  /** The set of validators has changed. */
+  validators: { readonly epoch: number; readonly validators: readonly NodeId[]; readonly f: number };
+  /**
+   * A second group of validators was founded separately under this mesh's name.
+   * If `stands` is true, that group prevails and this node's group stops deciding. Otherwise that group stops.
+   */
+  rivalValidators: { readonly group: string; readonly validators: readonly NodeId[]; readonly stands: boolean };
+  /** This process's validator has stopped, for example on a full disk or a damaged log. The process keeps running. */
+  validatorFailed: { readonly error: QuorateError };
+  /** A validator signed two contradicting messages. */
+  equivocation: { readonly node: NodeId; readonly kind: string };
+  /** A breaker of this node opened, let a probe through, or closed. Failures on other nodes can cause this, too. */
+  breaker: BreakerChange;
+  /** A monitor's incident started, changed level or ended. Emitted once on each node that has the monitor. */
+  alert: Alert;
+  /** An agent failed too often, so the mesh no longer restarts it. Emitted on the node where it ran. */
+  agentFailed: FailedAgent;
+  /** An item in the `outbox` was rejected, or could not be delivered in time. */
+  undelivered: Undelivered;
+  /** A health finding of this node started, changed or ended. Emitted only after `health()` has been called. */
+  health: { readonly finding: Finding; readonly ended: boolean };
+  /** Another node defines one of this node's variables differently, and its definition prevails. */
+  definitionConflict: { readonly variable: string; readonly error: QuorateError };
+  /** The mesh has stopped. `error` is set if it had to, for example because another process uses its identity. */
+  stopped: { readonly error: QuorateError | undefined };
+}
+
+const eventNames = Object.keys({
+  member: true,
+  joinFailed: true,
+  quarantined: true,
+  refused: true,
+  validators: true,
+  rivalValidators: true,
+  validatorFailed: true,
+  equivocation: true,
+  breaker: true,
+  alert: true,
+  agentFailed: true,
+  undelivered: true,
+  health: true,
+  definitionConflict: true,
+  stopped: true,
+} satisfies Record<keyof MeshEvents, true>);
+
+/** Throws `INVALID_ARGUMENT` for an event that a mesh never emits. */
+export function checkEventName(type: string): void {
+  if (eventNames.includes(type)) return;
+  const hint = didYouMean(type, eventNames);
+  const text = `mesh.on has no event '${type}'${hint}. It has ${eventNames.join(', ')}.`;
+  throw new QuorateError('INVALID_ARGUMENT', text, { fields: { type: `is not an event${hint}` } });
+}
+
+/** The mode-specific parts that `Mesh` wraps. */
+export interface MeshParts<Custom> {
+  readonly id: NodeId;
+  readonly dataDir: string | undefined;
+  /** Whether other nodes on this machine find this one automatically. Default false. */
+  readonly discoverable?: boolean;
+  /** Hands this node's validator role over to other members, if it has one and there are any. Never rejects. */
+  readonly giveUpSeat?: (() => Promise<void>) | undefined;
+  readonly registry: Registry<Custom>;
+  readonly messaging: LocalMessaging;
+  readonly membership: Membership;
+  readonly coordination: Coordination;
+  readonly agents: Agents & { drain(): Promise<void> };
+  /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
+  readonly agentsHeld: () => string | undefined;
+  readonly workflows: Workflows;
+  readonly outbox: Outbox;
+  readonly variables: Variables;
+  readonly infrastructure: Infrastructure;
+  addresses(): readonly string[];
+  peers(): readonly PeerStatus[];
+  feeds(): readonly FeedStatus[];
+  lag(): MeshStatus['lag'];
+  traffic(): MeshStatus['traffic'];
+  joinFailures(): MeshStatus['joinFailures'];
+  refused(): MeshStatus['refused'];
+  lastRefused(): MeshStatus['lastRefused'];
+  pendingCalls(): number;
+  /** Returns why this node is alone although it expects other nodes, or undefined if it is not. */
+  solitude(): string | undefined;
+  /** Undefined if the node persists nothing. */
+  readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
+}
+
+/** The inputs for building a mesh. */
+export interface Assembly<Custom> {
+  readonly options: ResolvedOptions<Custom>;
+  readonly version: string;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly lifecycle: Lifecycle;
+  readonly events: Emitter<MeshEvents>;
+  /** Called with the addresses once the network is listening, and awaited before any dial. */
+  readonly onListening?: (addresses: readonly string[]) => Promise<void>;
+  /** As in `MeshMembershipOptions`. */
+  readonly neighbours?: readonly string[];
+  /** Gives each part its own clock, so that a failing timer is attributed to its part and retried. */
+  readonly supervisor: Supervisor;
+  /** In `hybrid` mode: whether this node, rather than another on this machine, may validate its zone. Default true. */
+  readonly mayDecide?: boolean;
+  /** Set if validators are chosen automatically. `founder` is this machine's, if this node may found the mesh for it. */
+  readonly founding?: { readonly founder: NodeId | undefined } | undefined;
+  /** Whether the caller holds the data directory's lock, and releases it after the mesh stops. Default false. */
+  readonly isDataDirLocked?: boolean;
+  /** Reads the disks of stopped nodes that take turns with this one on its machine. Default: there are none. */
+  readonly stoppedBeside?: (() => Promise<readonly StoppedNode[]>) | undefined;
+  /** Stops the mesh after a fatal error. */
+  readonly fail: (error: QuorateError) => void;
+  /** Undefined if telemetry is off. */
+  readonly telemetry?: NodeTelemetry | undefined;
+  readonly log: Log;
+  /** Logs errors that have no caller to be thrown to. */
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+/** Returns the assembly for one part, with that part's own logger, clock and error handler. */
+export function partOf<Custom>(assembly: Assembly<Custom>, part: string): Assembly<Custom> {
+  const { options, log, supervisor } = assembly;
+  return {
+    ...assembly,
+    options: { ...options, logger: log.of(part) },
+    clock: supervisor.clockOf(part),
+    onError: log.errorsOf(part),
+  };
+}
+
+/** How long running calls may continue when the mesh stops, in milliseconds. A guess that covers most calls. */
+const drainMs = 5_000;
+
+/** Rejects new calls, waits up to `drainMs` for running ones, and then aborts them. */
+export async function drainAndStop(messaging: LocalMessaging, clock: Clock): Promise<void> {
+  using patience = new Deadline(clock, drainMs);
+  await messaging.drain(patience.signal);
+  messaging.stop();
+}
+
+export function messagingLimits(calls: ResolvedOptions['calls']): Partial<MessagingLimits> {
+  return {
+    defaultTimeoutMs: calls.timeoutMs,
+    retryRatio: calls.retryBudget,
+    concurrency: calls.concurrency,
+    mailboxSize: calls.mailboxSize,
+    maxMessageBytes: calls.maxMessageBytes,
+  };
+}

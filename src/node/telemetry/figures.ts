@@ -1,0 +1,176 @@
+/**
+ * The metrics that a node exports: one table for OpenTelemetry, Prometheus and `docs/telemetry.md`.
+ * Names follow the OpenTelemetry semantic conventions where one exists, and otherwise begin with `quorate`.
+ */
+import type { NodeHealth } from '../../base/reporting/finding.ts';
+import type { Facts, Telemetry } from '../../base/reporting/telemetry.ts';
+import type { MeshStatus } from '../health/status.ts';
+
+export interface Figure {
+  readonly name: string;
+  /** `histogram`: recorded when an operation ends. `counter`: only increases. `gauge`: a current value. */
+  readonly kind: 'histogram' | 'counter' | 'gauge';
+  /** A UCUM unit: `s`, `By`, or a word in braces. Never `1`, for which Prometheus appends `_ratio` to a gauge's name. */
+  readonly unit: 's' | 'By' | `{${string}}`;
+  readonly description: string;
+  /** Reads a counter or gauge from the results of `status()` and `health()`. */
+  readonly read?: (now: Now) => Iterable<Reading>;
+  /** Set if 0 is the true value of a series that has ended. Any other gauge is then no longer observed. */
+  readonly endsAtZero?: true;
+}
+
+export interface Now extends MeshStatus {
+  readonly health: NodeHealth;
+}
+
+/** A node's telemetry sink. It uses no OpenTelemetry types, because users may not have them installed. */
+export interface NodeTelemetry extends Telemetry {
+  /** A `Meter` for metrics that are not in the table. */
+  readonly meter: object | undefined;
+  /** Records a duration that has no span. */
+  record(metric: string, ms: number): void;
+  /** Calls `look` whenever metrics are collected. Returns a function that unsubscribes. */
+  observe(look: () => Now): () => void;
+}
+
+export type Reading = readonly [value: number, labels?: Facts];
+
+const histogram = (name: string, description: string): Figure => ({ name, kind: 'histogram', unit: 's', description });
+
+const read =
+  (kind: 'counter' | 'gauge') =>
+  (
+    name: string,
+    unit: Figure['unit'],
+    description: string,
+    from: (now: Now) => Iterable<Reading> | number | undefined,
+  ): Figure => ({
+    ...{ name, kind, unit, description },
+    read: (now) => {
+      const found = from(now);
+      if (found === undefined) return [];
+      return typeof found === 'number' ? [[found]] : found;
+    },
+  });
+const gauge = read('gauge');
+const counter = read('counter');
+const endingAtZero = (figure: Figure): Figure => ({ ...figure, endsAtZero: true });
+
+const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =>
+  items.reduce((total, item) => total + of(item), 0);
+
+export const figures: readonly Figure[] = [
+  histogram('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
+  histogram('rpc.server.call.duration', 'How long the agents of this node took for calls'),
+  histogram(
+    'quorate.command.duration',
+    'How long the validators took to answer commands: locks, votes, tasks and the like',
+  ),
+  histogram('messaging.process.duration', 'How long workers of this node took for tasks, by queue'),
+  histogram('quorate.step.duration', 'How long each try of a step of a workflow took on this node'),
+
+  endingAtZero(
+    gauge('quorate.ready', '{node}', '1 while this node is ready for work, else 0', ({ health }) =>
+      Number(health.ready),
+    ),
+  ),
+  endingAtZero(
+    gauge(
+      'quorate.findings',
+      '{finding}',
+      'Health problems of this node; `quorate doctor` gives details',
+      ({ health }) =>
+        health.findings.map(({ check, level }): Reading => [1, { 'quorate.check': check, 'quorate.level': level }]),
+    ),
+  ),
+  gauge('quorate.members', '{node}', 'Nodes of the mesh by state, as this one sees them', ({ members }) =>
+    Object.entries(members).map(([state, count]): Reading => [count, { 'quorate.state': state }]),
+  ),
+  gauge('quorate.connections', '{connection}', 'Nodes that this one is connected with', ({ peers }) => peers.length),
+  gauge('quorate.round_trip', 's', 'Round-trip time to each connected node', ({ peers }) =>
+    peers.flatMap(({ id, name, rttMs }): Reading[] =>
+      rttMs === undefined ? [] : [[rttMs / 1_000, { 'quorate.peer': name ?? id }]],
+    ),
+  ),
+  counter('quorate.network.io', 'By', 'Bytes sent to other nodes and received from them', ({ traffic }) => [
+    [traffic.bytesSent, { 'network.io.direction': 'transmit' }],
+    [traffic.bytesReceived, { 'network.io.direction': 'receive' }],
+  ]),
+  counter('quorate.refusals', '{refusal}', 'Input from other nodes that this node refused, by reason', ({ refused }) =>
+    Object.entries(refused).map(([reason, count]): Reading => [count, { 'quorate.reason': reason }]),
+  ),
+  gauge('quorate.event_loop.lag', 's', 'How late timers of this process fire', ({ lag }) => lag.eventLoopMs / 1_000),
+  gauge('quorate.feeds.behind', '{node}', 'Neighbours whose feeds differ from those of this node', ({ lag }) => {
+    return lag.feedsBehind;
+  }),
+
+  gauge('quorate.agents', '{agent}', 'Agents that run on this node', ({ agents }) => agents.here),
+  gauge('quorate.mesh.agents', '{agent}', 'Agents of all nodes that this one knows', ({ agents }) => agents.total),
+  gauge('quorate.calls.pending', '{call}', 'Calls to other nodes without an answer yet', ({ calls }) => calls.pending),
+  gauge('quorate.calls.running', '{call}', 'Calls that agents of this node work on', ({ calls }) =>
+    sum(calls.mailboxes, ({ running }) => running),
+  ),
+  gauge('quorate.calls.queued', '{call}', 'Calls that wait for agents of this node', ({ calls }) =>
+    sum(calls.mailboxes, ({ queued }) => queued),
+  ),
+  counter('quorate.calls.retried', '{call}', 'Calls of this node that were tried again', ({ calls }) => calls.retried),
+  counter('quorate.calls.refused', '{call}', 'Calls that this node refused before an agent saw them', ({ calls }) => {
+    return calls.refused;
+  }),
+
+  gauge('quorate.validators', '{node}', 'Nodes that decide for the mesh', ({ coordination }) => {
+    return coordination.validators.length;
+  }),
+  gauge('quorate.validators.present', '{node}', 'Validators that are present', ({ coordination }) => {
+    return coordination.present.length;
+  }),
+  gauge(
+    'quorate.validators.spare',
+    '{node}',
+    'How many more validators may fail; below 0, nothing is decided',
+    (status) => {
+      const { present, quorum } = status.coordination;
+      return quorum === 0 ? undefined : present.length - quorum;
+    },
+  ),
+  gauge('quorate.commands.pending', '{command}', 'Commands of this node that the validators have not answered', (s) => {
+    return s.coordination.pending;
+  }),
+  counter('quorate.validator.batches', '{batch}', 'Batches of commands that the validator here has run', (status) => {
+    return status.coordination.replica?.executed;
+  }),
+  counter('quorate.validator.view_changes', '{change}', 'How often the validators changed their primary', (status) => {
+    return status.coordination.replica?.view;
+  }),
+  gauge('quorate.validator.log', 'By', 'Size of the log of the validator here', ({ coordination }) => {
+    return coordination.replica?.logBytes;
+  }),
+
+  gauge('quorate.variable.contributions', '{node}', 'Nodes whose value of a variable counts', ({ variables }) =>
+    variables.map(({ name, contributions }): Reading => [contributions, { 'quorate.variable': name }]),
+  ),
+  gauge('quorate.breaker.agents', '{agent}', 'Agents by the state of each circuit breaker', ({ infrastructure }) =>
+    infrastructure.breakers.flatMap(({ id, agents }) =>
+      (['closed', 'open', 'halfOpen'] as const).map((state): Reading => {
+        const count = agents.filter((agent) => agent.state === state).length;
+        return [count, { 'quorate.breaker': id, 'quorate.state': state }];
+      }),
+    ),
+  ),
+  counter('quorate.limit.admitted', '{call}', 'Calls of this node that a rate limit let pass', ({ infrastructure }) =>
+    infrastructure.limiters.map(({ id, admitted }): Reading => [admitted, { 'quorate.limit': id }]),
+  ),
+  counter('quorate.limit.refused', '{call}', 'Calls of this node that a rate limit refused', ({ infrastructure }) =>
+    infrastructure.limiters.map(({ id, refused }): Reading => [refused, { 'quorate.limit': id }]),
+  ),
+  gauge('quorate.monitor.value', '{value}', 'The value of each monitor, in its own unit', ({ infrastructure }) =>
+    infrastructure.monitors.flatMap(({ id, value }): Reading[] =>
+      value === undefined ? [] : [[value, { 'quorate.monitor': id }]],
+    ),
+  ),
+  gauge('quorate.monitor.level', '{level}', '0: ok, 1: warning, 2: critical', ({ infrastructure }) =>
+    infrastructure.monitors.map(
+      ({ id, level }): Reading => [['ok', 'warning', 'critical'].indexOf(level), { 'quorate.monitor': id }],
+    ),
+  ),
+];

@@ -1,0 +1,56 @@
+/** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
+
+import { MeshAgents } from '../../agents/mesh-agents.ts';
+import type { Resumption } from '../../agents/supervision/resumption.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import type { Infrastructure } from '../../protocols/infrastructure/infrastructure.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Assembly } from '../parts.ts';
+
+export interface AgentsParts {
+  /** The store `counters`. */
+  readonly entries: SharedEntries;
+  readonly hlc: HybridClock;
+  readonly registry: LocalRegistry;
+  readonly messaging: LocalMessaging;
+  readonly membership: Membership & { readonly missing?: number };
+  readonly infrastructure: Infrastructure;
+  readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
+  readonly former: () => readonly FormerFeed[];
+  readonly resumption: Resumption;
+}
+
+export function agentsOver<Custom>(
+  { options, clock, rng, events, onError }: Assembly<Custom>,
+  parts: AgentsParts,
+): MeshAgents {
+  const { messaging } = parts;
+  const agents = new MeshAgents({
+    ...{ ...parts, clock, rng, onError },
+    isMeasured: options.measureCapacity,
+    isSmallerSide: () => isSmallerSide(parts.membership),
+    isUnclear: () => parts.membership.members().some(({ state }) => state === 'suspect'),
+    // In a mesh of one process there are no other nodes to wait for.
+    settleMs: options.mode === 'local' ? 0 : 1_000,
+    hold: (agent) => messaging.hold(agent),
+    messaging,
+    onFailed: (failed) => events.emit('agentFailed', failed),
+  });
+  messaging.kept.keeper = agents;
+  return agents;
+}
+
+/** Reports whether at least half of the members are silent. Members that are known to have exited do not count. */
+function isSmallerSide(membership: AgentsParts['membership']): boolean {
+  let balance = -(membership.missing ?? 0);
+  for (const { id, state } of membership.members()) {
+    if (state === 'alive' || state === 'suspect') balance += 1;
+    else if (state !== 'left' && !membership.accusations(id).some(({ evidence }) => evidence === 'connection-reset'))
+      balance -= 1;
+  }
+  return balance <= 0;
+}

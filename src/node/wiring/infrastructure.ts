@@ -1,0 +1,81 @@
+/** Builds breakers, limits and monitors on the shared entries, and applies them to outgoing calls. */
+import type { Quotas } from '../../protocols/coordination/primitives/quotas/quotas.ts';
+import { Breakers } from '../../protocols/infrastructure/breaker/breakers.ts';
+import { Limiters } from '../../protocols/infrastructure/limiter/limiters.ts';
+import { MeshInfrastructure } from '../../protocols/infrastructure/mesh-infrastructure.ts';
+import { Monitors } from '../../protocols/infrastructure/monitor/monitors.ts';
+import type { InfrastructureTools } from '../../protocols/infrastructure/tools.ts';
+import { CapacityMeter } from '../../protocols/membership/capacity-meter.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Variables } from '../../protocols/variables/variables.ts';
+import type { Assembly } from '../parts.ts';
+import { metricSources } from './metrics.ts';
+
+export interface InfrastructureParts {
+  /** The store `counters`. */
+  readonly entries: SharedEntries;
+  readonly registry: Pick<Registry, 'lookup' | 'query'>;
+  readonly membership: Membership;
+  readonly messaging: LocalMessaging;
+  readonly variables: Variables;
+  readonly quotas: Quotas | undefined;
+  readonly onCoordinationLatency: (listener: (ms: number) => void) => () => void;
+  /** Returns the number of neighbours whose feeds differ. Undefined in a single-process mesh. */
+  readonly replicationLag: (() => number) | undefined;
+}
+
+export function infrastructureOver<Custom>(
+  { options, clock, rng, events, onError }: Assembly<Custom>,
+  parts: InfrastructureParts,
+): MeshInfrastructure {
+  const { entries, registry, membership, messaging, variables, quotas, onCoordinationLatency, replicationLag } = parts;
+  const tools: InfrastructureTools = {
+    entries,
+    clock,
+    rng,
+    liars: options.membership.liars,
+    registry,
+    messaging,
+    onError,
+  };
+  const metrics = metricSources({
+    clock,
+    mailboxes: () => messaging.status().mailboxes,
+    variableSkewMs: () => largest(variables.status().map(({ skewMs }) => skewMs)),
+    onCoordinationLatency,
+    replicationLag,
+  });
+  return new MeshInfrastructure(
+    {
+      breakers: new Breakers(tools, (change) => events.emit('breaker', change)),
+      limiters: new Limiters({
+        ...tools,
+        quotas,
+        capacityOf: (node, name) => membership.get(node)?.capacity[name],
+      }),
+      monitors: new Monitors({ ...tools, metrics, onAlert: (alert) => events.emit('alert', alert) }),
+      clock,
+      onError: (error) => onError(error, "listener of 'infrastructure.onCall'"),
+    },
+    (policy) => messaging.setPolicy(policy),
+  );
+}
+
+function largest(values: readonly number[]): number | undefined {
+  return values.length === 0 ? undefined : Math.max(...values);
+}
+
+/** With `measureCapacity`, keeps this node's announced free resources up to date. */
+export function keepCapacityFresh<Custom>(
+  { options, clock, lifecycle, onError }: Assembly<Custom>,
+  membership: { announce(changes: { readonly capacity: Readonly<Record<string, number>> }): void },
+): void {
+  if (!options.measureCapacity) return;
+  const announce = (capacity: Readonly<Record<string, number>>): void => membership.announce({ capacity });
+  const meter = new CapacityMeter({ clock, fixed: options.capacity, announce, onError });
+  lifecycle.add('capacity', () => meter.stop());
+  meter.start();
+}

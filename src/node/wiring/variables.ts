@@ -1,0 +1,52 @@
+/** Builds the variables on the shared entries, the registry of affected agents, and coordination. */
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
+import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
+import type { Coordination } from '../../protocols/coordination/coordination.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { MapAgreements } from '../../protocols/variables/agreed/map-agreements.ts';
+import { formerHints } from '../../protocols/variables/entries.ts';
+import { MeshVariables } from '../../protocols/variables/mesh-variables.ts';
+import type { Assembly } from '../parts.ts';
+
+export interface VariablesParts {
+  readonly self: NodeId;
+  /** The store `variables`. */
+  readonly entries: SharedEntries;
+  readonly hlc: HybridClock;
+  readonly registry: Pick<Registry<unknown>, 'query' | 'watch'>;
+  readonly messaging: LocalMessaging;
+  readonly coordination: Coordination;
+  readonly former: readonly FormerFeed[];
+}
+
+export function variablesOver<Custom>(
+  { options, clock, rng, events, onError }: Assembly<Custom>,
+  { self, entries, hlc, registry, messaging, coordination, former }: VariablesParts,
+): { readonly variables: MeshVariables; stop(): void } {
+  // Restore the hints: every node that published one may have ended, while the validators still hold the value.
+  for (const key of formerHints(former, self)) if (entries.of(key).size === 0) entries.set(key, true);
+  const agreements = new MapAgreements({ coordination, clock, hlc, onError });
+  const variables = new MeshVariables({
+    entries,
+    hlc,
+    clock,
+    audience: { self, registry, messaging, clock, rng, stamp: () => hlc.now(), onError },
+    agreements,
+    onError,
+    onConflict: (name, error) => {
+      options.logger.warn(error.message, { variable: name, code: error.code });
+      events.emit('definitionConflict', { variable: name, error });
+    },
+  });
+  return {
+    variables,
+    stop() {
+      variables.stop();
+      agreements.stop();
+    },
+  };
+}

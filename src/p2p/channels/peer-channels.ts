@@ -1,0 +1,147 @@
+/** Long-lived channels to peers, for a protocol that tolerates lost frames by resending the important ones. */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { Allowances } from '../limits/allowance.ts';
+import type { Channel, Network } from '../network.ts';
+import { OutboundChannel, type OutboundChannelOptions } from './outbound-channel.ts';
+
+export interface PeerChannelsOptions
+  extends Pick<
+    OutboundChannelOptions,
+    'clock' | 'protocol' | 'ensureConnected' | 'maxQueuedBytes' | 'drops' | 'pauses'
+  > {
+  readonly network: Network;
+  /** Longer frames are neither sent nor accepted. */
+  readonly maxFrameBytes: number;
+  /** Both sides send on the same channel, whichever opened it. Otherwise each side opens its own. */
+  readonly shared: boolean;
+  /** The sustained rate and the burst of frames that a peer may send. Excess frames are dropped and counted. */
+  readonly allowance?: { readonly perSecond: number; readonly burst: number };
+  /** `channel` is absent for a frame that this node sent to itself. */
+  readonly onFrame: (from: NodeId, frame: Uint8Array, channel?: Channel) => void;
+  /** A channel to the peer was opened: frames sent before may be lost. */
+  readonly onOpened?: (peer: NodeId) => void;
+  /** The peer cannot be reached now. The queued frames were dropped. */
+  readonly onUnreachable?: (peer: NodeId) => void;
+  /** The channel on which this node sent was closed or lost: frames sent last may be lost. */
+  readonly onClosed?: (peer: NodeId) => void;
+  /** The last channel that the peer opened to this node has closed. Never called for shared channels. */
+  readonly onGone?: (peer: NodeId) => void;
+}
+
+/** Counts of frames. */
+export interface ChannelCounters {
+  sent: number;
+  received: number;
+  overRate: number;
+}
+
+/** Beyond this many peers, those without a channel are forgotten. */
+const maxPeers = 4_096;
+
+export class PeerChannels {
+  readonly counters: ChannelCounters = { sent: 0, received: 0, overRate: 0 };
+  readonly #options: PeerChannelsOptions;
+  readonly #outbound = new Map<NodeId, OutboundChannel>();
+  /** Opened by peers, and not shared. */
+  readonly #inbound = new Set<Channel>();
+  readonly #allowances: Allowances | undefined;
+  #stopped = false;
+
+  /** Must be called before the network starts. */
+  constructor(options: PeerChannelsOptions) {
+    const { network, clock, protocol, maxFrameBytes, allowance } = options;
+    this.#options = options;
+    this.#allowances = allowance && new Allowances(clock, allowance.perSecond, allowance.burst);
+    network.handle(protocol, { maxFrameBytes, maxInboundPerPeer: 2 }, (channel) => this.#accept(channel));
+  }
+
+  /** Sends a frame, best effort. Returns false if it is already certain that the frame will not arrive. */
+  send(to: NodeId, frame: Uint8Array): boolean {
+    const { network, ensureConnected, maxFrameBytes, onFrame } = this.#options;
+    if (this.#stopped || frame.length > maxFrameBytes) return false;
+    if (to === network.self) {
+      queueMicrotask(() => {
+        if (!this.#stopped) onFrame(to, frame);
+      });
+      return true;
+    }
+    if (ensureConnected === undefined && !network.isConnected(to)) return false;
+    const taken = this.#to(to).send(frame);
+    if (taken) this.counters.sent += 1;
+    return taken;
+  }
+
+  /** Opens a channel to the peer if there is none, to learn whether it can be reached. */
+  open(peer: NodeId): void {
+    if (!this.#stopped && peer !== this.#options.network.self) this.#to(peer).open();
+  }
+
+  /** Yields the peers with which a channel is open or opening. A peer may appear several times. */
+  *peers(): Iterable<NodeId> {
+    for (const [peer, { state }] of this.#outbound) if (state !== 'closed') yield peer;
+    for (const { peer } of this.#inbound) yield peer;
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const channel of [...this.#outbound.values(), ...this.#inbound]) channel.abort(stopping());
+  }
+
+  #to(peer: NodeId): OutboundChannel {
+    const known = this.#outbound.get(peer);
+    if (known !== undefined) return known;
+    if (this.#outbound.size >= maxPeers) this.#forgetClosed();
+    const outbound: OutboundChannel = new OutboundChannel({
+      ...this.#options,
+      peer,
+      onFrame: (frame, channel) => {
+        if (this.#options.shared) this.#receive(channel, frame);
+        else channel.abort(new Error('This channel carries frames one way only.'));
+      },
+      onOpened: () => this.#options.onOpened?.(peer),
+      onUnreachable: () => this.#options.onUnreachable?.(peer),
+      onClosed: () => {
+        if (!this.#stopped && outbound.state !== 'open') this.#options.onClosed?.(peer);
+      },
+    });
+    this.#outbound.set(peer, outbound);
+    return outbound;
+  }
+
+  #forgetClosed(): void {
+    for (const [peer, outbound] of this.#outbound) {
+      if (outbound.state !== 'closed') continue;
+      outbound.abort(new Error('Too many peers.'));
+      this.#outbound.delete(peer);
+    }
+  }
+
+  #accept(channel: Channel): void {
+    const { peer } = channel;
+    if (this.#stopped) channel.abort(stopping());
+    // If both sides open a channel at once, both channels stay open. Each side sends on the one it saw last.
+    else if (this.#options.shared) this.#to(peer).use(channel);
+    else {
+      this.#inbound.add(channel);
+      channel.listen({
+        onFrame: (frame) => this.#receive(channel, frame),
+        onClose: () => {
+          this.#inbound.delete(channel);
+          if (![...this.#inbound].some((other) => other.peer === peer)) this.#options.onGone?.(peer);
+        },
+      });
+    }
+  }
+
+  #receive(channel: Channel, frame: Uint8Array): void {
+    const { peer } = channel;
+    if (this.#stopped) return;
+    this.counters.received += 1;
+    if (this.#allowances?.of(peer).allows() === false) this.counters.overRate += 1;
+    else this.#options.onFrame(peer, frame, channel);
+  }
+}
+
+function stopping(): Error {
+  return new Error('This node is stopping.');
+}

@@ -1,0 +1,59 @@
+/** Interprets the machine's answers: checks the shape of values, and turns refusals into errors. */
+import * as v from 'valibot';
+import { decodePayload } from '../../../base/encoding/payload.ts';
+import { type ErrorCode, type ErrorData, QuorateError } from '../../../base/errors.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Answer } from '../machine/context.ts';
+import { limitIn, reasonIn } from '../machine/refusals.ts';
+
+/** Error messages for refusals, by code. Where one is missing or returns undefined, the default message is used. */
+export type Sentences = Partial<Record<ErrorCode, (data: ErrorData) => string | undefined>>;
+
+const usual: Sentences = {
+  LIMIT_EXCEEDED: (data) =>
+    data['what'] === undefined
+      ? undefined
+      : `The validators keep at most ${data['limit']} ${limitIn(data)}. Nothing was changed. Remove some, or wait until some have ended.`,
+};
+
+/** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
+export function accepted(answer: Answer, sentences: Sentences = {}): Value {
+  if (answer.ok) return answer.value;
+  throw refusalError(answer, sentences);
+}
+
+export function refusalError(
+  { code, data }: { readonly code: ErrorCode; readonly data: ErrorData },
+  sentences: Sentences,
+): QuorateError {
+  const sentence = sentences[code]?.(data) ?? usual[code]?.(data);
+  if (sentence !== undefined) return new QuorateError(code, sentence, data);
+  const reason = typeof data['reason'] === 'string' ? `: ${reasonIn(data)}` : '';
+  return new QuorateError(code, `The validators refused this command (${code}${reason}).`, data);
+}
+
+/**
+ * Parses a value from the validators. Throws `WRONG_VERSION` for an unexpected shape: enough validators agreed on the
+ * value, so it is not forged.
+ */
+export function understood<S extends v.GenericSchema>(schema: S, value: unknown): v.InferOutput<S> {
+  const parsed = v.safeParse(schema, value);
+  if (parsed.success) return parsed.output;
+  throw otherVersion();
+}
+
+/** Decodes a stored value; validators store only decodable values. The type `V` is not checked. */
+export function decodeStored<V>(bytes: Uint8Array): V {
+  const decoded = decodePayload(bytes);
+  if (decoded.ok) return decoded.value as V;
+  throw otherVersion();
+}
+
+export const notSettled = (): QuorateError =>
+  new QuorateError('NOT_SETTLED', 'There is nothing to certify: the result is unknown or not final yet.');
+
+export const otherVersion = (): QuorateError =>
+  new QuorateError(
+    'WRONG_VERSION',
+    'This version cannot read the answer of the validators. Run the same version on all nodes.',
+  );

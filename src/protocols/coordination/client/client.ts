@@ -1,0 +1,307 @@
+/** The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events. */
+
+import type * as v from 'valibot';
+import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { type ErrorCode, isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { Backoff } from '../../../base/runtime/backoff.ts';
+import { type Clock, pause, type Rng } from '../../../base/runtime/clock.ts';
+import { endsNormally } from '../../../base/runtime/closable.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Certificate } from '../certificates/certificate.ts';
+import type { Answer } from '../machine/context.ts';
+import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
+import { accepted, otherVersion, understood } from './answers.ts';
+import type { Ordering, OrderingOptions, ReadOptions } from './ordering.ts';
+
+/** A command or query before the machine checks it. */
+export interface Sent {
+  readonly kind: string;
+  readonly [field: string]: unknown;
+}
+
+const retryable: ReadonlySet<string> = new Set(['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED']);
+
+/** Returns true for an ordering error that a retry may overcome. */
+export const isRetryable = (error: unknown): boolean => error instanceof QuorateError && retryable.has(error.code);
+
+/** Returns true for an error that background work need not report: validators are unavailable, or the mesh stops. */
+export const isExpected = (error: unknown): boolean => isRetryable(error) || isQuorateError(error, 'STOPPED');
+
+const firstPauseMs = 50;
+const longestPauseMs = 1_000;
+/** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
+const rereadMs = 2_000;
+
+export interface RetryOptions extends OrderingOptions {
+  /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
+  readonly withinMs?: number | undefined;
+  /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */
+  readonly isPatient?: boolean;
+}
+
+export interface Follow {
+  readonly topics: readonly string[];
+  /** Reads the state. A failed read is retried soon. An error that is not retryable also goes to `onError`. */
+  read(signal: AbortSignal): Promise<void>;
+  /** Default: reads the state. */
+  readonly onEvent?: ((payload: Value) => void) | undefined;
+  /** Called when events may have been missed. Default: reads the state. */
+  readonly onGap?: () => void;
+  onError(error: unknown): void;
+  /** The polling interval in milliseconds. Default 2,000. */
+  readonly everyMs?: number;
+}
+
+export interface Following {
+  /** Reads the state now, or once more after the read in progress. */
+  read(): void;
+  stop(): void;
+}
+
+export interface Wait<T> {
+  readonly topic: string;
+  /** Returns the awaited value if the event carries it; enough validators agree on events. Default: reads the state. */
+  readonly fromEvent?: ((payload: Value) => T | undefined) | undefined;
+  /** Returns true if this event should trigger a read. Default: every event does. */
+  readonly isReason?: (payload: Value) => boolean;
+  /** The polling interval in milliseconds. Default 2,000. */
+  readonly everyMs?: number;
+  /** Reads the state, and returns undefined to keep waiting. An error that is not retryable ends the wait. */
+  read(signal: AbortSignal): Promise<T | undefined>;
+  readonly signal?: AbortSignal | undefined;
+  /** The timeout, and the error to reject with. If undefined, the wait lasts until `signal` aborts. */
+  readonly deadline?: { readonly afterMs: number; error(): Error } | undefined;
+}
+
+export interface Watch<T> extends Pick<Wait<T>, 'topic' | 'fromEvent'> {
+  read(signal: AbortSignal): Promise<T>;
+  isNews(state: T, last: T): boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+interface ClientParts {
+  readonly ordering: Ordering;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  /** The default timeout of one attempt, in milliseconds. */
+  readonly timeoutMs: number;
+  /** Throws if it is certain that no validator would answer now. Called only for calls without a timeout. */
+  readonly checkReach?: (() => void) | undefined;
+}
+
+export class CommandClient {
+  readonly #parts: ClientParts;
+  readonly #latencyListeners = new Set<(ms: number) => void>();
+  /** For each `follow` in progress, the function that tells it of the stop. */
+  readonly #followers = new Set<() => void>();
+  #hasStopped = false;
+
+  constructor(parts: ClientParts) {
+    this.#parts = parts;
+  }
+
+  /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
+  stop(): void {
+    this.#hasStopped = true;
+    for (const tell of [...this.#followers]) tell();
+  }
+
+  /** Throws `STOPPED` after `stop`. */
+  assertRunning(): void {
+    if (this.#hasStopped) throw stopped();
+  }
+
+  /** Reports each answered command's latency in milliseconds, until unsubscribed. The listener must not throw. */
+  onLatency(listener: (ms: number) => void): () => void {
+    this.#latencyListeners.add(listener);
+    return () => void this.#latencyListeners.delete(listener);
+  }
+
+  /** Returns a call's timeout in milliseconds. For a call without one, throws if no validator is reachable. */
+  patience(timeoutMs: number | undefined): number {
+    if (timeoutMs === undefined) this.#parts.checkReach?.();
+    return timeoutMs ?? this.#parts.timeoutMs;
+  }
+
+  /** Sends a command once, and returns the machine's answer, refusals included. Rejects as `Ordering.submit` does. */
+  async submit(command: Sent, options?: OrderingOptions): Promise<Answer> {
+    this.patience(options?.timeoutMs);
+    const began = this.#parts.clock.now();
+    const answer = await this.#parts.ordering.submit(encodePayload(command, maxCommandBytes), options);
+    const ms = this.#parts.clock.now() - began;
+    for (const listener of this.#latencyListeners) listener(ms);
+    return decodeAnswer(answer);
+  }
+
+  /** Like `submit`, but for an idempotent command: resends it until it is answered or the time is up. */
+  repeat(command: Sent, options?: RetryOptions): Promise<Answer> {
+    return this.retry((within) => this.submit(command, within), options);
+  }
+
+  /**
+   * Runs `attempt` until it succeeds, fails with an error that is not retryable, or runs out of time. When the time is
+   * up, rejects with the last error, or with `UNKNOWN_OUTCOME` if any attempt ended that way and so may have run.
+   */
+  async retry<T>(attempt: (options: OrderingOptions) => Promise<T>, options: RetryOptions = {}): Promise<T> {
+    const { signal, isPatient = false } = options;
+    const isBounded = options.withinMs !== undefined;
+    const timeoutMs = isBounded ? (options.timeoutMs ?? this.#parts.timeoutMs) : this.patience(options.timeoutMs);
+    const { withinMs = timeoutMs } = options;
+    const until = this.#parts.clock.now() + withinMs;
+    const backoff = new Backoff(this.#parts.rng, firstPauseMs, longestPauseMs);
+    let unknown: unknown;
+    for (;;) {
+      signal?.throwIfAborted();
+      const pauseMs = backoff.next();
+      try {
+        const leftMs = Math.max(1, until - this.#parts.clock.now());
+        return await attempt({ signal, timeoutMs: Math.min(timeoutMs, leftMs) });
+      } catch (error) {
+        if (!isRetryable(error)) throw error;
+        signal?.throwIfAborted();
+        if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
+        const goesOn = isPatient || unknown !== undefined;
+        if (!goesOn || this.#parts.clock.now() + pauseMs >= until) throw unknown ?? error;
+      }
+      await pause(this.#parts.clock, pauseMs, signal);
+    }
+  }
+
+  /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
+  async query(query: Sent, options?: ReadOptions): Promise<Answer> {
+    this.patience(options?.timeoutMs);
+    return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
+  }
+
+  /** Reads a list page by page, and throws refusals. `next` returns the next cursor, or undefined at the end. */
+  async *pages<S extends v.GenericSchema>(
+    query: Sent,
+    schema: S,
+    next: (page: v.InferOutput<S>) => Value,
+    options?: ReadOptions,
+  ): AsyncGenerator<v.InferOutput<S>, void> {
+    let after: Value;
+    do {
+      const where = after === undefined ? query : { ...query, after };
+      const page = understood(schema, accepted(await this.query(where, options)));
+      yield page;
+      after = next(page);
+    } while (after !== undefined);
+  }
+
+  certify(query: Sent, options?: OrderingOptions): Promise<Certificate> {
+    return this.#parts.ordering.certify(encodePayload(query, maxCommandBytes), options);
+  }
+
+  subscribe(topic: string, subscriber: { onEvent(payload: Value): void; onGap(): void }): () => void {
+    return this.#parts.ordering.subscribe(topic, (bytes) => {
+      const decoded = bytes && decodePayload(bytes);
+      if (decoded?.ok) subscriber.onEvent(decoded.value);
+      else subscriber.onGap();
+    });
+  }
+
+  /** Follows the state: reads it now, after each event or gap, and periodically. Reads never overlap. */
+  follow({ topics, read, onEvent, onGap, onError, everyMs = rereadMs }: Follow): Following {
+    const over = new AbortController();
+    let isReading = false;
+    let isDue = false;
+    const { clock } = this.#parts;
+    const alarm = new Alarm(clock, () => {
+      alarm.set(clock.now() + everyMs);
+      look();
+    });
+    const readDue = async (): Promise<void> => {
+      isReading = true;
+      while (isDue && !over.signal.aborted) {
+        isDue = false;
+        try {
+          await read(over.signal);
+        } catch (error) {
+          if (over.signal.aborted) break;
+          alarm.set(clock.now() + Math.min(everyMs, rereadMs));
+          if (!isExpected(error)) onError(error);
+        }
+      }
+      isReading = false;
+    };
+    const look = (): void => {
+      isDue = true;
+      if (!isReading) void readDue();
+    };
+    const subscriber = { onEvent: onEvent ?? look, onGap: onGap ?? look };
+    const unsubscribe = topics.map((topic) => this.subscribe(topic, subscriber));
+    const onStop = (): void => onError(stopped());
+    this.#followers.add(onStop);
+    alarm.set(clock.now() + everyMs);
+    look();
+    return {
+      read: look,
+      stop: () => {
+        this.#followers.delete(onStop);
+        over.abort();
+        alarm.cancel();
+        for (const remove of unsubscribe) remove();
+      },
+    };
+  }
+
+  /** Waits until a read or an event yields the awaited value. */
+  async until<T>({ topic, fromEvent, isReason, everyMs, read, signal, deadline }: Wait<T>): Promise<T> {
+    signal?.throwIfAborted();
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    const found = (value: T | undefined): void => {
+      if (value !== undefined) resolve(value);
+    };
+    let following: Following | undefined;
+    following = this.follow({
+      topics: [topic],
+      read: async (over) => found(await read(over)),
+      onEvent: (payload) => {
+        if (fromEvent !== undefined) found(fromEvent(payload));
+        else if (isReason?.(payload) ?? true) following?.read();
+      },
+      onError: reject,
+      ...(everyMs !== undefined && { everyMs }),
+    });
+    const timer = deadline && this.#parts.clock.after(deadline.afterMs, () => reject(deadline.error()));
+    try {
+      return await untilAborted(promise, signal);
+    } finally {
+      following.stop();
+      timer?.cancel();
+    }
+  }
+
+  /** Yields the current state, then each new one. A slow reader skips to the newest. */
+  async *watch<T>({ topic, fromEvent, read, isNews, signal }: Watch<T>): AsyncGenerator<T, void> {
+    let last: { readonly state: T } | undefined;
+    const ifNews = (state: T | undefined): { readonly state: T } | undefined =>
+      state !== undefined && (last === undefined || isNews(state, last.state)) ? { state } : undefined;
+    for (;;) {
+      try {
+        last = await this.until({
+          topic,
+          signal,
+          fromEvent: fromEvent && ((payload) => ifNews(fromEvent(payload))),
+          read: async (over) => ifNews(await read(over)),
+        });
+      } catch (error) {
+        if (endsNormally(error, signal)) return;
+        throw error;
+      }
+      yield last.state;
+    }
+  }
+}
+
+function decodeAnswer(bytes: Uint8Array): Answer {
+  const decoded = decodePayload(bytes);
+  const parts = decoded.ok && Array.isArray(decoded.value) ? (decoded.value as readonly Value[]) : [];
+  if (parts.length === 1) return { ok: true, value: parts[0] };
+  const [code, data] = parts;
+  if (typeof code !== 'string' || typeof data !== 'object' || data === null) throw otherVersion();
+  return { ok: false, code: code as ErrorCode, data: data as { readonly [key: string]: Value } };
+}

@@ -1,0 +1,55 @@
+/** The interface for ordering commands, within one process (`LocalOrdering`) or by validators (`GroupOrdering`). */
+
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Emitter } from '../../../base/runtime/emitter.ts';
+import type { Certificate } from '../certificates/certificate.ts';
+
+/**
+ * How fresh a read is. A `linearizable` read sees every command acknowledged before it began. A `local` read is
+ * cheaper, but may return an older state.
+ */
+export type ReadConsistency = 'linearizable' | 'local';
+
+export interface OrderingOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Default: `coordination.timeoutMs` of the mesh. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface ReadOptions extends OrderingOptions {
+  /** Default `linearizable`. */
+  readonly consistency?: ReadConsistency | undefined;
+}
+
+/** The option that selects where a lock, counter or other named object applies. */
+export interface InScope {
+  /**
+   * `cluster`: one object for the whole mesh. `zone`: one object for each zone, such as a shop or a robot. In `hybrid`
+   * mode, a zone's object also works while the rest of the mesh is unreachable. Its full name is `zone/<zone>/<name>`,
+   * and you can also access it by that name. Default `cluster`.
+   */
+  readonly scope?: 'zone' | 'cluster' | undefined;
+}
+
+/** Receives a topic's events in log order. `undefined` means that events may have been missed: read the state again. */
+export type Subscriber = (payload: Uint8Array | undefined) => void;
+
+/** Subscribers by topic. */
+export type Topics = Emitter<Record<string, Uint8Array | undefined>>;
+
+export interface Ordering {
+  /** The node that submits the commands; reducers see it as `client`. */
+  readonly self: NodeId;
+  /**
+   * Runs a command once, and returns the machine's answer. Rejects with `NO_VALIDATORS`, `NO_QUORUM` (it has certainly
+   * not run), `UNKNOWN_OUTCOME` (it may have run, or may still), `REJECTED` (too many commands are queued),
+   * `PAYLOAD_TOO_LARGE`, `STOPPED`, or the reason of `signal`.
+   */
+  submit(command: Uint8Array, options?: OrderingOptions): Promise<Uint8Array>;
+  /** Answers a query without changing anything. Rejects like `submit`, but never with `UNKNOWN_OUTCOME`. */
+  query(query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+  /** Subscribes to the events of one topic, until the returned function is called. */
+  subscribe(topic: string, subscriber: Subscriber): () => void;
+  /** Returns a result signed by enough validators for third parties. Rejects with `NOT_SETTLED` until it is final. */
+  certify(query: Uint8Array, options?: OrderingOptions): Promise<Certificate>;
+}

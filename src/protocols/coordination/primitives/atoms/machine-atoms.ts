@@ -1,0 +1,177 @@
+/** Atoms over the coordination machine: each call is one command or one query. */
+
+import * as v from 'valibot';
+import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
+import { encodePayload } from '../../../../base/encoding/payload.ts';
+import type { ErrorData } from '../../../../base/errors.ts';
+import type { Value } from '../../../../base/value.ts';
+import { accepted, decodeStored, refusalError, understood } from '../../client/answers.ts';
+import {
+  checkNames,
+  encodedWithin,
+  orderingOptions,
+  readArguments,
+  readOptions,
+  signalArguments,
+} from '../../client/arguments.ts';
+import type { CommandClient } from '../../client/client.ts';
+import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import type { Answer } from '../../machine/context.ts';
+import { maxNameLength, maxValueBytes } from '../../machine/limits.ts';
+import { integer } from '../../machine/shapes.ts';
+import type { Atoms, Counter, MapEntry, StrongMap, WatchOptions } from './atoms.ts';
+import { conflictSchema, type MapPage, maxPageEntries, pageSchema, storedSchema } from './map-reducer.ts';
+import { watchMap } from './map-watch.ts';
+import { maxReserved } from './number-reducers.ts';
+
+const keyText = `must be text of at most ${maxNameLength} well-formed characters`;
+const key = v.pipe(
+  v.string(keyText),
+  v.maxLength(maxNameLength, keyText),
+  v.check((given) => given.isWellFormed(), keyText),
+);
+const prefix = v.optional(key, '');
+/** The version that a write expects; 0 means that there must be no entry. */
+const version = wholeFrom(0, Number.MAX_SAFE_INTEGER);
+
+const nextArguments = v.object({ count: v.optional(wholeFrom(1, maxReserved), 1), ...orderingOptions });
+const addArguments = v.object({
+  amount: wholeFrom(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+  ...orderingOptions,
+});
+const getArguments = v.object({ key, ...readOptions });
+const writeArguments = v.object({ key, ifVersion: v.optional(version), ...orderingOptions });
+const compareArguments = v.object({ key, expectedVersion: version, ...orderingOptions });
+const entriesArguments = v.object({ prefix, ...readOptions });
+const pageArguments = v.object({
+  ...entriesArguments.entries,
+  limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), maxPageEntries),
+  after: v.optional(key),
+});
+const watchArguments = v.object({ key: v.optional(key), prefix, ...signalArguments.entries });
+
+export function atomsOver({ client }: CoordinationTools): Atoms {
+  return {
+    sequence(name) {
+      checkNames({ name });
+      return {
+        name,
+        async next(given) {
+          const { count, ...options } = checkCall('sequence.next', nextArguments, given);
+          return number(await client.submit({ kind: 'sequence.next', name, count }, options), `Sequence '${name}'`);
+        },
+      };
+    },
+    counter(name) {
+      checkNames({ name });
+      const counter: Counter = {
+        name,
+        async add(amount, options) {
+          checkCall('counter.add', addArguments, options, { amount });
+          return number(await client.submit({ kind: 'counter.add', name, amount }, options), `Counter '${name}'`);
+        },
+        async get(options) {
+          checkCall('counter.get', readArguments, options);
+          return number(await client.query({ kind: 'counter.value', name }, options), `Counter '${name}'`);
+        },
+        value: (options) => counter.get(options),
+      };
+      return counter;
+    },
+    map(name) {
+      checkNames({ name });
+      return mapOver(client, name);
+    },
+  };
+}
+
+function number(answer: Answer, whose: string): number {
+  const tooFar = ({ limit }: ErrorData) =>
+    limit === undefined
+      ? `${whose} was not changed: the result would exceed the safe integers (±(2^53 − 1)).`
+      : undefined;
+  return understood(integer, accepted(answer, { LIMIT_EXCEEDED: tooFar }));
+}
+
+function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
+  const submitSet = (of: string, value: V, ifVersion: number | undefined, options: OrderingOptions | undefined) => {
+    const bytes = encodedWithin(maxValueBytes, 'A map entry', value, encodePayload);
+    return client.submit({ kind: 'map.set', name, key: of, value: bytes, ...conditionOf(ifVersion) }, options);
+  };
+  const readAll = (given: ReadOptions | undefined) => {
+    const { prefix: from, ...options } = checkCall('map.entries', entriesArguments, given);
+    const query = { kind: 'map.page', name, prefix: from, limit: maxPageEntries };
+    return entriesOf<V>(client.pages(query, pageSchema, ({ next }) => next, options));
+  };
+  /** Reads one page, for deprecated calls of `entries`. */
+  const readPage = async (given: ReadOptions | undefined) => {
+    const { prefix: from, limit, after, ...options } = checkCall('map.entries', pageArguments, given);
+    const query = { kind: 'map.page', name, prefix: from, limit: Math.min(limit, maxPageEntries) };
+    const answer = await client.query(after === undefined ? query : { ...query, after }, options);
+    const { entries, next } = understood(pageSchema, accepted(answer));
+    return { entries: entries.map(entryOf<V>), next };
+  };
+  return {
+    name,
+    async get(of, options) {
+      checkCall('map.get', getArguments, options, { key: of });
+      const found = accepted(await client.query({ kind: 'map.get', name, key: of }, options));
+      if (found === undefined) return undefined;
+      const [bytes, version] = understood(storedSchema, found);
+      return { value: decodeStored<V>(bytes), version };
+    },
+    async set(of, value, options) {
+      const { ifVersion } = checkCall('map.set', writeArguments, options, { key: of });
+      return { version: understood(integer, written(await submitSet(of, value, ifVersion, options))) };
+    },
+    async compareAndSet(of, expectedVersion, value, options) {
+      checkCall('map.compareAndSet', compareArguments, options, { key: of, expectedVersion });
+      const answer = await submitSet(of, value, expectedVersion, options);
+      if (answer.ok || answer.code !== 'CONFLICT') {
+        return { ok: true, version: understood(integer, written(answer)) };
+      }
+      const { actual, value: bytes } = understood(conflictSchema, answer.data);
+      return { ok: false, version: actual, value: bytes && decodeStored<V>(bytes) };
+    },
+    async delete(of, given) {
+      const { ifVersion, ...options } = checkCall('map.delete', writeArguments, given, { key: of });
+      const command = { kind: 'map.delete', name, ...conditionOf(ifVersion), key: of };
+      return written(await client.submit(command, options)) === true;
+    },
+    entries: (options) =>
+      entriesOrPage(
+        options,
+        () => readAll(options),
+        () => readPage(options),
+      ),
+    watch(what?: WatchOptions | string, more?: object) {
+      const options = watchOptions(what, more);
+      const { key: of, prefix: from, signal } = checkCall('map.watch', watchArguments, options);
+      return watchMap<V>({ client, map: name, prefix: of ?? from, exact: of !== undefined, signal });
+    },
+  };
+}
+
+async function* entriesOf<V>(pages: AsyncIterable<MapPage>): AsyncGenerator<MapEntry<V>, void> {
+  for await (const { entries } of pages) {
+    for (const entry of entries) yield entryOf<V>(entry);
+  }
+}
+
+function entryOf<V>([key, bytes, version]: MapPage['entries'][number]): MapEntry<V> {
+  return { key, value: decodeStored<V>(bytes), version };
+}
+
+function written(answer: Answer): Value {
+  if (answer.ok || answer.code !== 'CONFLICT') return accepted(answer);
+  const { key, expected, actual } = answer.data;
+  throw refusalError({ code: 'CONFLICT', data: { key, expected, actual } }, { CONFLICT: conflictSentence });
+}
+
+const conflictSentence = ({ key, actual, expected }: ErrorData): string =>
+  `Key '${key}' is at version ${actual}, not ${expected}: it was changed meanwhile. Read it again before you retry.`;
+
+const conditionOf = (ifVersion: number | undefined): { readonly ifVersion?: number } =>
+  ifVersion === undefined ? {} : { ifVersion };

@@ -1,0 +1,218 @@
+/**
+ * One reader's view of the changes of a map.
+ *
+ * Every event names the map's previous change. While that chain is intact, the reader gets each change in order.
+ * The chain breaks when an event is lost, or when a slow reader overflows the buffer. The map is then read page by page
+ * and compared with what the reader has seen, and the chain resumes from there.
+ */
+import type * as v from 'valibot';
+import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
+import { ignorePromise } from '../../../../base/runtime/emitter.ts';
+import { untilAborted } from '../../../../base/runtime/waiting.ts';
+import type { Value } from '../../../../base/value.ts';
+import { accepted, decodeStored, understood } from '../../client/answers.ts';
+import type { CommandClient, Following } from '../../client/client.ts';
+import { integer } from '../../machine/shapes.ts';
+import type { MapChange } from './atoms.ts';
+import { changeSchema, maxPageEntries, pageSchema, topicOf } from './map-reducer.ts';
+
+/** The limits of the buffer for a slow reader. */
+const maxWaiting = 10_000;
+const maxWaitingBytes = 16 * 1024 * 1024;
+
+export interface WatchTarget {
+  readonly client: CommandClient;
+  readonly map: string;
+  readonly prefix: string;
+  /** True to watch only the key that equals `prefix`. */
+  readonly exact: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
+  target.client.assertRunning();
+  return closable(target.signal, (signal) => changesFrom<V>(new MapSource({ ...target, signal }), signal));
+}
+
+async function* changesFrom<V>(source: MapSource, signal: AbortSignal): AsyncGenerator<MapChange<V>, void> {
+  /** The version of each key that the reader has seen. */
+  const told = new Map<string, number>();
+  let skipped = false;
+  try {
+    for (;;) {
+      const { entries, last } = await source.read();
+      for (const key of told.keys()) {
+        if (entries.has(key)) continue;
+        told.delete(key);
+        yield { key, version: last, skipped, deleted: true, value: undefined };
+      }
+      for (const [key, { value, version }] of entries) {
+        if (told.get(key) === version) continue;
+        told.set(key, version);
+        yield { key, version, skipped, deleted: false, value: decodeStored<V>(value) };
+      }
+      skipped = true;
+      for (let change = await source.next(); change !== undefined; change = await source.next()) {
+        const { key, version, value } = change;
+        // Pages that were read after this change contain it already.
+        if (!source.concerns(key) || (told.get(key) ?? 0) >= version) continue;
+        if (value !== undefined) {
+          told.set(key, version);
+          yield { key, version, skipped: false, deleted: false, value: decodeStored<V>(value) };
+        } else if (told.delete(key)) yield { key, version, skipped: false, deleted: true, value };
+      }
+    }
+  } catch (error) {
+    if (!endsNormally(error, signal)) throw error;
+  } finally {
+    source.stop();
+  }
+}
+
+type Change = v.InferOutput<typeof changeSchema>;
+
+interface MapState {
+  readonly entries: ReadonlyMap<string, { readonly value: Uint8Array; readonly version: number }>;
+  /** The latest version when the first page was read. */
+  readonly last: number;
+}
+
+/** Reads the map, and buffers its changes from then on, whether or not the reader consumes them. */
+class MapSource {
+  readonly #target: WatchTarget;
+  readonly #over = new AbortController();
+  readonly #following: Following;
+  #reading: Promise<MapState> | undefined;
+  #isRead = false;
+  #waiting: Change[] = [];
+  #waitingBytes = 0;
+  #news = Promise.withResolvers<void>();
+  /** The change up to which the chain was followed. */
+  #last = 0;
+  #isBroken = false;
+  #failure: { readonly error: unknown } | undefined;
+  /** The latest version at the last check. If it has not arrived by the next, it was lost. Infinite after a gap. */
+  #doubt = 0;
+
+  constructor(target: WatchTarget) {
+    this.#target = target;
+    const { client, map, signal } = target;
+    this.#following = client.follow({
+      topics: [topicOf(map)],
+      read: (over) => this.#check(over),
+      onEvent: (payload) => this.#onEvent(payload),
+      onGap: () => {
+        this.#doubt = Number.POSITIVE_INFINITY;
+        this.#following.read();
+      },
+      onError: (error) => {
+        this.#failure = { error };
+        this.#break();
+      },
+    });
+    if (signal?.aborted) this.stop();
+    signal?.addEventListener('abort', () => this.stop(), { once: true, signal: this.#over.signal });
+    this.#reading = this.#readMap();
+    ignorePromise(this.#reading);
+  }
+
+  stop(): void {
+    this.#following.stop();
+    this.#over.abort();
+  }
+
+  concerns(key: string): boolean {
+    const { exact, prefix } = this.#target;
+    return exact ? key === prefix : key.startsWith(prefix);
+  }
+
+  read(): Promise<MapState> {
+    const reading = this.#reading ?? this.#readMap();
+    this.#reading = undefined;
+    return reading;
+  }
+
+  /** Returns the next change of any key, or undefined if the chain is broken. */
+  async next(): Promise<Change | undefined> {
+    for (;;) {
+      this.#over.signal.throwIfAborted();
+      if (this.#failure !== undefined) throw this.#failure.error;
+      if (this.#isBroken) return undefined;
+      const change = this.#waiting.shift();
+      if (change === undefined) await untilAborted(this.#news.promise, this.#over.signal);
+      else {
+        this.#waitingBytes -= change.value?.length ?? 0;
+        if (change.version <= this.#last) continue;
+        if (change.previous !== this.#last) return undefined;
+        this.#last = change.version;
+        return change;
+      }
+    }
+  }
+
+  #onEvent(payload: Value): void {
+    const change = understood(changeSchema, payload);
+    this.#waiting.push(change);
+    this.#waitingBytes += change.value?.length ?? 0;
+    if (this.#waiting.length > maxWaiting || this.#waitingBytes > maxWaitingBytes) {
+      this.#letGo();
+      this.#isBroken = true;
+    }
+    this.#tell();
+  }
+
+  #letGo(): void {
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+  }
+
+  #break(): void {
+    this.#isBroken = true;
+    this.#tell();
+  }
+
+  #tell(): void {
+    this.#news.resolve();
+    this.#news = Promise.withResolvers();
+  }
+
+  /** Checks whether the latest change was lost. No event would reveal that until the next change. */
+  async #check(signal: AbortSignal): Promise<void> {
+    if (!this.#isRead) return;
+    const { client, map } = this.#target;
+    const doubt = this.#doubt;
+    const latest = understood(integer, accepted(await client.query({ kind: 'map.last', name: map }, { signal })));
+    // If a gap arrived meanwhile, keep its mark for the next check.
+    if (this.#doubt === doubt) this.#doubt = latest;
+    const heard = Math.max(this.#last, this.#waiting.at(-1)?.version ?? 0);
+    if (this.#isRead && heard < Math.min(doubt, latest)) this.#break();
+  }
+
+  async #readMap(): Promise<MapState> {
+    this.#isRead = false;
+    this.#isBroken = false;
+    this.#doubt = 0;
+    this.#letGo();
+    const state = await this.#target.client.until<MapState>({
+      topic: topicOf(this.#target.map),
+      signal: this.#over.signal,
+      fromEvent: () => undefined,
+      read: (signal) => this.#pages(signal),
+    });
+    this.#last = state.last;
+    this.#isRead = true;
+    return state;
+  }
+
+  async #pages(signal: AbortSignal): Promise<MapState> {
+    const { client, map, prefix, exact } = this.#target;
+    const entries = new Map<string, { readonly value: Uint8Array; readonly version: number }>();
+    let last: number | undefined;
+    const query = { kind: 'map.page', name: map, prefix, limit: exact ? 1 : maxPageEntries };
+    for await (const page of client.pages(query, pageSchema, ({ next }) => (exact ? undefined : next), { signal })) {
+      last ??= page.last;
+      for (const [key, value, version] of page.entries) if (this.concerns(key)) entries.set(key, { value, version });
+    }
+    return { entries, last: last ?? 0 };
+  }
+}

@@ -1,0 +1,131 @@
+/** One auction as the ordered state stores it, and its public view. */
+import * as v from 'valibot';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { bytes, node, whole as wholeFrom } from '../../machine/shapes.ts';
+import type { Bidder, BidReceipt } from './auctions.ts';
+import { idSchema } from './commands.ts';
+import { ranked, type StandingBid } from './outcome.ts';
+import { agentSchema, amountSchema, termsSchema } from './terms.ts';
+
+const whole = wholeFrom();
+const bidderSchema = v.strictObject({ agent: agentSchema, node });
+const receiptSchema = v.strictObject({ ...bidderSchema.entries, amount: amountSchema });
+const phaseSchema = v.picklist(['bidding', 'revealing', 'closed']);
+
+const entrySchema = v.strictObject({
+  ...bidderSchema.entries,
+  /** The position of this bid in the log. It breaks ties. */
+  order: whole,
+  number: whole,
+  /** Only for a sealed bid. */
+  commitment: v.exactOptional(bytes()),
+  sealed: v.exactOptional(bytes()),
+  /** Absent until a sealed bid is revealed. */
+  amount: v.exactOptional(amountSchema),
+});
+export type Entry = v.InferOutput<typeof entrySchema>;
+
+export const resultSchema = v.strictObject({
+  sold: v.boolean(),
+  winner: v.exactOptional(bidderSchema),
+  price: v.exactOptional(amountSchema),
+  bids: v.array(receiptSchema),
+  unrevealed: v.array(bidderSchema),
+  token: v.exactOptional(whole),
+  closedAt: whole,
+});
+export type OrderedResult = v.InferOutput<typeof resultSchema>;
+
+/** The fields that are both stored and public. */
+const shownEntries = {
+  id: idSchema,
+  opening: whole,
+  terms: termsSchema,
+  openedAt: whole,
+  phase: phaseSchema,
+  endsAt: whole,
+  result: v.exactOptional(resultSchema),
+};
+
+const bookSchema = v.strictObject({
+  ...shownEntries,
+  opener: node,
+  /** The current price of a Dutch auction. */
+  price: whole,
+  nextOrder: whole,
+  entries: v.array(entrySchema),
+});
+type StoredBook = v.InferOutput<typeof bookSchema>;
+
+export interface Book extends Omit<StoredBook, 'entries'> {
+  /** The current bid of each bidder, oldest first. Cleared on closing, when the result replaces it. */
+  entries: Map<string, Entry>;
+}
+
+/** Identifies a bidder by node and agent, because a node may bid only for its own agents. */
+export const bidderKey = (node: NodeId, agent: string): string => `${node}/${agent}`;
+
+export const bidderOf = ({ agent, node }: Bidder): Bidder => ({ agent, node });
+export const receiptOf = ({ agent, node, amount }: BidReceipt): BidReceipt => ({ agent, node, amount });
+
+export function standing(book: Book): StandingBid[] {
+  return [...book.entries.values()].flatMap(({ agent, node, order, amount }) =>
+    amount === undefined ? [] : [{ agent, node, order, amount }],
+  );
+}
+
+export function leaderOf(book: Book): StandingBid | undefined {
+  return book.terms.mechanism === 'english' ? ranked(standing(book))[0] : undefined;
+}
+
+/** Returns the lowest amount that can lead or win now. */
+export function minimumOf(book: Book): number {
+  const { terms } = book;
+  if (terms.mechanism === 'dutch') return book.price;
+  if (terms.mechanism !== 'english') return terms.reserve;
+  const leader = leaderOf(book);
+  return leader === undefined ? terms.startPrice : leader.amount + terms.increment;
+}
+
+export const viewSchema = v.strictObject({
+  ...shownEntries,
+  bids: v.array(v.strictObject({ ...bidderSchema.entries, amount: v.exactOptional(amountSchema) })),
+  minimum: v.number(),
+  leader: v.exactOptional(receiptSchema),
+});
+export type AuctionView = v.InferOutput<typeof viewSchema>;
+
+export function viewOf(book: Book): AuctionView {
+  const { opener: _, price: __, nextOrder: ___, entries, ...shown } = book;
+  const leader = leaderOf(book);
+  return {
+    ...shown,
+    bids: [...entries.values()].map((entry) => ({
+      ...bidderOf(entry),
+      ...(entry.amount === undefined ? {} : { amount: entry.amount }),
+    })),
+    minimum: minimumOf(book),
+    ...(leader === undefined ? {} : { leader: receiptOf(leader) }),
+  };
+}
+
+export function statementOf(book: Book, result: OrderedResult): Value {
+  const { id, opening, terms } = book;
+  const { resource, mechanism, reserve } = terms;
+  return { auction: id, opening, resource, mechanism, reserve, ...result };
+}
+
+export const snapshotSchema = v.strictObject({
+  /** In opening order. */
+  auctions: v.array(bookSchema),
+  /** The ids of the closed auctions, in closing order. */
+  finished: v.array(idSchema),
+});
+
+export const bookSnapshot = ({ entries, ...rest }: Book): StoredBook => ({ ...rest, entries: [...entries.values()] });
+
+export const bookFrom = ({ entries, ...rest }: StoredBook): Book => ({
+  ...rest,
+  entries: new Map(entries.map((entry) => [bidderKey(entry.node, entry.agent), entry])),
+});

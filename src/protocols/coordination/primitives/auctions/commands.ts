@@ -1,0 +1,48 @@
+/** Schemas of auction commands and queries. `opening` distinguishes an auction from an earlier one with the same id. */
+import * as v from 'valibot';
+import { bytesOf, node, whole } from '../../machine/shapes.ts';
+import { agentSchema, amountSchema, termsSchema } from './terms.ts';
+
+export const idSchema = agentSchema;
+const countSchema = whole();
+const digestSchema = bytesOf(32);
+/** Size of a sealed bid: the AES-GCM IV, the amount and nonce, and the tag. It is the same for every amount. */
+export const sealedBytes = 12 + 40 + 16;
+
+const bidding = { id: idSchema, opening: countSchema, agent: agentSchema };
+
+export const commandSchema = v.variant('kind', [
+  v.strictObject({ kind: v.literal('auction.open'), id: idSchema, terms: termsSchema }),
+  v.strictObject({
+    kind: v.literal('auction.commit'),
+    ...bidding,
+    commitment: digestSchema,
+    /** The amount and nonce, encrypted for the bidder's own node, so that it can reveal them after a restart. */
+    sealed: bytesOf(sealedBytes),
+    /** Increases with each bid of the agent, so that a delayed bid cannot replace a newer one. */
+    number: countSchema,
+  }),
+  v.strictObject({ kind: v.literal('auction.reveal'), ...bidding, amount: amountSchema, nonce: digestSchema }),
+  v.strictObject({ kind: v.literal('auction.bid'), ...bidding, amount: amountSchema }),
+]);
+export type AuctionCommand = v.InferOutput<typeof commandSchema>;
+export type CommandOf<Kind extends AuctionCommand['kind']> = Extract<AuctionCommand, { kind: Kind }>;
+
+export const querySchema = v.variant('kind', [
+  v.strictObject({ kind: v.literal('auction.inspect'), id: idSchema, opening: v.exactOptional(countSchema) }),
+  /** Returns a node's commitments that are not revealed yet. */
+  v.strictObject({ kind: v.literal('auction.sealed'), id: idSchema, opening: countSchema, node }),
+  /** Returns one page of unfinished auctions in opening order. With `node`, only those in which that node may bid. */
+  v.strictObject({ kind: v.literal('auction.list'), after: countSchema, node: v.exactOptional(node) }),
+]);
+export type AuctionQuery = v.InferOutput<typeof querySchema>;
+
+/** Event topics: changes in one auction, new auctions that invite a node, and new auctions open to all. */
+export const topics = {
+  auction: (id: string): string => `auction/id/${id}`,
+  invited: (node: string): string => `auction/invited/${node}`,
+  open: 'auction/open',
+};
+
+/** Why a bid is refused with `NOT_PERMITTED`. */
+export type Forbidden = 'not-invited' | 'bidding-is-over' | 'still-bidding';

@@ -1,0 +1,150 @@
+/** The caller's handle for one auction. */
+
+import * as v from 'valibot';
+import { checkCall } from '../../../../base/checks/arguments.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { duration } from '../../../../base/reporting/duration.ts';
+import { closable } from '../../../../base/runtime/closable.ts';
+import type { Certificate } from '../../certificates/certificate.ts';
+import { accepted, refusalError, understood } from '../../client/answers.ts';
+import { orderingArguments, orderingOptions, signalArguments } from '../../client/arguments.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import { publicTerms, sentences, stateFrom, viewFrom } from './answers.ts';
+import type { Auction, AuctionResult, AuctionState, AuctionTerms, BidOptions, BidReceipt } from './auctions.ts';
+import { type AuctionView, resultSchema } from './book.ts';
+import { topics } from './commands.ts';
+import type { Revealer } from './revealer.ts';
+import { commitmentOf, sealBid } from './sealing.ts';
+import { agentSchema, amountSchema, longestMs } from './terms.ts';
+
+const bidArguments = v.object({ amount: amountSchema, as: agentSchema, ...orderingOptions });
+const takenSchema = v.object({ amount: amountSchema });
+const closedSchema = v.object({ opening: v.number(), result: resultSchema });
+
+export class AuctionHandle implements Auction {
+  readonly id: string;
+  readonly terms: AuctionTerms;
+  readonly #tools: CoordinationTools;
+  readonly #revealer: Revealer;
+  /** `opening` distinguishes the auction from an earlier one with the same id. */
+  readonly #auction: { readonly id: string; readonly opening: number };
+  readonly #longestMs: number;
+  /** The number of each agent's last commitment made through this handle. */
+  readonly #numbers = new Map<string, number>();
+
+  constructor(tools: CoordinationTools, revealer: Revealer, view: AuctionView) {
+    this.id = view.id;
+    this.terms = publicTerms(view.terms);
+    this.#tools = tools;
+    this.#revealer = revealer;
+    this.#auction = { id: view.id, opening: view.opening };
+    this.#longestMs = longestMs(view.terms);
+    const own = view.bids.some(({ node, amount }) => node === tools.self && amount === undefined);
+    if (own && view.phase !== 'closed') revealer.watch(this.#auction);
+  }
+
+  async bid(amount: number, given: BidOptions): Promise<BidReceipt> {
+    const { as, amount: offered, ...options } = checkCall('bid', bidArguments, given, { amount });
+    options.signal?.throwIfAborted();
+    this.#requireHere(as);
+    const { mechanism } = this.terms;
+    const isOpen = mechanism === 'english' || mechanism === 'dutch';
+    const taken = await (isOpen ? this.#bidOpenly(as, amount, options) : this.#commit(as, offered, options));
+    return { agent: as, node: this.#tools.self, amount: taken };
+  }
+
+  async result(options: OrderingOptions = {}): Promise<AuctionResult> {
+    checkCall('result', orderingArguments, options);
+    const { signal, timeoutMs = this.#longestMs + this.#tools.timeoutMs } = options;
+    return this.#tools.client.until<AuctionResult>({
+      topic: topics.auction(this.id),
+      fromEvent: (payload) => {
+        const closed = v.safeParse(closedSchema, payload);
+        return closed.success && closed.output.opening === this.#auction.opening ? closed.output.result : undefined;
+      },
+      read: async (reading) => (await this.#inspect(reading)).result,
+      signal,
+      deadline: {
+        afterMs: timeoutMs,
+        error: () =>
+          new QuorateError(
+            'TIMED_OUT',
+            `Auction '${this.id}' was not over within ${duration(timeoutMs)}. Raise timeoutMs, or watch the auction.`,
+            { name: this.id, afterMs: timeoutMs },
+          ),
+      },
+    });
+  }
+
+  watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterable<AuctionState> {
+    checkCall('watch', signalArguments, options);
+    this.#tools.client.assertRunning();
+    return closable(options.signal, (over) => this.#watch(over));
+  }
+
+  async *#watch(signal: AbortSignal): AsyncGenerator<AuctionState, void> {
+    const shown = ({ phase, endsAt, minimum, bids }: AuctionView): string =>
+      JSON.stringify([phase, endsAt, minimum, bids]);
+    const views = this.#tools.client.watch<AuctionView>({
+      topic: topics.auction(this.id),
+      read: (over) => this.#inspect(over),
+      isNews: (view, last) => shown(view) !== shown(last),
+      signal,
+    });
+    for await (const view of views) {
+      yield stateFrom(view, this.terms);
+      if (view.phase === 'closed') return;
+    }
+  }
+
+  async certificate(options: OrderingOptions = {}): Promise<Certificate> {
+    checkCall('certificate', orderingArguments, options);
+    return this.#tools.client.certify({ kind: 'auction.inspect', ...this.#auction }, options);
+  }
+
+  async #bidOpenly(agent: string, amount: number, options: OrderingOptions): Promise<number> {
+    const command = { kind: 'auction.bid', ...this.#auction, agent, amount };
+    return understood(takenSchema, accepted(await this.#tools.client.repeat(command, options), sentences)).amount;
+  }
+
+  /** Commits to a sealed bid. It replaces the agent's previous commitment, from any handle, if its number is higher. */
+  async #commit(agent: string, amount: number, options: OrderingOptions): Promise<number> {
+    const { rng, sign, clock, self } = this.#tools;
+    // Start watching first, so that the bid is revealed even if the reply is lost.
+    this.#revealer.watch(this.#auction);
+    const binding = { ...this.#auction, agent, node: self };
+    const opened = { amount, nonce: rng.bytes(32) };
+    const commitment = commitmentOf(binding, opened);
+    const sealed = sealBid(sign, rng, binding, opened);
+    const command = { kind: 'auction.commit', ...this.#auction, agent, commitment, sealed };
+    for (;;) {
+      const number = Math.max(Math.floor(clock.wallNow()), (this.#numbers.get(agent) ?? 0) + 1);
+      this.#numbers.set(agent, number);
+      try {
+        accepted(await this.#tools.client.repeat({ ...command, number }, options), sentences);
+        return amount;
+      } catch (error) {
+        // An earlier process or another handle of this node used a higher number. Retry above it.
+        const standing = isQuorateError(error, 'CONFLICT') ? error.data['number'] : undefined;
+        if (typeof standing !== 'number' || standing < number) throw error;
+        this.#numbers.set(agent, Math.max(standing, this.#numbers.get(agent) ?? 0));
+      }
+    }
+  }
+
+  async #inspect(signal: AbortSignal): Promise<AuctionView> {
+    const query = { kind: 'auction.inspect', ...this.#auction };
+    return viewFrom(await this.#tools.client.query(query, { signal }));
+  }
+
+  /** Throws `NOT_PERMITTED` unless the agent bids from this node. */
+  #requireHere(agent: string): void {
+    const { self } = this.#tools;
+    const named = this.terms.bidders?.find((bidder) => bidder.agent === agent);
+    const node = this.terms.bidders === undefined ? this.#tools.locate(agent)?.node : named?.node;
+    if (node === self) return;
+    const reason = this.terms.bidders === undefined ? 'lives-elsewhere' : 'not-invited';
+    throw refusalError({ code: 'NOT_PERMITTED', data: { reason, id: this.id, agent } }, sentences);
+  }
+}

@@ -1,0 +1,132 @@
+/** Implements `Auctions` on top of any ordering. */
+import * as v from 'valibot';
+import { checkCall, checked } from '../../../../base/checks/arguments.ts';
+import { refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import { OwnContext } from '../../../../base/runtime/own-context.ts';
+import type { AgentId } from '../../../../base/value.ts';
+import { namesIn, orderingArguments } from '../../client/arguments.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import { type CoordinationTools, newId } from '../../client/tools.ts';
+import { stateFrom, termsFrom, viewFrom } from './answers.ts';
+import type { Auction, AuctionOptions, AuctionState, AuctionSummary, Auctions, BidAnswer, Bidder } from './auctions.ts';
+import { AutomaticBidder } from './automatic-bidder.ts';
+import type { AuctionView } from './book.ts';
+import { idSchema } from './commands.ts';
+import { AuctionHandle } from './handle.ts';
+import { pageSize } from './limits.ts';
+import { Revealer } from './revealer.ts';
+import { agentSchema, mechanismSchema, termNames } from './terms.ts';
+
+/** The options of all mechanisms. `termsFrom` rejects an option that belongs to another mechanism. */
+const auctionNames = { ...namesIn(orderingArguments), id: true, ...termNames } as const;
+
+const bidderArguments = v.object({
+  agent: agentSchema,
+  answer: v.function('must be a function'),
+  open: v.optional(v.boolean('must be true or false'), false),
+});
+
+const pageSchema = v.array(
+  v.object({
+    id: v.string(),
+    opening: v.number(),
+    mechanism: mechanismSchema,
+    phase: v.picklist(['bidding', 'revealing']),
+    endsAt: v.number(),
+    named: v.boolean(),
+  }),
+);
+
+export class OrderedAuctions implements Auctions {
+  readonly #tools: CoordinationTools;
+  readonly #revealer: Revealer;
+  /** Bidders run in this asynchronous context, and not in that of the call that changed the auction. */
+  readonly #context = new OwnContext();
+  readonly #bidders = new Set<AutomaticBidder>();
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+    this.#revealer = new Revealer(tools);
+  }
+
+  async auction(options: AuctionOptions): Promise<Auction> {
+    refuseUnknown('auction', options, auctionNames);
+    const { id = newId(this.#tools), bidders } = options;
+    requireId(id);
+    const terms = termsFrom(
+      options,
+      bidders?.map((agent) => this.#locate(agent)),
+    );
+    const { signal, timeoutMs } = options;
+    const view = viewFrom(await this.#tools.client.repeat({ kind: 'auction.open', id, terms }, { signal, timeoutMs }));
+    return this.#handle(view);
+  }
+
+  async joinAuction(id: string, options: OrderingOptions = {}): Promise<Auction> {
+    checkCall('joinAuction', orderingArguments, options);
+    return this.#handle(await this.#view(id, options));
+  }
+
+  async inspectAuction(id: string, options: OrderingOptions = {}): Promise<AuctionState> {
+    checkCall('inspectAuction', orderingArguments, options);
+    return stateFrom(await this.#view(id, options));
+  }
+
+  async openAuctions(options: OrderingOptions = {}): Promise<readonly AuctionSummary[]> {
+    checkCall('openAuctions', orderingArguments, options);
+    return this.#list({}, options);
+  }
+
+  bidder(agent: AgentId, answer: BidAnswer, options: { readonly open?: boolean } = {}): () => void {
+    const { open } = checkCall('bidder', bidderArguments, options, { agent, answer });
+    const bidder = new AutomaticBidder({
+      tools: this.#tools,
+      revealer: this.#revealer,
+      list: (signal) => this.#list({ node: this.#tools.self }, { signal }),
+      agent,
+      answer: (auction, question) => this.#context.run(answer, undefined, auction, question),
+      open,
+    });
+    this.#bidders.add(bidder);
+    return () => {
+      bidder.stop();
+      this.#bidders.delete(bidder);
+    };
+  }
+
+  stop(): void {
+    for (const bidder of this.#bidders) bidder.stop();
+    this.#bidders.clear();
+    this.#revealer.stop();
+  }
+
+  #handle(view: AuctionView): Auction {
+    return new AuctionHandle(this.#tools, this.#revealer, view);
+  }
+
+  async #view(id: string, options: OrderingOptions): Promise<AuctionView> {
+    requireId(id);
+    return viewFrom(await this.#tools.client.query({ kind: 'auction.inspect', id }, options));
+  }
+
+  async #list(which: { readonly node?: string }, options: OrderingOptions): Promise<AuctionSummary[]> {
+    const query = { kind: 'auction.list', after: 0, ...which };
+    const next = (page: v.InferOutput<typeof pageSchema>): number | undefined =>
+      page.length < pageSize ? undefined : page.at(-1)?.opening;
+    const found: AuctionSummary[] = [];
+    for await (const page of this.#tools.client.pages(query, pageSchema, next, options)) {
+      found.push(...page.map(({ opening: _, ...summary }) => summary));
+    }
+    return found;
+  }
+
+  #locate(agent: AgentId): Bidder {
+    const node = this.#tools.locate(agent)?.node;
+    if (node !== undefined) return { agent, node };
+    const message = `Agent '${agent}' is not registered, so it cannot be invited to bid. Register it first, or leave it out.`;
+    throw new QuorateError('NOT_FOUND', message, { agent });
+  }
+}
+
+const requireId = (id: string): void => void checked(v.object({ id: idSchema }), { id });

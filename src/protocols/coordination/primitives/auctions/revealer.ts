@@ -1,0 +1,108 @@
+/**
+ * Reveals this node's sealed bids when the reveal phase starts. That includes the bids of an earlier process, because
+ * the encrypted amounts are in the ordered state.
+ */
+import * as v from 'valibot';
+import { accepted, understood } from '../../client/answers.ts';
+import { isRetryable } from '../../client/client.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import { sentences, viewFrom } from './answers.ts';
+import type { AuctionView } from './book.ts';
+import { topics } from './commands.ts';
+import { unsealBid } from './sealing.ts';
+
+const sealedSchema = v.array(
+  v.strictObject({ agent: v.string(), commitment: v.instance(Uint8Array), sealed: v.instance(Uint8Array) }),
+);
+
+export class Revealer {
+  readonly #tools: CoordinationTools;
+  /** For each followed auction, by its `opening`, the function that stops following it. */
+  readonly #following = new Map<number, () => void>();
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+  }
+
+  watch({ id, opening }: { readonly id: string; readonly opening: number }): void {
+    if (this.#following.has(opening)) return;
+    let revealing = false;
+    const stop = followAuction(this.#tools, id, opening, {
+      onView: (view) => {
+        if (view.phase !== 'revealing' || revealing) return;
+        revealing = true; // One attempt at a time. A failed attempt is retried after the next read.
+        void this.#reveal(view).finally(() => {
+          revealing = false;
+        });
+      },
+      onEnd: (error) => {
+        this.#following.delete(opening);
+        if (error !== undefined) this.#tools.onError(error, `revealing in auction '${id}'`);
+      },
+    });
+    this.#following.set(opening, stop);
+  }
+
+  stop(): void {
+    for (const stop of this.#following.values()) stop();
+    this.#following.clear();
+  }
+
+  async #reveal({ id, opening, bids }: AuctionView): Promise<void> {
+    const { client, self } = this.#tools;
+    if (!bids.some(({ node, amount }) => node === self && amount === undefined)) return;
+    try {
+      const answer = await client.query({ kind: 'auction.sealed', id, opening, node: self });
+      const own = understood(sealedSchema, accepted(answer, sentences));
+      await Promise.all(own.map((bid) => this.#revealOne(id, opening, bid)));
+    } catch (error) {
+      if (!isRetryable(error)) this.#tools.onError(error, `revealing in auction '${id}'`);
+    }
+  }
+
+  async #revealOne(
+    id: string,
+    opening: number,
+    { agent, commitment, sealed }: v.InferOutput<typeof sealedSchema>[number],
+  ): Promise<void> {
+    const { client, self, sign } = this.#tools;
+    const opened = unsealBid(sign, { id, opening, agent, node: self }, sealed, commitment);
+    // Another program with this node's key sealed the bid differently, so it cannot be decrypted here.
+    if (opened === undefined) return;
+    accepted(await client.repeat({ kind: 'auction.reveal', id, opening, agent, ...opened }), sentences);
+  }
+}
+
+interface AuctionListener {
+  /** Called after each read, even if nothing has changed. */
+  onView(view: AuctionView): void;
+  /** Called after the view of the closed auction, or with the error that prevents further reads. */
+  onEnd(error?: unknown): void;
+}
+
+/**
+ * Follows the auction `id`, restricted to `opening` if given. Returns a function that stops without calling `onEnd`.
+ */
+export function followAuction(
+  { client }: CoordinationTools,
+  id: string,
+  opening: number | undefined,
+  listener: AuctionListener,
+): () => void {
+  const query = { kind: 'auction.inspect', id, ...(opening === undefined ? {} : { opening }) };
+  const end = (error?: unknown): void => {
+    following.stop();
+    listener.onEnd(error);
+  };
+  const following = client.follow({
+    topics: [topics.auction(id)],
+    read: async (signal) => {
+      const view = viewFrom(await client.query(query, { signal }));
+      if (signal.aborted) return;
+      listener.onView(view);
+      if (view.phase === 'closed' && !signal.aborted) end();
+    },
+    onError: end,
+  });
+  return following.stop;
+}

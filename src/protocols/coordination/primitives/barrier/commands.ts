@@ -1,0 +1,148 @@
+/** Commands and queries of the barrier reducer, and the signed statement of an arrival. */
+import { hash } from 'node:crypto';
+import * as v from 'valibot';
+import { Writer } from '../../../../base/encoding/byte-fields.ts';
+import { bytesOf, node, whole } from '../../machine/shapes.ts';
+import { maxParticipants, nameSchema, termsSchema } from './terms.ts';
+
+/** Maximum number of arrivals in one command. Each costs every replica one signature check. */
+export const maxRelayedArrivals = 64;
+/** Maximum number of participants reported lost in one command. */
+export const maxReports = 32;
+/** Maximum number of participants in one dispute, and in a validator's answer to it. */
+export const maxDisputed = 64;
+
+const positive = whole(1);
+/** Identifies one generation of one barrier. A barrier that was removed and recreated has a new epoch. */
+export const atSchema = v.strictObject({ id: nameSchema, epoch: positive, generation: positive });
+export type GenerationRef = v.InferOutput<typeof atSchema>;
+
+/** Returns a string that identifies the generation. */
+export const keyOf = ({ id, epoch, generation }: GenerationRef): string => `${epoch}/${generation}/${id}`;
+
+export const nonceSchema = bytesOf(16);
+/** The nonce that the barrier had when the caller last compared the homes. Absent in logs of format 4. */
+const knownNonce = v.optional(nonceSchema);
+export const signatureSchema = bytesOf(64);
+export const attemptSchema = positive;
+const lostSchema = v.pipe(v.array(nameSchema), v.maxLength(maxReports));
+
+/** Returns a digest of 128 bits. It stands for a node id or an arrival, so that 1,024 of them fit into one message. */
+export const tagOf = (text: string): string => hash('sha256', text, 'hex').slice(0, 32);
+/** The tag of the node on which a participant lives, or '' if that is unknown. */
+const homeSchema = v.pipe(v.string(), v.regex(/^(?:[\da-f]{32})?$/));
+const homesSchema = v.pipe(v.array(v.strictTuple([nameSchema, homeSchema])), v.maxLength(maxDisputed));
+
+/** The topic of disputes. No barrier has the empty id. */
+export const disputeTopic = 'barrier/';
+/** The node `by` disagrees with the recorded homes of these participants, at the agreed `time`. */
+export const disputeSchema = v.strictObject({ at: atSchema, by: node, time: whole(), homes: homesSchema });
+
+export const participantOf = (node: string, as: string): string => `${node}/${as}`;
+export const arrivalTag = (participant: string, attempt: number): string => tagOf(`${attempt}/${participant}`);
+
+/** The fields that identify one attempt of a participant. */
+export const tryEntries = { at: atSchema, as: nameSchema, attempt: attemptSchema };
+
+export const commandSchema = v.variant('kind', [
+  v.strictObject({
+    kind: v.literal('barrier.open'),
+    id: nameSchema,
+    terms: termsSchema,
+    nonce: nonceSchema,
+    /** The home of each named participant according to the caller's registry, in the order of the terms. */
+    homes: v.optional(v.pipe(v.array(homeSchema), v.maxLength(maxParticipants))),
+  }),
+  /** A validator's answer to the dispute of `time`: where these participants live according to its registry. */
+  v.strictObject({ kind: v.literal('barrier.witness'), at: atSchema, time: whole(), homes: homesSchema }),
+  v.strictObject({ kind: v.literal('barrier.arrive'), ...tryEntries, zone: nameSchema, nonce: knownNonce }),
+  v.strictObject({
+    kind: v.literal('barrier.relay'),
+    at: atSchema,
+    zone: nameSchema,
+    arrivals: v.pipe(
+      v.array(
+        v.strictObject({
+          node,
+          as: nameSchema,
+          attempt: attemptSchema,
+          time: v.optional(whole()),
+          signature: signatureSchema,
+        }),
+      ),
+      v.minLength(1),
+      v.maxLength(maxRelayedArrivals),
+    ),
+  }),
+  v.strictObject({ kind: v.literal('barrier.renew'), ...tryEntries, lost: lostSchema, nonce: knownNonce }),
+  v.strictObject({ kind: v.literal('barrier.report'), at: atSchema, lost: lostSchema }),
+  v.strictObject({ kind: v.literal('barrier.withdraw'), ...tryEntries }),
+]);
+export type BarrierCommand = v.InferOutput<typeof commandSchema>;
+export type RelayedArrival = Extract<BarrierCommand, { kind: 'barrier.relay' }>['arrivals'][number];
+
+export const querySchema = v.variant('kind', [
+  v.strictObject({ kind: v.literal('barrier.status'), id: nameSchema }),
+  v.strictObject({ kind: v.literal('barrier.outcome'), at: atSchema }),
+  v.strictObject({ kind: v.literal('barrier.counted'), at: atSchema }),
+]);
+export type BarrierQuery = v.InferOutput<typeof querySchema>;
+
+/** The outcome of a generation, in its wire format. */
+export const outcomeSchema = v.strictObject({
+  generation: positive,
+  opened: v.boolean(),
+  /** The reason why the generation broke; empty if it opened. */
+  reason: v.picklist(['', 'lost', 'deadline', 'below-minimum']),
+  arrived: whole(),
+  missing: v.array(nameSchema),
+  missingUnnamed: whole(),
+  /** 0 when broken. */
+  token: whole(),
+});
+export type Outcome = v.InferOutput<typeof outcomeSchema>;
+
+/** An outcome, and the `arrivalTag` of each arrival that it counted. */
+export const countedSchema = v.strictObject({ outcome: outcomeSchema, counted: v.array(v.string()) });
+export type Counted = v.InferOutput<typeof countedSchema>;
+
+/** An outcome together with its barrier, as stated by events. */
+export const announcementSchema = v.strictObject({ id: nameSchema, epoch: positive, outcome: outcomeSchema });
+export type Announcement = v.InferOutput<typeof announcementSchema>;
+
+export const endedOf = ({ id, epoch, outcome: { generation } }: Announcement): string =>
+  keyOf({ id, epoch, generation });
+
+/** Returns the topic that reports the outcome of each generation. */
+export const topicOf = (id: string): string => `barrier/${id}`;
+
+export interface ArrivalStatement {
+  readonly at: GenerationRef;
+  /** The barrier's random value. It prevents replay of the statement in another mesh, or after a change of homes. */
+  readonly nonce: Uint8Array;
+  readonly zone: string;
+  readonly as: string;
+  /**
+   * Increases with each attempt of the participant. A withdrawn attempt is void, even if another node relays it later.
+   */
+  readonly attempt: number;
+  /** The agreed time of signing, as the node estimates it. Absent only in logs of format 4: no node signs without it. */
+  readonly time?: number | undefined;
+}
+
+const text = new TextEncoder();
+const domain = text.encode('quorate/barrier-arrival/1');
+
+/** Returns the bytes that a node signs so that another node can relay its arrival. */
+export function arrivalBytes({ at, nonce, zone, as, attempt, time }: ArrivalStatement): Uint8Array {
+  const writer = new Writer()
+    .bytes(domain)
+    .bytes(text.encode(at.id))
+    .bytes(nonce)
+    .uint(at.epoch)
+    .uint(at.generation)
+    .bytes(text.encode(zone))
+    .bytes(text.encode(as))
+    .uint(attempt);
+  return (time === undefined ? writer : writer.uint(time)).finish();
+}

@@ -1,0 +1,198 @@
+/** A typed client for the barrier commands and queries of the validators. */
+import * as v from 'valibot';
+import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
+import type { Certificate } from '../../certificates/certificate.ts';
+import { accepted, understood } from '../../client/answers.ts';
+import type { Sent } from '../../client/client.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import type { Answer } from '../../machine/context.ts';
+import { reasonIn } from '../../machine/refusals.ts';
+import type { Counting } from './barrier.ts';
+import {
+  type Announcement,
+  announcementSchema,
+  attemptSchema,
+  type Counted,
+  countedSchema,
+  type GenerationRef,
+  nonceSchema,
+  outcomeSchema,
+  type RelayedArrival,
+  topicOf,
+} from './commands.ts';
+import type { BarrierTerms } from './terms.ts';
+
+const standingSchema = v.variant('state', [
+  /** `moved`: the validators have changed a home since they gave out the nonce of this renewal. */
+  v.object({ state: v.literal('gathering'), moved: v.optional(v.boolean()) }),
+  v.object({ state: v.literal('over'), outcome: outcomeSchema }),
+  /** The generation ended so long ago that its outcome is no longer stored. */
+  v.object({ state: v.literal('forgotten') }),
+  /** The generation is still open, and has no arrival of this participant. */
+  v.object({ state: v.literal('absent') }),
+  v.object({ state: v.literal('withdrawn') }),
+]);
+export type Standing = v.InferOutput<typeof standingSchema>;
+
+/** One attempt of a participant. */
+export interface Try {
+  readonly at: GenerationRef;
+  readonly as: string;
+  readonly attempt: number;
+}
+
+/** An attempt, with the nonce that the barrier had when this node agreed with its homes. */
+export interface AgreedTry extends Try {
+  readonly nonce: Uint8Array;
+}
+
+/** The reply to an arrival: its status, or what to correct before the next attempt. */
+export type ArrivalAnswer =
+  | Standing
+  | { readonly state: 'other-generation'; readonly generation: number }
+  | { readonly state: 'old-attempt'; readonly attempt: number }
+  | { readonly state: 'unknown-barrier' }
+  /** The validators have recorded another home for a participant than this node has agreed to. */
+  | { readonly state: 'other-home' };
+
+const openedSchema = v.object({
+  epoch: attemptSchema,
+  nonce: nonceSchema,
+  generation: attemptSchema,
+  time: v.number(),
+  disputed: v.number(),
+});
+const relayedSchema = v.object({ refused: v.array(v.number()) });
+const statusSchema = v.object({
+  epoch: v.number(),
+  generation: v.number(),
+  expected: v.number(),
+  arrivedCount: v.number(),
+  arrived: v.array(v.string()),
+  missing: v.array(v.string()),
+  missingUnnamed: v.number(),
+  lost: v.array(v.string()),
+  firstArrivalAt: v.nullable(v.number()),
+  deadlineAt: v.nullable(v.number()),
+  last: v.nullable(outcomeSchema),
+});
+
+const sentences = {
+  ALREADY_EXISTS: (data: ErrorData) =>
+    `The barrier '${data['id']}' already exists with different terms: ${JSON.stringify(data['existing'])}, not ${JSON.stringify(data['wanted'])}. Use the same terms, or choose another id.`,
+  NOT_PERMITTED: (data: ErrorData) =>
+    `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${reasonIn(data)}. Arrive as one of its participants, from the node where that agent lives.`,
+  LIMIT_EXCEEDED: (data: ErrorData) =>
+    data['reason'] === undefined
+      ? undefined
+      : `'${data['agent']}' cannot arrive at the barrier '${data['id']}': ${reasonIn(data)}. Try again when this generation is over.`,
+};
+
+export class GroupClient {
+  readonly #tools: CoordinationTools;
+  readonly #counters: Counting;
+
+  constructor(tools: CoordinationTools, counters: Counting) {
+    this.#tools = tools;
+    this.#counters = counters;
+  }
+
+  async open(
+    id: string,
+    terms: BarrierTerms,
+    homes: readonly string[],
+    options: OrderingOptions,
+  ): Promise<v.InferOutput<typeof openedSchema>> {
+    const nonce = this.#tools.rng.bytes(16);
+    const answer = await this.#submit({ kind: 'barrier.open', id, terms, nonce, homes }, options);
+    return understood(openedSchema, accepted(answer, sentences));
+  }
+
+  async arrive(arrival: AgreedTry & { readonly zone: string }, options: OrderingOptions): Promise<ArrivalAnswer> {
+    const answer = await this.#submit({ kind: 'barrier.arrive', ...arrival }, options);
+    if (!answer.ok && answer.code === 'NOT_FOUND') return { state: 'unknown-barrier' };
+    const isElsewhere = !answer.ok && answer.data['reason'] === 'lives-elsewhere';
+    if (isElsewhere && this.#tools.locate(arrival.as)?.node === this.#tools.self) return { state: 'other-home' };
+    if (!answer.ok && answer.code === 'CONFLICT') {
+      const { generation, attempt, reason } = answer.data;
+      if (reason === 'homes') return { state: 'other-home' };
+      if (typeof generation === 'number') return { state: 'other-generation', generation };
+      if (typeof attempt === 'number') return { state: 'old-attempt', attempt };
+    }
+    return understood(standingSchema, accepted(answer, sentences));
+  }
+
+  /** Submits several arrivals at once. `refused` holds the indexes of those that were not counted. */
+  async relay(told: {
+    readonly at: GenerationRef;
+    readonly zone: string;
+    readonly arrivals: readonly RelayedArrival[];
+  }): Promise<{ readonly standing: Standing; readonly refused: readonly number[] }> {
+    const value = accepted(await this.#submit({ kind: 'barrier.relay', ...told }, {}), sentences);
+    return { standing: understood(standingSchema, value), refused: understood(relayedSchema, value).refused };
+  }
+
+  renew(renewal: AgreedTry & { readonly lost: readonly string[] }, options: OrderingOptions): Promise<Standing> {
+    return this.#standing({ kind: 'barrier.renew', ...renewal }, options);
+  }
+
+  report(at: GenerationRef, lost: readonly string[]): Promise<Standing> {
+    return this.#standing({ kind: 'barrier.report', at, lost }, {});
+  }
+
+  withdraw(place: Try, options: OrderingOptions): Promise<Standing> {
+    return this.#standing({ kind: 'barrier.withdraw', ...place }, options);
+  }
+
+  /**
+   * Returns the outcome of a generation, or undefined if it is still open or the query failed. Participants then learn
+   * the outcome from their renewals.
+   */
+  async counted(at: GenerationRef): Promise<Counted | undefined> {
+    this.#counters.toGroup += 1;
+    try {
+      const answer = await this.#tools.client.query({ kind: 'barrier.counted', at });
+      return understood(v.optional(countedSchema), accepted(answer, sentences));
+    } catch (error) {
+      if (!(error instanceof QuorateError)) this.#tools.onError(error, 'asking how a barrier ended');
+      return undefined;
+    }
+  }
+
+  async status(id: string, options: OrderingOptions): Promise<v.InferOutput<typeof statusSchema> | undefined> {
+    this.#counters.toGroup += 1;
+    const answer = await this.#tools.client.query({ kind: 'barrier.status', id }, options);
+    return isGone(answer) ? undefined : understood(statusSchema, accepted(answer, sentences));
+  }
+
+  certify(at: GenerationRef): Promise<Certificate> {
+    this.#counters.toGroup += 1;
+    return this.#tools.client.certify({ kind: 'barrier.counted', at });
+  }
+
+  /** Subscribes to the outcomes of a barrier. Calls `onDoubt` when an event may have been missed. */
+  hear(id: string, { onEnd, onDoubt }: { onEnd(ended: Announcement): void; onDoubt(): void }): () => void {
+    return this.#tools.client.subscribe(topicOf(id), {
+      onEvent: (payload) => {
+        const checked = v.safeParse(announcementSchema, payload);
+        if (checked.success) onEnd(checked.output);
+        else onDoubt();
+      },
+      onGap: onDoubt,
+    });
+  }
+
+  async #standing(command: Sent, options: OrderingOptions): Promise<Standing> {
+    const answer = await this.#submit(command, options);
+    return isGone(answer) ? { state: 'forgotten' } : understood(standingSchema, accepted(answer, sentences));
+  }
+
+  #submit(command: Sent, options: OrderingOptions): Promise<Answer> {
+    this.#counters.toGroup += 1;
+    return this.#tools.client.submit(command, options);
+  }
+}
+
+/** Returns whether the barrier was removed. That happens only while no participant is waiting. */
+const isGone = (answer: Answer): boolean => !answer.ok && answer.code === 'NOT_FOUND';

@@ -1,0 +1,174 @@
+/** This node's view of a barrier: its terms and its next generation. A stale view only costs a round trip. */
+
+import { QuorateError } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { Backoff } from '../../../../base/runtime/backoff.ts';
+import { pause } from '../../../../base/runtime/clock.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { CoordinationTools, KnownAgent } from '../../client/tools.ts';
+import { type GenerationRef, tagOf } from './commands.ts';
+import type { GroupClient } from './group-client.ts';
+import { type BarrierTerms, shareOf } from './terms.ts';
+
+/** The pauses before a disputed home is checked again, in milliseconds. */
+const firstPauseMs = 50;
+const longestPauseMs = 1_000;
+/** How often the homes are compared with the registry while participants wait, in milliseconds. */
+const watchMs = 500;
+
+type Registration = Pick<KnownAgent, 'node' | 'claimedAt'>;
+
+export class KnownBarrier {
+  readonly id: string;
+  readonly terms: BarrierTerms;
+  /** The renewal interval of an arrival, in milliseconds. It is a third of the lease, to tolerate lost renewals. */
+  readonly renewMs: number;
+  readonly #group: GroupClient;
+  readonly #tools: CoordinationTools;
+  readonly #seen = new Set<string>();
+  #epoch = 0;
+  #generation = 0;
+  #nonce = new Uint8Array(0);
+  /** The registrations whose homes the validators last accepted from this node. Empty during a dispute. */
+  #agreed: readonly (Registration | undefined)[] = [];
+  /** True if the validators have changed a home since then. That counts even if no participant is registered. */
+  #isDoubted = false;
+  /** Agreed time minus the local monotonic clock. */
+  #timeOffset = 0;
+  #nextTimeCheck = 0;
+  #watchers = 0;
+  #watching: AbortController | undefined;
+
+  constructor(id: string, terms: BarrierTerms, group: GroupClient, tools: CoordinationTools) {
+    this.id = id;
+    this.terms = terms;
+    this.renewMs = Math.floor(terms.leaseMs / 3);
+    this.#group = group;
+    this.#tools = tools;
+  }
+
+  get at(): GenerationRef {
+    return { id: this.id, epoch: this.#epoch, generation: this.#generation };
+  }
+
+  get nonce(): Uint8Array {
+    return this.#nonce;
+  }
+
+  /** An estimate of the agreed time. It does not depend on this node's wall clock. */
+  get time(): number {
+    return Math.floor(this.#tools.clock.now() + this.#timeOffset);
+  }
+
+  /** Corrects the estimate in the background, at most once in each renewal interval. */
+  checkTime(): void {
+    const { clock, onError } = this.#tools;
+    if (clock.now() < this.#nextTimeCheck) return;
+    this.#nextTimeCheck = clock.now() + this.renewMs;
+    this.reopen({}).catch((error: unknown) => {
+      if (!(error instanceof QuorateError)) onError(error, 'asking for the agreed time at a barrier');
+    });
+  }
+
+  /** Creates the barrier unless it exists, and refreshes this view. */
+  async reopen(options: OrderingOptions): Promise<void> {
+    const homes = this.#registrations().map((one) => one?.node);
+    const tags = homes.map((node) => (node === undefined ? '' : tagOf(node)));
+    const { epoch, nonce, generation, time, disputed } = await this.#group.open(this.id, this.terms, tags, options);
+    if (epoch < this.#epoch) return;
+    this.#timeOffset = time - this.#tools.clock.now();
+    // Read again, so that an agent which keeps registering on the same node cannot prevent the agreement.
+    const accepted = this.#registrations().map((one, index) => (one?.node === homes[index] ? one : undefined));
+    this.#agreed = disputed === 0 ? accepted : [];
+    this.#isDoubted = false;
+    if (epoch > this.#epoch) this.#generation = 0;
+    this.#epoch = epoch;
+    this.#nonce = new Uint8Array(nonce);
+    this.begin(generation);
+  }
+
+  /** Waits until the validators have the same home as the local registry for each participant that it knows. */
+  async agreeOnHomes(signal: AbortSignal): Promise<void> {
+    const { client, clock, rng } = this.#tools;
+    const backoff = new Backoff(rng, firstPauseMs, longestPauseMs);
+    while (!this.isAgreed) {
+      await client.retry((within) => this.reopen(within), { signal, withinMs: Number.POSITIVE_INFINITY });
+      if (!this.isAgreed) await pause(clock, backoff.next(), signal);
+    }
+  }
+
+  /** Compares registrations, not only nodes: an agent may have moved away and back, and the record only away. */
+  get isAgreed(): boolean {
+    if (this.#isDoubted) return false;
+    return this.#registrations().every((one, index) => {
+      const agreed = this.#agreed[index];
+      return one === undefined || (one.node === agreed?.node && one.claimedAt === agreed.claimedAt);
+    });
+  }
+
+  /** Tells the validators of participants that move or appear, until each caller has called the returned function. */
+  watchHomes(): () => void {
+    this.#watchers += 1;
+    if (this.#watchers === 1 && this.terms.who.kind === 'list') {
+      this.#watching = new AbortController();
+      void this.#watch(this.#watching.signal);
+    }
+    return () => {
+      this.#watchers -= 1;
+      if (this.#watchers === 0) this.#watching?.abort();
+    };
+  }
+
+  async #watch(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        await pause(this.#tools.clock, watchMs, signal);
+        await this.agreeOnHomes(signal);
+      } catch (error) {
+        // The participants learn from their own commands what is wrong with the validators.
+        if (!signal.aborted && !(error instanceof QuorateError)) this.#tools.onError(error, 'watching a barrier');
+      }
+    }
+  }
+
+  /** Notes that the validators have changed a home. */
+  doubtHomes(): void {
+    this.#isDoubted = true;
+  }
+
+  #registrations(): (Registration | undefined)[] {
+    const { who } = this.terms;
+    return who.kind === 'list' ? who.agents.map((agent) => this.#tools.locate(agent)) : [];
+  }
+
+  begin(generation: number): void {
+    this.#generation = Math.max(this.#generation, generation);
+  }
+
+  after(at: { readonly epoch: number; readonly generation: number }): void {
+    if (at.epoch === this.#epoch) this.begin(at.generation + 1);
+  }
+
+  /** Returns the named participants that have disappeared from the registry. */
+  vanished(): string[] {
+    const { who } = this.terms;
+    if (who.kind !== 'list') return [];
+    return who.agents.filter((agent) => {
+      if (this.#tools.locate(agent) === undefined) return this.#seen.has(agent);
+      this.#seen.add(agent);
+      return false;
+    });
+  }
+
+  own(self: NodeId): string[] {
+    const { who } = this.terms;
+    return who.kind === 'list' ? who.agents.filter((agent) => this.#tools.locate(agent)?.node === self) : [];
+  }
+
+  /** Returns the number of participants expected from a zone, or 0 if that is unknown. */
+  shareOf(zone: string): number {
+    const { who } = this.terms;
+    if (who.kind === 'list') return who.agents.filter((agent) => this.#tools.locate(agent)?.zone === zone).length;
+    return shareOf(who, zone) ?? 0;
+  }
+}

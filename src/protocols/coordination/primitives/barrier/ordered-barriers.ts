@@ -1,0 +1,208 @@
+/**
+ * Implements `Barriers` on top of any ordering. In a single-process mesh, hierarchical barriers behave as flat ones.
+ */
+import * as v from 'valibot';
+import { checkCall } from '../../../../base/checks/arguments.ts';
+import { type OptionNames, refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { QuorateError, stopped } from '../../../../base/errors.ts';
+import { neverUnhandled } from '../../../../base/runtime/emitter.ts';
+import { orderingArguments, orderingOptions } from '../../client/arguments.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import { Attendance } from './attendance.ts';
+import type {
+  ArriveOptions,
+  Barrier,
+  BarrierOptions,
+  BarrierPassage,
+  BarrierStatus,
+  Barriers,
+  Counting,
+} from './barrier.ts';
+import type { Outcome } from './commands.ts';
+import { GroupClient } from './group-client.ts';
+import { KnownBarrier } from './known-barrier.ts';
+import { checkId, nameSchema, termsFromOptions } from './terms.ts';
+import { type ZoneParts, ZoneRelay } from './zone-relay.ts';
+
+const arriveArguments = v.object({ as: v.optional(v.unknown()), ...orderingOptions });
+const barrierNames: OptionNames<BarrierOptions> = {
+  id: true,
+  participants: true,
+  perZone: true,
+  strategy: true,
+  onLost: true,
+  deadlineMs: true,
+  minimum: true,
+  leaseMs: true,
+  timeoutMs: true,
+  signal: true,
+};
+
+export class OrderedBarriers implements Barriers {
+  readonly counters: Counting = {
+    toGroup: 0,
+    toZone: 0,
+    arrivedDirectly: 0,
+    relayed: 0,
+    relayCommands: 0,
+    refused: 0,
+  };
+  readonly #tools: CoordinationTools;
+  readonly #group: GroupClient;
+  readonly #relay: ZoneRelay | undefined;
+  /** The name and barrier of each participant that is waiting in this process. */
+  readonly #waiting = new Set<string>();
+  readonly #stopping = new AbortController();
+  #attempt = 0;
+
+  constructor(tools: CoordinationTools, zone?: ZoneParts) {
+    const { counters } = this;
+    this.#tools = tools;
+    this.#group = new GroupClient(tools, counters);
+    this.#relay = zone && new ZoneRelay({ ...zone, tools, group: this.#group, counters });
+  }
+
+  async barrier(options: BarrierOptions): Promise<Barrier> {
+    refuseUnknown('barrier', options, barrierNames);
+    const how = { timeoutMs: options.timeoutMs, signal: options.signal };
+    checkCall('barrier', orderingArguments, how);
+    checkId(options.id);
+    const known = new KnownBarrier(options.id, termsFromOptions(options), this.#group, this.#tools);
+    known.vanished(); // Records which agents are registered now.
+    await known.reopen(how);
+    return {
+      id: known.id,
+      arrive: (arriveOptions) => this.#arrive(known, arriveOptions ?? {}),
+      reportLost: neverUnhandled((agent) => this.#reportLost(known, agent)),
+      status: (call) => this.#status(known, call ?? {}),
+    };
+  }
+
+  stop(): void {
+    this.#stopping.abort(stopped());
+    this.#relay?.stop();
+  }
+
+  async #arrive(barrier: KnownBarrier, options: ArriveOptions): Promise<BarrierPassage> {
+    checkCall('arrive', arriveArguments, options);
+    const as = this.#nameFor(barrier, options.as);
+    const key = `${as}\0${barrier.id}`;
+    if (this.#waiting.has(key)) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        `'${as}' is already waiting at the barrier '${barrier.id}' in this process. Give each participant its own name: arrive({ as: … }).`,
+        { name: barrier.id, as },
+      );
+    }
+    this.#waiting.add(key);
+    try {
+      const attendance = new Attendance({
+        tools: this.#tools,
+        group: this.#group,
+        barrier,
+        zone: barrier.terms.strategy === 'hierarchical' ? this.#relay?.participant : undefined,
+        as,
+        nextAttempt: (above) => this.#nextAttempt(above),
+        counters: this.counters,
+        stopping: this.#stopping.signal,
+      });
+      return passageOf(barrier, await attendance.run(this.#tools.client.patience(options.timeoutMs), options.signal));
+    } finally {
+      this.#waiting.delete(key);
+    }
+  }
+
+  #nameFor(barrier: KnownBarrier, as: string | undefined): string {
+    const { self } = this.#tools;
+    const { who } = barrier.terms;
+    if (as === undefined) {
+      if (who.kind !== 'list') return self;
+      const [own, another] = barrier.own(self);
+      if (own !== undefined && another === undefined) return own;
+      const why = own === undefined ? 'none of its participants lives' : 'several of its participants live';
+      throw invalidName(barrier, `${why} on this node`);
+    }
+    if (!v.is(nameSchema, as)) throw invalidName(barrier, 'a name has 1 to 256 characters');
+    const home = who.kind === 'list' ? this.#tools.locate(as)?.node : undefined;
+    if (home === undefined || home === self) return as;
+    throw new QuorateError(
+      'NOT_PERMITTED',
+      `'${as}' lives on ${this.#tools.nameOf(home)}, so it cannot arrive at the barrier '${barrier.id}' from here. Arrive where it lives.`,
+      { id: barrier.id, agent: as, node: home, reason: 'lives-elsewhere' },
+    );
+  }
+
+  /**
+   * Returns an increasing attempt number. The wall clock keeps it increasing across restarts. If the clock was set
+   * back, the validators reply with the number to exceed.
+   */
+  #nextAttempt(above: number): number {
+    this.#attempt = Math.max(this.#attempt + 1, above + 1, Math.floor(this.#tools.clock.wallNow()));
+    return this.#attempt;
+  }
+
+  async #reportLost(barrier: KnownBarrier, agent: string): Promise<void> {
+    if (barrier.terms.who.kind !== 'list' || !barrier.terms.who.agents.includes(agent)) {
+      throw new QuorateError(
+        'INVALID_ARGUMENT',
+        `'${agent}' is not named by the terms of the barrier '${barrier.id}', so it cannot be reported lost. Name its participants.`,
+        { name: barrier.id, agent },
+      );
+    }
+    const status = await this.#status(barrier, {});
+    const at = { ...barrier.at, generation: status.generation };
+    await this.#group.report(at, [agent]);
+  }
+
+  async #status(barrier: KnownBarrier, call: OrderingOptions): Promise<BarrierStatus> {
+    checkCall('status', orderingArguments, call);
+    let found = await this.#group.status(barrier.id, call);
+    if (found === undefined || found.epoch !== barrier.at.epoch) {
+      await barrier.reopen(call);
+      found = await this.#group.status(barrier.id, call);
+    }
+    if (found === undefined) {
+      throw new QuorateError('NOT_FOUND', `The barrier '${barrier.id}' is gone. Create it again.`, { id: barrier.id });
+    }
+    barrier.begin(found.generation);
+    const { epoch: _, firstArrivalAt, deadlineAt, last, ...rest } = found;
+    return {
+      id: barrier.id,
+      ...rest,
+      firstArrivalAt: firstArrivalAt ?? undefined,
+      deadlineAt: deadlineAt ?? undefined,
+      last: last === null ? undefined : withoutToken(last),
+    };
+  }
+}
+
+function withoutToken({ token: _, ...rest }: Outcome): NonNullable<BarrierStatus['last']> {
+  return rest;
+}
+
+const whyBroken: Readonly<Record<Outcome['reason'], string>> = {
+  '': 'it opened',
+  lost: 'a participant is lost',
+  deadline: 'its deadline passed',
+  'below-minimum': 'too many participants are lost',
+};
+
+function passageOf(barrier: KnownBarrier, outcome: Outcome): BarrierPassage {
+  const { generation, opened, reason, arrived, missing, missingUnnamed, token } = outcome;
+  if (opened) return { generation, arrived, missing, missingUnnamed, token };
+  const names = missing.slice(0, 8).join(', ') + (missing.length > 8 ? ', …' : '');
+  const absent = missing.length === 0 ? `${missingUnnamed} are missing` : `missing: ${names}`;
+  throw new QuorateError(
+    'BARRIER_BROKEN',
+    `Generation ${generation} of the barrier '${barrier.id}' is broken: ${whyBroken[reason]} (${absent}). All participants that waited get this error; the next arrive belongs to the next generation.`,
+    { name: barrier.id, generation, reason, arrived, missing, missingUnnamed },
+  );
+}
+
+const invalidName = (barrier: KnownBarrier, why: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `It is not clear which participant is arriving at the barrier '${barrier.id}': ${why}. Call arrive({ as: … }).`,
+    { name: barrier.id },
+  );

@@ -1,0 +1,50 @@
+/** Errors of grants. */
+import * as v from 'valibot';
+import { QuorateError } from '../../../../base/errors.ts';
+import { duration } from '../../../../base/reporting/duration.ts';
+import type { Value } from '../../../../base/value.ts';
+import { refusalError, type Sentences } from '../../client/answers.ts';
+import type { Answer } from '../../machine/context.ts';
+import { type ClaimTerms, termsIn } from './area.ts';
+import { holderSchema, type KnownHolder } from './commands.ts';
+
+type Refusal = Extract<Answer, { ok: false }>;
+
+type NameOf = (node: string) => string;
+
+export function timedOut(name: string, afterMs: number, holder: KnownHolder | undefined, nameOf: NameOf): QuorateError {
+  const claim = holder?.value && termsIn(holder.value);
+  const taken = `${holder?.token === 0 ? 'requested earlier' : 'held'} by ${holder === undefined ? 'another node' : told(holder, claim, nameOf)}`;
+  const message =
+    afterMs === 0
+      ? `'${name}' is ${taken}, and this call does not wait. Leave out wait: false to wait for it.`
+      : `'${name}' was not granted within ${duration(afterMs)}: it is ${taken}. Raise timeoutMs to wait longer.`;
+  return new QuorateError('TIMED_OUT', message, {
+    name,
+    afterMs,
+    ...(holder === undefined ? {} : { holder: holder.node, token: holder.token }),
+    ...claim,
+  });
+}
+
+function told({ node, token }: KnownHolder, claim: ClaimTerms | undefined, nameOf: NameOf): string {
+  if (claim === undefined) return `${nameOf(node)} (token ${token})`;
+  return `${claim.agent === undefined ? '' : `${claim.agent} on `}${nameOf(node)} (${claim.purpose})`;
+}
+
+const sentences: Sentences = {
+  IDENTITY_IN_USE: ({ name }) =>
+    `'${name}' was refused: a newer process has started with the identity of this node. Stop one of them, or give each a data directory of its own.`,
+  ALREADY_EXISTS: ({ name, sort, permits, askedSort, asked }) =>
+    `'${name}' is a ${sort} with ${permits} permits, and was asked for as a ${askedSort} with ${asked}. Use another name, or use the same options everywhere.`,
+};
+
+export function grantError(name: string, { code, data }: Refusal, nameOf: NameOf): QuorateError {
+  if (code === 'TIMED_OUT') return timedOut(name, 0, parsedHolder(data['holder']), nameOf);
+  return refusalError({ code, data: { ...data, name } }, sentences);
+}
+
+function parsedHolder(holder: Value): KnownHolder | undefined {
+  const parsed = v.safeParse(holderSchema, holder);
+  return parsed.success ? parsed.output : undefined;
+}

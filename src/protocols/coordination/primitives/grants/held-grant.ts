@@ -1,0 +1,121 @@
+/**
+ * The holder's side of a grant: renews the lease, signals its loss, and releases it. `held` is false as soon as this
+ * process's clocks show that the lease has expired, even if no timer has fired yet.
+ */
+
+import { isQuorateError } from '../../../../base/errors.ts';
+import { pause } from '../../../../base/runtime/clock.ts';
+import type { Value } from '../../../../base/value.ts';
+import { isRetryable } from '../../client/client.ts';
+import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import type { Leadership, Permit } from './grants.ts';
+
+export interface GrantParts {
+  readonly tools: CoordinationTools;
+  readonly name: string;
+  readonly id: string;
+  readonly token: number;
+  readonly count: number;
+  readonly value: Value;
+  readonly leaseMs: number;
+  readonly lease: Lease;
+  readonly onEnd: (grant: HeldGrant) => void;
+}
+
+export class HeldGrant implements Permit, Leadership {
+  readonly name: string;
+  readonly id: string;
+  token: number;
+  readonly count: number;
+  readonly value: Value;
+  readonly #parts: GrantParts;
+  readonly #ended = new AbortController();
+  readonly #lease: KeptLease;
+  #release: Promise<void> | undefined;
+
+  constructor(parts: GrantParts) {
+    this.#parts = parts;
+    this.name = parts.name;
+    this.id = parts.id;
+    this.token = parts.token;
+    this.count = parts.count;
+    this.value = parts.value;
+    const { tools, leaseMs, lease } = parts;
+    this.#lease = new KeptLease({
+      ...{ tools, leaseMs, lease },
+      what: `'${parts.name}'`,
+      renew: (options) => this.#renew(options),
+      onLost: (reason) => this.#lose(reason),
+    });
+  }
+
+  get held(): boolean {
+    this.#lease.check();
+    return !this.#ended.signal.aborted;
+  }
+
+  get leaseLeftMs(): number {
+    return this.held ? this.#lease.leftMs : 0;
+  }
+
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  assertHeld(): void {
+    if (!this.held) throw this.#ended.signal.reason;
+  }
+
+  release(): Promise<void> {
+    if (this.#release === undefined && this.held) {
+      // Set first, because a listener of `signal` may call this method again.
+      const { promise, resolve } = Promise.withResolvers<void>();
+      this.#release = promise;
+      this.#end('released');
+      resolve(this.#giveBack());
+    }
+    return this.#release ?? Promise.resolve();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+
+  async #renew(options: OrderingOptions): Promise<LossReason | undefined> {
+    const { tools, id, token } = this.#parts;
+    const answer = await tools.client.submit({ kind: 'grant.renew', id, token }, options);
+    if (answer.ok) return undefined;
+    return isLossReason(answer.data['reason']) ? answer.data['reason'] : 'unknown';
+  }
+
+  #lose(reason: LossReason): void {
+    this.#end(reason);
+    // The validators may keep the grant a little longer. The caller need not wait for that.
+    this.#release = Promise.resolve();
+    if (reason === 'lease-ended') void this.#giveBack();
+  }
+
+  #end(reason: LossReason): void {
+    this.#lease.end();
+    this.#ended.abort(grantLost(this.name, this.token, reason));
+    this.#parts.onEnd(this);
+  }
+
+  /** Resolves when the validators have answered, or the lease of the last renewal has run out. */
+  async #giveBack(): Promise<void> {
+    const { tools, id, token, leaseMs } = this.#parts;
+    const { client, clock } = tools;
+    // A renewal with an unknown outcome may have been ordered just now. No further renewal is sent.
+    const runsOutAt = clock.now() + leaseMs * 1.1;
+    try {
+      // A refusal means that the grant has already ended.
+      await client.repeat({ kind: 'grant.release', id, token }, { withinMs: leaseMs * 1.1, isPatient: true });
+    } catch (error) {
+      if (isQuorateError(error, 'STOPPED')) return; // The release cannot be sent, so the lease will expire.
+      if (!isRetryable(error)) tools.onError(error, `releasing '${this.name}'`);
+      await pause(clock, Math.max(0, runsOutAt - clock.now()));
+    }
+  }
+}

@@ -1,0 +1,141 @@
+/** Locks, semaphores and elections over the ordered state. The same code runs with and without validators. */
+import * as v from 'valibot';
+import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { decodeValue } from '../../../../base/encoding/codec.ts';
+import { stopped } from '../../../../base/errors.ts';
+import { firstOf, within } from '../../../../base/runtime/waiting.ts';
+import type { Value } from '../../../../base/value.ts';
+import { understood } from '../../client/answers.ts';
+import { checkNames, encodedWithin, givenName, readArguments, waitingOptions } from '../../client/arguments.ts';
+import type { ReadOptions } from '../../client/ordering.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import { Acquisition, type Wanted } from './acquisition.ts';
+import { grantsPage, inspection, maxLeaderValueBytes, maxLeaseMs, maxPermits, minLeaseMs } from './commands.ts';
+import { orderedElection } from './election.ts';
+import { grantError } from './grant-errors.ts';
+import type {
+  CampaignOptions,
+  Election,
+  GrantInspection,
+  GrantOptions,
+  Grants,
+  HeldOptions,
+  Leadership,
+  Lock,
+  LockOptions,
+  Permit,
+  SemaphoreOptions,
+} from './grants.ts';
+import { HeldGrant } from './held-grant.ts';
+
+const defaultLeaseMs = 10_000;
+/** How long releasing grants may delay the shutdown of a mesh, in milliseconds. */
+const giveBackMs = 1_000;
+
+export class OrderedGrants implements Grants {
+  readonly #tools: CoordinationTools;
+  readonly #held = new Set<HeldGrant>();
+  readonly #waiting = new Set<Acquisition>();
+  readonly #stopping = new AbortController();
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+  }
+
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    checkCall('lock', lockArguments, options, { name });
+    return this.#take({ name, sort: 'lock', permits: 1, count: 1 }, options);
+  }
+
+  async semaphore(name: string, options: SemaphoreOptions): Promise<Permit> {
+    checkCall('semaphore', semaphoreArguments(options?.permits), options, { name });
+    const { permits, count = 1 } = options;
+    return this.#take({ name, sort: 'semaphore', permits, count }, options);
+  }
+
+  election(name: string): Election {
+    checkNames({ name });
+    return orderedElection(this.#tools, name, (options) => this.#campaign(name, options));
+  }
+
+  async inspect(name: string, options: ReadOptions = {}): Promise<GrantInspection | undefined> {
+    checkCall('inspect', readArguments, options);
+    checkNames({ name });
+    const answer = await this.#tools.client.query({ kind: 'grant.inspect', name }, options);
+    if (!answer.ok) throw grantError(name, answer, this.#tools.nameOf);
+    if (answer.value === undefined) return undefined;
+    return understood(inspection, answer.value);
+  }
+
+  async held(options: HeldOptions = {}): Promise<readonly GrantInspection[]> {
+    checkCall('held', heldArguments, options);
+    const { limit = 100, ...reading } = options;
+    const found: GrantInspection[] = [];
+    const pages = this.#tools.client.pages({ kind: 'grant.list' }, grantsPage, ({ next }) => next, reading);
+    for await (const { grants } of pages) {
+      found.push(...grants);
+      if (found.length >= limit) break;
+    }
+    return found.slice(0, limit);
+  }
+
+  /** Rejects all waits with `STOPPED`, and releases grants and queue places, so others need not wait for expiry. */
+  async stop(): Promise<void> {
+    this.#stopping.abort(stopped());
+    const releases = [...this.#held].map((grant) => grant.release());
+    const withdrawals = [...this.#waiting].map((acquisition) => acquisition.leave());
+    await within(this.#tools.clock, giveBackMs, Promise.all([...releases, ...withdrawals]));
+  }
+
+  #take(what: Pick<Wanted, 'name' | 'sort' | 'permits' | 'count'>, options: LockOptions): Promise<HeldGrant> {
+    const { wait = true } = options;
+    const timeoutMs = this.#tools.client.patience(options.timeoutMs);
+    return this.acquire(options, { ...what, value: undefined, timeoutMs, wait });
+  }
+
+  async #campaign(name: string, options: CampaignOptions = {}): Promise<Leadership> {
+    checkCall('campaign', campaignArguments, options, { name });
+    const encoded = encodedWithin(maxLeaderValueBytes, 'The value of a leader', options.value);
+    const decoded = decodeValue(encoded);
+    // Use the value that other nodes will read, not the caller's object, which may change.
+    const value = decoded.ok ? decoded.value : undefined;
+    const wanted = { name, sort: 'election', permits: 1, count: 1, value: encoded } as const;
+    return this.acquire(options, { ...wanted, timeoutMs: options.timeoutMs, wait: true }, value);
+  }
+
+  /** Waits in the queue, then keeps the grant until it is released or the mesh stops. */
+  async acquire(
+    { leaseMs = defaultLeaseMs, signal }: GrantOptions,
+    wanted: Omit<Wanted, 'signal' | 'leaseMs'>,
+    value?: Value,
+  ): Promise<HeldGrant> {
+    const either = firstOf(this.#stopping.signal, signal);
+    either.throwIfAborted();
+    const acquisition = new Acquisition(this.#tools, { ...wanted, leaseMs, signal: either });
+    this.#waiting.add(acquisition);
+    const acquired = await acquisition.run().finally(() => this.#waiting.delete(acquisition));
+    const grant = new HeldGrant({
+      ...acquired,
+      ...{ tools: this.#tools, name: wanted.title ?? wanted.name, count: wanted.count, value, leaseMs },
+      onEnd: (ended) => void this.#held.delete(ended),
+    });
+    this.#held.add(grant);
+    if (either.aborted) {
+      // The signal aborted as the answer arrived. A caller that gave up must not hold anything.
+      await grant.release();
+      throw either.reason;
+    }
+    return grant;
+  }
+}
+
+export const leaseOption = v.optional(wholeFrom(minLeaseMs, maxLeaseMs));
+const lockArguments = v.object({ name: givenName, leaseMs: leaseOption, ...waitingOptions });
+const heldArguments = v.object({ ...readArguments.entries, limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)) });
+const campaignArguments = v.object({ ...v.omit(lockArguments, ['wait']).entries, value: v.optional(v.unknown()) });
+
+function semaphoreArguments(permits: unknown) {
+  const most = typeof permits === 'number' && permits >= 1 ? Math.min(permits, maxPermits) : maxPermits;
+  const { entries } = lockArguments;
+  return v.object({ ...entries, permits: wholeFrom(1, maxPermits), count: v.optional(wholeFrom(1, most)) });
+}

@@ -1,0 +1,272 @@
+/**
+ * The exclusive names that this node holds, all under one lease. This implements
+ * `registry.register(id, …, { consistency: 'strong' })`.
+ *
+ * The lease expires on this process's clocks before it expires at the validators. After a claim with an unknown outcome
+ * or a failed release, the validators may hold a name that this node has no record of. Each renewal returns the number
+ * of names, which reveals such a name, and it is then released.
+ */
+import * as v from 'valibot';
+import { type ErrorData, QuorateError, stopped } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { AgentId } from '../../../../base/value.ts';
+import type { Certificate } from '../../certificates/certificate.ts';
+import { accepted, understood } from '../../client/answers.ts';
+import { checkNames } from '../../client/arguments.ts';
+import { isExpected } from '../../client/client.ts';
+import { grantLost, KeptLease, type LossReason, leaseFromNow } from '../../client/lease.ts';
+import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import { type CoordinationTools, newId } from '../../client/tools.ts';
+import type { Answer } from '../../machine/context.ts';
+import { integer, knownNode } from '../../machine/shapes.ts';
+
+/** The lease of a node's names, in milliseconds. A guess: longer than a restart takes. */
+const leaseMs = 30_000;
+/** A malicious primary can advance agreed time by `maxClockSkewMs`, so this node's lease ends that much earlier. */
+const usableMs = leaseMs - 5_000;
+
+interface Session {
+  readonly number: number;
+  readonly lease: KeptLease;
+}
+
+export interface NameOwner {
+  readonly node: NodeId;
+  readonly token: number;
+  /** Agreed time of the claim, milliseconds since 1970. */
+  readonly grantedAt: number;
+}
+
+/** A name that this node holds. */
+export class HeldName {
+  readonly id: AgentId;
+  /** The fencing token, higher than that of every earlier owner of the name. */
+  readonly token: number;
+  readonly #check: () => void;
+  readonly #ended = new AbortController();
+
+  constructor(id: AgentId, token: number, check: () => void) {
+    this.id = id;
+    this.token = token;
+    this.#check = check;
+  }
+
+  /** False once the name is released or its lease has expired. Each read checks this process's clocks. */
+  get held(): boolean {
+    this.#check();
+    return !this.#ended.signal.aborted;
+  }
+
+  /** Aborts with `GRANT_LOST` when the name is no longer held. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  end(reason: LossReason): void {
+    this.#ended.abort(grantLost(this.id, this.token, reason));
+  }
+}
+
+/** How long releasing the names may delay shutdown, in milliseconds. After that, the lease frees them. */
+const closeMs = 1_000;
+
+export class NameClaims {
+  readonly #tools: CoordinationTools;
+  readonly #held = new Map<AgentId, HeldName>();
+  /** Names with a claim or release in flight, whose state at the validators is unknown. */
+  readonly #open = new Set<AgentId>();
+  #nonce: string;
+  #attempts = 0;
+  #session: Session | undefined;
+  #stopped = false;
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+    this.#nonce = newId(this.#tools);
+  }
+
+  /**
+   * Claims the name if it is free. Rejects with `ALREADY_REGISTERED` (`data.node` is the owner), `LIMIT_EXCEEDED`,
+   * `INVALID_ARGUMENT`, or the errors of any command. After `UNKNOWN_OUTCOME`, a granted name is freed automatically.
+   */
+  async claim(id: AgentId, options: OrderingOptions = {}): Promise<HeldName> {
+    checkNames({ id });
+    this.#checkLease();
+    const held = this.#held.get(id);
+    if (held !== undefined || this.#open.has(id)) {
+      throw taken({ id, node: this.#tools.self, ...(held && { token: held.token }) });
+    }
+    this.#open.add(id);
+    try {
+      const attempt = ++this.#attempts;
+      return await this.#tools.client.retry((within) => this.#claimOnce({ id, attempt }, within), options);
+    } finally {
+      this.#open.delete(id);
+    }
+  }
+
+  /** Releases the name. Returns false if it was not held. If the command fails, a later renewal releases it. */
+  async release(id: AgentId, options: OrderingOptions = {}): Promise<boolean> {
+    this.#checkLease();
+    const held = this.#held.get(id);
+    const session = this.#session;
+    if (held === undefined || session === undefined) return false;
+    this.#held.delete(id);
+    held.end('released');
+    this.#open.add(id);
+    try {
+      const answer = await this.#submitRelease(session.number, id, held.token, options);
+      return answer.ok && answer.value === true;
+    } finally {
+      this.#open.delete(id);
+    }
+  }
+
+  async owner(id: AgentId, options?: ReadOptions): Promise<NameOwner | undefined> {
+    return understood(ownerSchema, accepted(await this.#tools.client.query({ kind: 'names.owner', id }, options)));
+  }
+
+  /** Certifies which node got the name with this token, and when. Rejects with `NOT_SETTLED` unless it is held. */
+  certify(id: AgentId, token: number, options?: OrderingOptions): Promise<Certificate> {
+    return this.#tools.client.certify({ kind: 'names.grant', id, token }, options);
+  }
+
+  /** Releases all names if the validators are reachable. Otherwise the lease frees them. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    const session = this.#session;
+    this.#lose('stopped');
+    if (session !== undefined) await this.#close(session.number);
+  }
+
+  #submitRelease(session: number, id: AgentId, token: number, options: OrderingOptions): Promise<Answer> {
+    return this.#tools.client.submit({ kind: 'names.release', session, id, token }, options);
+  }
+
+  /** Claims the name in the current session, or in a new one. `attempt` makes a repeated claim idempotent. */
+  async #claimOnce(
+    wanted: { readonly id: AgentId; readonly attempt: number },
+    options: OrderingOptions,
+  ): Promise<HeldName> {
+    this.#requireRunning();
+    const session = await this.#openSession(options);
+    const answer = await this.#tools.client.submit({ kind: 'names.claim', session, ...wanted }, options);
+    this.#requireRunning();
+    this.#checkLease();
+    if (session === this.#session?.number && !answer.ok && answer.code === 'NOT_FOUND') this.#lose('unknown');
+    // The session ended meanwhile, and its grants with it. The next attempt opens a new one.
+    if (session !== this.#session?.number) throw unknownOutcome(wanted.id);
+    const claim = new HeldName(wanted.id, tokenOf(answer), () => this.#checkLease());
+    this.#held.set(claim.id, claim);
+    return claim;
+  }
+
+  /** Returns the session number, opening a session if needed. Concurrent claims share a nonce, and so a session. */
+  async #openSession(options: OrderingOptions): Promise<number> {
+    if (this.#session !== undefined) return this.#session.number;
+    const tools = this.#tools;
+    const nonce = this.#nonce;
+    const lease = leaseFromNow(tools.clock, usableMs);
+    const answer = await tools.client.submit({ kind: 'names.open', nonce, leaseMs }, options);
+    this.#requireRunning();
+    const session = understood(integer, accepted(answer));
+    if (this.#session === undefined && nonce === this.#nonce) {
+      const kept = new KeptLease({
+        ...{ tools, lease, leaseMs: usableMs },
+        what: 'the names of this node',
+        renew: (within) => this.#renew(session, within),
+        onLost: (reason) => this.#lose(reason),
+      });
+      this.#session = { number: session, lease: kept };
+    }
+    return session;
+  }
+
+  #checkLease(): void {
+    this.#session?.lease.check();
+  }
+
+  /** Gives up all names. The next claim opens a new session, which also ends this one at the validators. */
+  #lose(reason: LossReason): void {
+    this.#session?.lease.end();
+    this.#session = undefined;
+    this.#nonce = newId(this.#tools);
+    const lost = [...this.#held.values()];
+    this.#held.clear();
+    for (const name of lost) name.end(reason);
+  }
+
+  #requireRunning(): void {
+    if (this.#stopped) throw stopped();
+  }
+
+  async #renew(session: number, options: OrderingOptions): Promise<LossReason | undefined> {
+    if (this.#held.size === 0 && this.#open.size === 0) {
+      this.#lose('released');
+      await this.#close(session);
+      return undefined;
+    }
+    const answer = await this.#tools.client.submit({ kind: 'names.renew', session }, options);
+    if (!answer.ok) return 'unknown';
+    if (answer.value !== this.#held.size && this.#open.size === 0) void this.#reconcile(session);
+    return undefined;
+  }
+
+  /** Reconciles this node's names with the validators' list. If that fails, the next renewal triggers it again. */
+  async #reconcile(session: number): Promise<void> {
+    try {
+      const known = [...this.#held.values()];
+      const listed = await this.#listed(session);
+      if (session !== this.#session?.number) return;
+      for (const name of known) {
+        if (listed.get(name.id) === name.token || this.#held.get(name.id) !== name) continue;
+        this.#held.delete(name.id);
+        name.end('unknown');
+      }
+      for (const [id, token] of listed) {
+        if (session !== this.#session?.number) return;
+        if (this.#held.get(id)?.token !== token && !this.#open.has(id))
+          await this.#submitRelease(session, id, token, {});
+      }
+    } catch (error) {
+      if (!isExpected(error)) this.#tools.onError(error, 'comparing the names of this node');
+    }
+  }
+
+  async #listed(session: number): Promise<Map<AgentId, number>> {
+    const pages = this.#tools.client.pages({ kind: 'names.held', session }, pageSchema, ({ next }) => next);
+    const listed = new Map<AgentId, number>();
+    for await (const { names } of pages) for (const [id, token] of names) listed.set(id, token);
+    return listed;
+  }
+
+  async #close(session: number): Promise<void> {
+    try {
+      await this.#tools.client.submit({ kind: 'names.close', session }, { timeoutMs: closeMs });
+    } catch (error) {
+      // The lease frees the names that could not be released.
+      if (!isExpected(error)) this.#tools.onError(error, 'releasing names');
+    }
+  }
+}
+
+const pageSchema = v.object({ names: v.array(v.tuple([v.string(), integer])), next: v.optional(v.string()) });
+const ownerSchema = v.optional(v.object({ node: knownNode, token: integer, grantedAt: integer }));
+
+function tokenOf(answer: Answer): number {
+  if (!answer.ok && answer.code === 'ALREADY_REGISTERED') throw taken(answer.data);
+  return understood(integer, accepted(answer));
+}
+
+const taken = (data: ErrorData): QuorateError =>
+  new QuorateError(
+    'ALREADY_REGISTERED',
+    `'${String(data['id'])}' belongs to node ${String(data['node'])}; choose another id, or wait until it is released.`,
+    data,
+  );
+const unknownOutcome = (id: AgentId): QuorateError =>
+  new QuorateError(
+    'UNKNOWN_OUTCOME',
+    `It is unknown whether '${id}' was granted. If it was, it is released automatically. Try again.`,
+    { id },
+  );

@@ -1,0 +1,226 @@
+/**
+ * Exclusive names, and the nodes that own them.
+ *
+ * A node opens a session, which has the lease, and claims names under it (as in Chubby: Burrows, OSDI 2006,
+ * section 2.8). A process that restarts with the same key opens a new session, which ends the previous one.
+ *
+ * Locks have leases too (`grants/`), but names cannot be merged with them: these commands are in stored logs, and
+ * registry records carry proofs of `names.grant`.
+ */
+import * as v from 'valibot';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { maxThings } from '../../machine/limits.ts';
+import type { Reducer } from '../../machine/reducer.ts';
+import { name as id, knownNode, whole } from '../../machine/shapes.ts';
+import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
+
+/** The most names per node; equal to the default of `registry.maxAgentsPerNode`. */
+export const maxNamesPerNode = 10_000;
+/** The most nodes that can hold names at once. */
+const maxSessions = 10_000;
+const maxPage = 256;
+
+const session = whole();
+
+const nameCommand = v.variant('kind', [
+  v.strictObject({
+    kind: v.literal('names.open'),
+    nonce: v.pipe(v.string(), v.maxLength(64)),
+    leaseMs: whole(minLeaseMs, maxLeaseMs),
+  }),
+  v.strictObject({ kind: v.literal('names.renew'), session }),
+  /** `attempt` increases with every claim of the session. A resent claim keeps its number. */
+  v.strictObject({ kind: v.literal('names.claim'), session, id, attempt: whole() }),
+  v.strictObject({ kind: v.literal('names.release'), session, id, token: whole() }),
+  v.strictObject({ kind: v.literal('names.close'), session }),
+]);
+const nameQuery = v.variant('kind', [
+  v.strictObject({ kind: v.literal('names.owner'), id }),
+  /** The names of a session, in the order of the ids. */
+  v.strictObject({ kind: v.literal('names.held'), session, after: v.optional(id) }),
+  /** States that the name was granted with this token. The answer is final, and available while the name is held. */
+  v.strictObject({ kind: v.literal('names.grant'), id, token: whole() }),
+]);
+const nameSnapshot = v.array(
+  v.strictObject({
+    session,
+    node: knownNode,
+    nonce: v.string(),
+    leaseMs: whole(),
+    until: whole(),
+    /** Id, token, agreed time, attempt. */
+    names: v.array(v.strictTuple([id, whole(), whole(), whole()])),
+  }),
+);
+
+export type NameCommand = v.InferOutput<typeof nameCommand>;
+export type NameQuery = v.InferOutput<typeof nameQuery>;
+
+type Claim = NameCommand & { kind: 'names.claim' };
+type Release = NameCommand & { kind: 'names.release' };
+
+interface Session {
+  readonly number: number;
+  readonly node: NodeId;
+  readonly nonce: string;
+  readonly leaseMs: number;
+  until: number;
+  readonly names: Set<string>;
+}
+
+interface Grant {
+  readonly session: Session;
+  readonly token: number;
+  readonly grantedAt: number;
+  readonly attempt: number;
+}
+
+export class NamesReducer implements Reducer<NameCommand, NameQuery> {
+  readonly name = 'names';
+  readonly maxStateBytes = 8 << 20;
+  readonly commands = nameCommand;
+  readonly queries = nameQuery;
+  readonly #sessions = new Map<number, Session>();
+  readonly #ofNode = new Map<NodeId, Session>();
+  readonly #grants = new Map<string, Grant>();
+
+  apply(command: NameCommand, context: CommandContext): Answer {
+    if (command.kind === 'names.open') return this.#open(command, context);
+    const session = this.#sessions.get(command.session);
+    if (session?.node !== context.client) return refused('NOT_FOUND', { session: command.session });
+    switch (command.kind) {
+      case 'names.renew':
+        this.#renew(session, context);
+        return done(session.names.size);
+      case 'names.claim':
+        return this.#claim(session, command, context);
+      case 'names.release':
+        return done(this.#release(session, command));
+      case 'names.close':
+        this.#end(session, context);
+        return done();
+    }
+  }
+
+  query(query: NameQuery): Answer {
+    if (query.kind === 'names.held') return this.#held(query);
+    const grant = this.#grants.get(query.id);
+    if (query.kind === 'names.grant') return done(this.settled(query));
+    return done(grant && { node: grant.session.node, token: grant.token, grantedAt: grant.grantedAt });
+  }
+
+  expire(key: string, context: Context): void {
+    const session = this.#sessions.get(Number(key));
+    if (session !== undefined) this.#end(session, context);
+  }
+
+  settled(query: NameQuery): Value | undefined {
+    if (query.kind !== 'names.grant') return undefined;
+    const grant = this.#grants.get(query.id);
+    if (grant?.token !== query.token) return undefined;
+    return { id: query.id, node: grant.session.node, token: grant.token, grantedAt: grant.grantedAt };
+  }
+
+  snapshot(): Value {
+    return [...this.#sessions.values()]
+      .sort((a, b) => a.number - b.number)
+      .map(({ number, node, nonce, leaseMs, until, names }) => ({
+        session: number,
+        node,
+        nonce,
+        leaseMs,
+        until,
+        names: [...names].sort().map((one) => {
+          const { token, grantedAt, attempt } = this.#grants.get(one) as Grant;
+          return [one, token, grantedAt, attempt];
+        }),
+      }));
+  }
+
+  restore(snapshot: Value): void {
+    const sessions = v.parse(nameSnapshot, snapshot);
+    this.#sessions.clear();
+    this.#ofNode.clear();
+    this.#grants.clear();
+    for (const { session: number, names, ...rest } of sessions) {
+      const session = { ...rest, number, names: new Set(names.map(([one]) => one)) };
+      this.#sessions.set(number, session);
+      this.#ofNode.set(session.node, session);
+      for (const [one, token, grantedAt, attempt] of names) {
+        this.#grants.set(one, { session, token, grantedAt, attempt });
+      }
+    }
+  }
+
+  #open(command: NameCommand & { kind: 'names.open' }, context: CommandContext): Answer {
+    const node = context.client;
+    const before = this.#ofNode.get(node);
+    if (before?.nonce === command.nonce) {
+      this.#renew(before, context);
+      return done(before.number);
+    }
+    if (before === undefined && this.#sessions.size >= maxSessions) {
+      return tooMany('name-sessions', maxSessions);
+    }
+    if (before === undefined && context.isFull) return full(context);
+    if (before !== undefined) this.#end(before, context);
+    const { nonce, leaseMs } = command;
+    const session: Session = { number: context.nextToken(), node, nonce, leaseMs, until: 0, names: new Set() };
+    this.#sessions.set(session.number, session);
+    this.#ofNode.set(node, session);
+    this.#renew(session, context);
+    return done(session.number);
+  }
+
+  #renew(session: Session, context: Context): void {
+    session.until = context.time + session.leaseMs;
+    context.schedule(String(session.number), session.until);
+  }
+
+  #claim(session: Session, { id: name, attempt }: Claim, context: Context): Answer {
+    const owned = this.#grants.get(name);
+    if (owned !== undefined && owned.session !== session) {
+      return refused('ALREADY_REGISTERED', { id: name, node: owned.session.node, token: owned.token });
+    }
+    if (owned?.attempt === attempt) return done(owned.token);
+    // A later claim overtook this one, so the node has already abandoned it.
+    if (owned !== undefined && owned.attempt > attempt) return refused('CONFLICT', { id: name, attempt });
+    if (owned === undefined && session.names.size >= maxNamesPerNode) {
+      return tooMany('names-per-node', maxNamesPerNode);
+    }
+    if (owned === undefined && this.#grants.size >= maxThings) {
+      return tooMany('names', maxThings);
+    }
+    if (owned === undefined && context.isFull) return full(context);
+    const token = context.nextToken();
+    this.#grants.set(name, { session, token, grantedAt: context.time, attempt });
+    session.names.add(name);
+    return done(token);
+  }
+
+  /** Releases a name only if the token matches, so a release that a later claim overtook frees nothing. */
+  #release(session: Session, { id: name, token }: Release): boolean {
+    const owned = this.#grants.get(name);
+    if (owned?.session !== session || owned.token !== token) return false;
+    return session.names.delete(name) && this.#grants.delete(name);
+  }
+
+  #end(session: Session, context: Context): void {
+    for (const name of session.names) this.#grants.delete(name);
+    this.#sessions.delete(session.number);
+    this.#ofNode.delete(session.node);
+    context.schedule(String(session.number), undefined);
+  }
+
+  #held(query: NameQuery & { kind: 'names.held' }): Answer {
+    const { after = '' } = query;
+    const left = [...(this.#sessions.get(query.session)?.names ?? [])].filter((name) => name > after).sort();
+    const page = left.slice(0, maxPage);
+    const names = page.map((name) => [name, this.#grants.get(name)?.token]);
+    return done({ names, next: left.length > maxPage ? page.at(-1) : undefined });
+  }
+}
+
+const full = ({ maxBytes }: Context): Answer => tooMany('name-bytes', maxBytes);

@@ -1,0 +1,76 @@
+/** Adapts exclusive names to the registry, which stores a proof with each record. */
+import * as v from 'valibot';
+import { decodeValue } from '../../../../base/encoding/codec.ts';
+import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { AgentId } from '../../../../base/value.ts';
+import type { Group } from '../../../pbft/group.ts';
+import type { ExclusiveName, ExclusiveNames } from '../../../registry/exclusive-names.ts';
+import { decodeCertificate, encodeCertificate } from '../../certificates/certificate-codec.ts';
+import { verifyCertificate } from '../../certificates/verify.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { NameClaims } from './name-claims.ts';
+
+/** The validators of all epochs that a node has proofs of. */
+export interface KnownGroup {
+  readonly id: Uint8Array;
+  /** The last epoch known. */
+  readonly epoch: number;
+  groupAt(epoch: number): Group | undefined;
+}
+
+export class RegistryNames implements ExclusiveNames {
+  readonly #names: NameClaims;
+  readonly #group: () => KnownGroup | undefined;
+
+  /** `group` returns undefined while this node knows no group. */
+  constructor(names: NameClaims, group: () => KnownGroup | undefined) {
+    this.#names = names;
+    this.#group = group;
+  }
+
+  async claim(id: AgentId, options: OrderingOptions): Promise<ExclusiveName> {
+    const { token, signal } = await this.#names.claim(id, options);
+    try {
+      const certificate = await this.#names.certify(id, token, options);
+      // Members know each epoch's validators. The succession would lengthen the proof with every change.
+      const proof = encodeCertificate({ ...certificate, succession: [] });
+      return { token, proof, signal };
+    } catch (error) {
+      await this.release(id);
+      if (!isQuorateError(error, 'NO_QUORUM')) throw error;
+      const why = `'${id}' was granted, and too few validators signed the proof in time: ${error.message} It will be released, or expire with the lease.`;
+      throw new QuorateError('UNKNOWN_OUTCOME', why, { ...error.data, id, reason: 'unproved' }, { cause: error });
+    }
+  }
+
+  async release(id: AgentId): Promise<void> {
+    try {
+      await this.#names.release(id);
+    } catch {
+      // The name already counts as lost here. A later renewal, or the end of the lease, releases it.
+    }
+  }
+
+  verify(id: AgentId, node: NodeId, token: number, proof: Uint8Array): boolean | undefined {
+    const known = this.#group();
+    if (known === undefined) return undefined;
+    try {
+      const certificate = decodeCertificate(proof);
+      // Check the subject first, so that a proof of another grant costs no signature verification.
+      const query = decodePayload(certificate.query);
+      const statement = decodeValue(certificate.statement);
+      const grant = { id: v.literal(id), token: v.literal(token) };
+      if (!query.ok || !v.is(v.object({ ...grant, kind: v.literal('names.grant') }), query.value)) return false;
+      if (!statement.ok || !v.is(v.object({ ...grant, node: v.literal(node) }), statement.value)) return false;
+      if (certificate.epoch > known.epoch) return undefined; // This node does not know that epoch yet.
+      const epoch = known.groupAt(certificate.epoch);
+      if (epoch === undefined) return undefined;
+      verifyCertificate(certificate, { id: known.id, epoch });
+      return true;
+    } catch {
+      return false; // Whatever is wrong with it, it proves nothing.
+    }
+  }
+}

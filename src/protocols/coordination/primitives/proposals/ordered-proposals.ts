@@ -1,0 +1,247 @@
+/** Implements `Proposals` on top of any ordering, in a single process or with validators. */
+
+import * as v from 'valibot';
+import { checkCall, checked, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { refuseUnknown } from '../../../../base/checks/known-names.ts';
+import { type Current, current } from '../../../../base/deprecated.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { isNodeId } from '../../../../base/identity/node-id.ts';
+import { during, type Work } from '../../../../base/reporting/telemetry.ts';
+import type { AgentId, Value } from '../../../../base/value.ts';
+import { accepted, refusalError } from '../../client/answers.ts';
+import {
+  checkNames,
+  encodedWithin,
+  givenName,
+  namesIn,
+  orderingArguments,
+  orderingOptions,
+  waitingOptions,
+} from '../../client/arguments.ts';
+import type { Sent } from '../../client/client.ts';
+import { type CoordinationTools, newId } from '../../client/tools.ts';
+import { maxValueBytes } from '../../machine/limits.ts';
+import {
+  decisionTopic,
+  maxDeadlineMs,
+  maxParticipants,
+  maxWeight,
+  maxZones,
+  type ProposalRecord,
+  readRecord,
+  ruleSchema,
+} from './commands.ts';
+import { type Decided, toDecided, toProposal } from './decisions.ts';
+import type {
+  Decision,
+  DecisionRule,
+  Participant,
+  ParticipantSpec,
+  Proposal,
+  Proposals,
+  ProposeOptions,
+  Voter,
+} from './proposals.ts';
+import { fetchRecord, listOpen, sentences } from './reading.ts';
+import { castBallot, checkBallot, Voters } from './voters.ts';
+
+const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;
+
+/** The zone of a participant that is not in the registry. */
+const unknownZone = 'default';
+
+export class OrderedProposals implements Proposals {
+  readonly #tools: CoordinationTools;
+  readonly #voters: Voters;
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+    this.#voters = new Voters(tools);
+  }
+
+  async propose<Chosen = Value>(options: ProposeOptions): Promise<Decision<Chosen>> {
+    refuseUnknown('propose', options, proposeNames);
+    const { signal } = options;
+    signal?.throwIfAborted();
+    const deadlineMs = this.#tools.client.patience(options.deadlineMs);
+    const id = options.id ?? newId(this.#tools);
+    const { participants: named, rule, zones } = checked(proposalSchema, { ...options, id, deadlineMs });
+    const participants = this.#locate(named as readonly (AgentId | ParticipantSpec)[]);
+    const proposal = encodedWithin(maxValueBytes, 'A proposal', options.proposal);
+    const command = { kind: 'proposals.open', id, participants, proposal, rule, zones, deadlineMs };
+    const work = (): Work => ({ name: 'propose', kind: 'producer', details: { 'quorate.proposal': id } });
+    return during(this.#tools.telemetry, work, (trace) =>
+      this.#propose(trace === undefined ? command : { ...command, trace: trace.traceparent }, signal),
+    );
+  }
+
+  async #propose<Chosen>(
+    command: Sent & { readonly id: string; readonly deadlineMs: number },
+    signal: AbortSignal | undefined,
+  ): Promise<Decision<Chosen>> {
+    const { id, deadlineMs } = command;
+    const { client, clock, timeoutMs } = this.#tools;
+    const until = clock.now() + deadlineMs + timeoutMs;
+    try {
+      accepted(await client.repeat(command, { withinMs: deadlineMs, signal }), sentences);
+      return await this.#decided<Chosen>(id, until - clock.now(), signal, () => outcomeUnknown(id));
+    } catch (error) {
+      if (signal?.aborted === true) this.#withdraw(id);
+      throw isQuorateError(error, 'UNKNOWN_OUTCOME') ? outcomeUnknown(id, error) : error;
+    }
+  }
+
+  voter<Proposed = Value>(agent: AgentId, vote: Voter<Proposed>): () => void {
+    checkNames({ agent });
+    checked(v.object({ vote: v.function('must be a function') }), { vote });
+    // The application must validate the type of the values, as with any message.
+    return this.#voters.add(agent, vote as Voter);
+  }
+
+  async vote(id: string, given: Parameters<Proposals['vote']>[1]): Promise<void> {
+    refuseUnknown('vote', given, voteNames);
+    const { as, timeoutMs, signal, ...ballot } = given;
+    checkCall('vote', orderingArguments, { timeoutMs, signal });
+    checkNames({ id, as });
+    await castBallot(this.#tools, id, as, checkBallot(ballot), { timeoutMs, signal });
+  }
+
+  async openProposals(
+    options: Omit<NonNullable<Parameters<Proposals['openProposals']>[0]>, 'scope'> = {},
+  ): Promise<readonly Proposal[]> {
+    const { agent, limit, ...how } = checkCall('openProposals', openArguments, options);
+    const proposals: Proposal[] = [];
+    for (const id of await listOpen(this.#tools, { agent }, limit, how)) {
+      const record = await fetchRecord(this.#tools, id, how);
+      if (record?.state === 'open') proposals.push(toProposal(record)); // It may have been decided since the listing.
+    }
+    return proposals;
+  }
+
+  async decision<Chosen = Value>(
+    id: string,
+    given: Omit<NonNullable<Parameters<Proposals['decision']>[1]>, 'scope'> = {},
+  ): Promise<Decision<Chosen>> {
+    const options: Current<typeof given, 'decision'> = current('decision', given);
+    const { wait = true, signal } = options;
+    checkCall('decision', decisionArguments, options, { id });
+    const timeoutMs = this.#tools.client.patience(options.timeoutMs);
+    if (wait) return this.#decided<Chosen>(id, timeoutMs, signal, () => stillOpen(id));
+    const decision = await this.#look<Chosen>(id, signal);
+    if (decision === undefined) throw stillOpen(id);
+    return decision;
+  }
+
+  /** Stops all voters. Open proposals stay open. */
+  stop(): void {
+    this.#voters.stop();
+  }
+
+  #decided<Chosen>(
+    id: string,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+    timedOut: () => Error,
+  ): Promise<Decision<Chosen>> {
+    return this.#tools.client.until<Decision<Chosen>>({
+      topic: decisionTopic(id),
+      fromEvent: (payload) => {
+        const record = readRecord(payload);
+        return record?.id === id ? this.#decision<Chosen>(record) : undefined;
+      },
+      read: (over) => this.#look<Chosen>(id, over),
+      signal,
+      deadline: { afterMs: timeoutMs, error: timedOut },
+    });
+  }
+
+  async #look<Chosen>(id: string, signal: AbortSignal | undefined): Promise<Decision<Chosen> | undefined> {
+    const record = await fetchRecord(this.#tools, id, { signal });
+    if (record === undefined) throw refusalError({ code: 'NOT_FOUND', data: { id } }, sentences);
+    return this.#decision<Chosen>(record);
+  }
+
+  #decision<Chosen>(record: ProposalRecord): Decision<Chosen> | undefined {
+    const decided = toDecided(record);
+    if (decided === undefined) return undefined;
+    const { id } = record;
+    const certificate = () => this.#tools.client.certify({ kind: 'proposals.decision', id });
+    return { ...(decided as Decided<Chosen>), certificate };
+  }
+
+  /** Withdraws a proposal whose caller has aborted. If that fails, the proposal expires at its deadline. */
+  #withdraw(id: string): void {
+    this.#tools.client.submit({ kind: 'proposals.withdraw', id }).catch((error: unknown) => {
+      this.#tools.onError(error, `withdrawing proposal '${id}'`);
+    });
+  }
+
+  #locate(participants: readonly (AgentId | ParticipantSpec)[]): Participant[] {
+    const unknown: AgentId[] = [];
+    const located = participants.flatMap((given): Participant[] => {
+      const { agent, weight = 1, node, zone } = typeof given === 'string' ? { agent: given } : given;
+      const known = this.#tools.locate(agent);
+      const home = node ?? known?.node;
+      if (home === undefined) {
+        unknown.push(agent);
+        return [];
+      }
+      return [{ agent, node: home, zone: zone ?? known?.zone ?? unknownZone, weight }];
+    });
+    if (unknown.length === 0) return located;
+    throw new QuorateError(
+      'NOT_FOUND',
+      `No such agent: ${unknown.join(', ')}. Register them first, or name the node of each participant.`,
+      { agents: unknown },
+    );
+  }
+}
+
+const participant = v.union(
+  [
+    givenName,
+    v.strictObject({
+      agent: givenName,
+      weight: v.optional(wholeFrom(1, maxWeight)),
+      node: v.optional(v.custom(isNodeId)),
+      zone: v.optional(givenName),
+    }),
+  ],
+  `must be an agent id, or { agent, weight?: 1 to ${maxWeight}, node?: a node id, zone? }`,
+);
+const rule = v.custom<DecisionRule>(
+  (given) => v.is(ruleSchema, given),
+  "must be 'majority', 'unanimous', { quorum }, { weighted } or { byzantine }, with a whole number",
+);
+const listSize = (most: number) => `must have 1 to ${most} entries`;
+const proposalSchema = v.object({
+  id: givenName,
+  participants: v.pipe(
+    v.array(participant, 'must be a list'),
+    v.minLength(1, listSize(maxParticipants)),
+    v.maxLength(maxParticipants, listSize(maxParticipants)),
+  ),
+  rule: v.optional(rule, 'majority'),
+  zones: v.optional(v.pipe(v.array(givenName, 'must be a list'), v.maxLength(maxZones, listSize(maxZones))), []),
+  deadlineMs: wholeFrom(1, maxDeadlineMs),
+});
+const openArguments = v.object({
+  agent: v.optional(givenName),
+  limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), 100),
+  ...orderingOptions,
+});
+const decisionArguments = v.object({ id: givenName, ...waitingOptions });
+const proposeNames = { ...namesIn(proposalSchema), proposal: true, signal: true } as const;
+
+function outcomeUnknown(id: string, cause?: unknown): QuorateError {
+  return new QuorateError(
+    'UNKNOWN_OUTCOME',
+    `The validators stopped responding before the decision on proposal '${id}' was known. Call decision('${id}') later, or propose it again with the same id and terms.`,
+    { id },
+    { cause },
+  );
+}
+
+function stillOpen(id: string): QuorateError {
+  return new QuorateError('NOT_SETTLED', `Proposal '${id}' is not decided yet. Wait for it, or ask again.`, { id });
+}

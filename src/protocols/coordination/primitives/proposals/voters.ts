@@ -1,0 +1,194 @@
+/**
+ * The voters of one node. Each voter is asked once per process about every open proposal for its agent, and its vote is
+ * submitted to the validators. Events report opened and closed proposals. The full list is read when a voter is added,
+ * after a gap in the events, and periodically.
+ */
+import * as v from 'valibot';
+import { checked } from '../../../../base/checks/arguments.ts';
+import { encodeValue } from '../../../../base/encoding/codec.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { during, type Work } from '../../../../base/reporting/telemetry.ts';
+import { OwnContext } from '../../../../base/runtime/own-context.ts';
+import { untilAborted } from '../../../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../../../base/value.ts';
+import { accepted } from '../../client/answers.ts';
+import type { Following, RetryOptions } from '../../client/client.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
+import { toProposal } from './decisions.ts';
+import type { Ballot, Voter } from './proposals.ts';
+import { fetchRecord, listOpen, sentences } from './reading.ts';
+
+/** Polling interval for the list, in case events were lost. A guess, in milliseconds. */
+const rereadMs = 30_000;
+/** Maximum number of concurrent voter calls on this node. Further calls wait until one finishes. */
+const maxAsking = 256;
+
+const eventSchema = v.object({ kind: v.string(), id: v.string() });
+
+export class Voters {
+  readonly #tools: CoordinationTools;
+  /** Voters run in this asynchronous context, and not in that of the call that made the proposal. */
+  readonly #context = new OwnContext();
+  readonly #voters = new Map<AgentId, Voter>();
+  /** For each proposal, the agents that were asked, and the controller that aborts each call. */
+  readonly #asked = new Map<string, Map<AgentId, AbortController>>();
+  #asking = 0;
+  /** Follows the open proposals for this node. Undefined while there are no voters. */
+  #following: Following | undefined;
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+  }
+
+  add(agent: AgentId, voter: Voter): () => void {
+    if (this.#voters.has(agent)) {
+      const message = `Agent '${agent}' already has a voter on this node. Remove that one first.`;
+      throw new QuorateError('ALREADY_EXISTS', message, { id: agent });
+    }
+    this.#voters.set(agent, voter);
+    if (this.#following === undefined) this.#listen();
+    else this.#following.read();
+    return () => {
+      if (this.#voters.get(agent) === voter) this.#remove(agent);
+    };
+  }
+
+  stop(): void {
+    for (const agent of [...this.#voters.keys()]) this.#remove(agent);
+  }
+
+  #remove(agent: AgentId): void {
+    this.#voters.delete(agent);
+    for (const asked of this.#asked.values()) {
+      asked.get(agent)?.abort(new QuorateError('STOPPED', `The voter of '${agent}' was removed.`));
+      asked.delete(agent);
+    }
+    if (this.#voters.size > 0) return;
+    this.#following?.stop();
+    this.#following = undefined;
+    this.#asked.clear();
+  }
+
+  #listen(): void {
+    this.#following = this.#tools.client.follow({
+      topics: [nodeTopic(this.#tools.self)],
+      everyMs: rereadMs,
+      read: () => this.#readAll(),
+      onEvent: (payload) => this.#onEvent(payload),
+      onError: (error) => this.#report(error, 'reading open proposals'),
+    });
+  }
+
+  #onEvent(payload: Value): void {
+    if (!v.is(eventSchema, payload)) return;
+    if (payload.kind === 'closed') this.#close(payload.id);
+    else void this.#consider(payload.id);
+  }
+
+  #close(id: string): void {
+    const reason = new QuorateError('NOT_PERMITTED', `Proposal '${id}' is decided.`, { id, reason: 'decided' });
+    for (const question of this.#asked.get(id)?.values() ?? []) question.abort(reason);
+    this.#asked.delete(id);
+  }
+
+  async #readAll(): Promise<void> {
+    const before = [...this.#asked.keys()];
+    const open = new Set(await listOpen(this.#tools, { node: this.#tools.self }));
+    for (const id of before) if (!open.has(id)) this.#close(id);
+    for (const id of open) await this.#askVoters(id);
+  }
+
+  async #consider(id: string): Promise<void> {
+    try {
+      await this.#askVoters(id);
+    } catch {
+      this.#following?.read(); // The full read reports the error if it persists.
+    }
+  }
+
+  async #askVoters(id: string): Promise<void> {
+    const known = this.#asked.get(id);
+    if (known !== undefined && [...this.#voters.keys()].every((agent) => known.has(agent))) return;
+    const record = await fetchRecord(this.#tools, id);
+    if (record?.state !== 'open') return;
+    const asked = this.#asked.get(id) ?? new Map<AgentId, AbortController>();
+    this.#asked.set(id, asked);
+    for (const [agent, voter] of this.#voters) {
+      if (asked.has(agent)) continue;
+      const mine = record.participants.some(
+        (seat) => seat.agent === agent && seat.node === this.#tools.self && seat.vote === undefined,
+      );
+      if (mine && this.#asking >= maxAsking) continue; // `#ask` reads again when it ends.
+      const question = new AbortController();
+      asked.set(agent, question);
+      if (mine) void this.#context.run(this.#ask, this, record, agent, voter, question.signal);
+    }
+  }
+
+  async #ask(record: ProposalRecord, agent: AgentId, voter: Voter, signal: AbortSignal): Promise<void> {
+    this.#asking += 1;
+    try {
+      // The voter may ignore the signal.
+      const { telemetry } = this.#tools;
+      const asked = during(
+        telemetry,
+        () => votingOn(record, agent),
+        async () => voter(toProposal(record), { signal }),
+      );
+      const ballot = await untilAborted(asked, signal);
+      await castBallot(this.#tools, record.id, agent, checkBallot(ballot), {
+        // The proposal will have expired by then, because it was opened before it was read.
+        withinMs: record.deadlineAt - record.openedAt,
+        signal,
+        isPatient: true,
+      });
+    } catch (error) {
+      const late = isQuorateError(error, 'NOT_PERMITTED') && error.data['reason'] === 'decided';
+      if (!signal.aborted && !late) this.#report(error, `voter of '${agent}' on proposal '${record.id}'`);
+    } finally {
+      this.#asking -= 1;
+      if (this.#asking === maxAsking - 1) this.#following?.read();
+    }
+  }
+
+  #report(error: unknown, where: string): void {
+    if (this.#voters.size > 0) this.#tools.onError(error, where);
+  }
+}
+
+const votingOn = ({ id, trace }: ProposalRecord, agent: AgentId): Work => ({
+  name: 'vote',
+  kind: 'consumer',
+  parent: trace === undefined ? undefined : { traceparent: trace },
+  agent: { id: agent, kind: undefined },
+  details: { 'quorate.proposal': id },
+});
+
+/** Submits a ballot to the validators. Rejects like `Proposals.vote`. */
+export async function castBallot(
+  tools: CoordinationTools,
+  id: string,
+  agent: AgentId,
+  ballot: Ballot,
+  options: RetryOptions,
+): Promise<void> {
+  const { accept } = ballot;
+  const value = accept && ballot.value !== undefined ? encodeValue(ballot.value) : undefined;
+  const reason = ballot.reason?.slice(0, maxReasonLength).toWellFormed();
+  const command = {
+    ...{ kind: 'proposals.vote', id, agent, accept },
+    ...(value === undefined ? {} : { value }),
+    ...(reason === undefined ? {} : { reason }),
+  };
+  accepted(await tools.client.repeat(command, options), sentences);
+}
+
+/** Returns the ballot, or throws `INVALID_ARGUMENT` if it is invalid. It may come from plain JavaScript. */
+export function checkBallot(ballot: Ballot | boolean): Ballot {
+  const given = typeof ballot === 'boolean' ? { accept: ballot } : ballot;
+  checked(ballotSchema, given, 'A vote is true, false, or { accept, value?, reason? }');
+  return given;
+}
+
+const ballotSchema = v.object({ accept: v.boolean(), reason: v.optional(v.string()) });

@@ -1,0 +1,174 @@
+/**
+ * Totals: a budget per hour, day or month of agreed time, in UTC. Amounts are reserved first, and spent later.
+ *
+ * Intuition: each node reports what it has spent since its last report, and what its running calls have reserved.
+ * It is granted more while the sum over all nodes stays within the total. A node's reservations end when it restarts,
+ * or when it has not reported for a minute.
+ *
+ * Invariants:
+ * - A report counts once, however often it arrives.
+ * - Nothing is granted beyond the total. Only calls that cost more than they reserved, and amounts that nodes reserved
+ *   without a grant, can exceed it.
+ * - Only reservations carry over into the next period.
+ * - A total with nothing spent is removed a minute after its last report.
+ */
+import * as v from 'valibot';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { type Answer, type CommandContext, done, refused, tooMany } from '../../machine/context.ts';
+import type { Reducer } from '../../machine/reducer.ts';
+import { Room } from '../../machine/room.ts';
+import { knownNode, name as limit, row, whole } from '../../machine/shapes.ts';
+import { byKey } from '../../machine/sorted.ts';
+
+export const periods = ['hour', 'day', 'month'] as const;
+export type Period = (typeof periods)[number];
+
+/** Highest total. */
+export const maxTotal = 1e12;
+/** A node's reservations end this long after its last report, in milliseconds of agreed time. */
+export const reservedMs = 60_000;
+
+/** The most amounts that one report can request. */
+export const maxWants = 256;
+
+const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(maxTotal));
+
+const report = v.strictObject({
+  kind: v.literal('totals.report'),
+  limit,
+  per: v.picklist(periods),
+  total: amount,
+  /** `epoch` increases with each start of the node, and `number` with each of its reports. */
+  epoch: whole(),
+  number: whole(1),
+  /** Since the last report. */
+  spent: amount,
+  reserved: amount,
+  /** Further amounts to reserve. Each is granted in full or not at all, strictly in order. */
+  wants: v.pipe(v.array(amount), v.maxLength(maxWants)),
+});
+
+export type TotalsCommand = v.InferOutput<typeof report>;
+
+interface Share {
+  readonly epoch: number;
+  readonly number: number;
+  readonly reserved: number;
+  /** Part of `reserved`: what the last report was granted. */
+  readonly granted: number;
+  readonly until: number;
+}
+
+interface Total {
+  /** The node that reported first, and is charged for the total's name. */
+  readonly by: NodeId;
+  spent: number;
+  endsAt: number;
+  /** In the order of their last reports. */
+  readonly shares: Map<NodeId, Share>;
+}
+
+const [node, figure] = [knownNode, v.number()];
+const share = row({ node, epoch: figure, number: figure, reserved: figure, granted: figure, until: figure });
+const snapshotSchema = v.optional(
+  v.array(v.strictTuple([v.string(), knownNode, v.number(), v.number(), v.array(share.schema)])),
+  [],
+);
+
+export class TotalsReducer implements Reducer<TotalsCommand> {
+  readonly name = 'totals';
+  readonly maxStateBytes = 4 << 20;
+  readonly commands = report;
+  readonly queries = v.never();
+  readonly countsBytes = true;
+  readonly #totals = new Map<string, Total>();
+  readonly #room = new Room();
+
+  /** Answers `[granted, spent, reserved, endsAt]`. The last three apply to all nodes together. */
+  apply(command: TotalsCommand, context: CommandContext): Answer {
+    const { time, client, maxBytes } = context;
+    const key = `${command.per} ${command.limit}`;
+    const known = this.#totals.get(key);
+    const more = (known === undefined ? bytesOf(key) : 0) + (known?.shares.has(client) === true ? 0 : shareBytes);
+    if (more > 0 && !this.#room.admits(client, more, maxBytes)) {
+      return tooMany('total-bytes', maxBytes);
+    }
+    this.#room.charge(client, more);
+    const total = known ?? { by: client, spent: 0, endsAt: 0, shares: new Map<NodeId, Share>() };
+    this.#totals.set(key, total);
+    if (total.endsAt <= time) Object.assign(total, { spent: 0, endsAt: endOf(command.per, time) });
+    for (const [node, share] of total.shares) {
+      // Keep the report number, because the same report may arrive again.
+      if (share.until <= time) total.shares.set(node, { ...share, reserved: 0, granted: 0 });
+    }
+    const share = reported(total, command, client, time);
+    context.schedule(key, Math.max(total.spent === 0 ? 0 : total.endsAt, time + reservedMs));
+    return done([share.granted, total.spent, reservedOf(total), total.endsAt]);
+  }
+
+  query(): Answer {
+    return refused('INVALID_ARGUMENT');
+  }
+
+  expire(key: string): void {
+    const total = this.#totals.get(key);
+    if (total === undefined) return;
+    this.#totals.delete(key);
+    this.#room.charge(total.by, -bytesOf(key));
+    for (const node of total.shares.keys()) this.#room.charge(node, -shareBytes);
+  }
+
+  snapshot(): Value {
+    if (this.#totals.size === 0) return undefined;
+    const sorted = [...this.#totals].sort(byKey);
+    return sorted.map(([key, { by, spent, endsAt, shares }]) => {
+      const known = [...shares].map(([node, reported]) => share.pack({ node, ...reported }));
+      return [key, by, spent, endsAt, known];
+    });
+  }
+
+  restore(snapshot: Value): void {
+    this.#totals.clear();
+    this.#room.clear();
+    for (const [key, by, spent, endsAt, known] of v.parse(snapshotSchema, snapshot)) {
+      const shares = known.map(({ node, ...reported }): [NodeId, Share] => [node, reported]);
+      this.#totals.set(key, { by, spent, endsAt, shares: new Map(shares) });
+      this.#room.charge(by, bytesOf(key));
+      for (const [node] of shares) this.#room.charge(node, shareBytes);
+    }
+  }
+}
+
+/** Upper bounds on the snapshot size of a total with its deadline, and of each node's share. */
+const bytesOf = (key: string): number => 192 + 2 * Buffer.byteLength(key);
+const shareBytes = 128;
+
+/** Applies a report, and grants what the remaining budget allows. A duplicate or older report changes nothing. */
+function reported(total: Total, command: TotalsCommand, node: NodeId, time: number): Share {
+  const { epoch, number, spent, reserved, wants } = command;
+  const before = total.shares.get(node);
+  if (before !== undefined && (before.epoch > epoch || (before.epoch === epoch && before.number >= number))) {
+    return before.epoch === epoch && before.number === number ? before : { ...before, granted: 0 };
+  }
+  total.spent += spent;
+  total.shares.delete(node);
+  const free = command.total - total.spent - reservedOf(total) - reserved;
+  let granted = 0;
+  for (const want of wants) {
+    if (granted + want > free) break;
+    granted += want;
+  }
+  const share = { epoch, number, reserved: reserved + granted, granted, until: time + reservedMs };
+  total.shares.set(node, share);
+  return share;
+}
+
+const reservedOf = ({ shares }: Total): number => [...shares.values()].reduce((sum, { reserved }) => sum + reserved, 0);
+
+function endOf(per: Period, time: number): number {
+  const date = new Date(time);
+  if (per === 'month') return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1);
+  const length = per === 'day' ? 24 * 60 * 60_000 : 60 * 60_000;
+  return (Math.floor(time / length) + 1) * length;
+}

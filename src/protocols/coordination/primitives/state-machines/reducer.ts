@@ -1,0 +1,203 @@
+/**
+ * Runs the users' state machines inside the coordination machine. Validators declare in the log which machines they
+ * have the code for. A machine starts, or moves to a new version, at the command after which all validators have it.
+ *
+ * Invariants:
+ * - The active version of a machine only increases.
+ * - A refused command changes no machine.
+ * - A replica that lacks the code of an active machine stops.
+ */
+import * as v from 'valibot';
+import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { QuorateError } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { FatalApplicationError } from '../../../pbft/application.ts';
+import { type Answer, type CommandContext, type Context, done, refused } from '../../machine/context.ts';
+import { maxValueBytes } from '../../machine/limits.ts';
+import type { Reducer } from '../../machine/reducer.ts';
+import { bytes, knownNode, whole } from '../../machine/shapes.ts';
+import { byKey } from '../../machine/sorted.ts';
+import { machinesShare, maxPlainBytes } from './define.ts';
+import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
+
+/** The most machines per group, and the most definitions per validator. */
+const maxMachines = 64;
+
+const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,64}$/));
+const version = whole(1);
+const declared = v.pipe(v.array(v.strictTuple([name, version])), v.maxLength(maxMachines));
+
+const machineCommand = v.variant('kind', [
+  v.strictObject({ kind: v.literal('machines.declare'), machines: declared }),
+  v.strictObject({ kind: v.literal('machines.submit'), name, version, command: bytes(maxValueBytes) }),
+]);
+const machineQuery = v.variant('kind', [
+  v.strictObject({ kind: v.literal('machines.query'), name, version, query: bytes(maxValueBytes) }),
+  /** Queries the active version; 0 if there is none. */
+  v.strictObject({ kind: v.literal('machines.version'), name }),
+]);
+const machineSnapshot = v.strictObject({
+  declared: v.array(v.strictTuple([knownNode, declared])),
+  active: v.array(v.strictTuple([name, version, bytes()])),
+  failed: v.array(v.string()),
+});
+
+export type MachineCommand = v.InferOutput<typeof machineCommand>;
+export type MachineQuery = v.InferOutput<typeof machineQuery>;
+
+interface Active {
+  readonly version: number;
+  readonly running: RunningMachine;
+}
+
+export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuery> {
+  readonly name = 'machines';
+  readonly maxStateBytes = machinesShare;
+  readonly commands = machineCommand;
+  readonly queries = machineQuery;
+  /** Leaves room for one more plain state of the maximum size. */
+  readonly spareBytes = maxPlainBytes;
+  /** By name and version. */
+  readonly #definitions = new Map<string, AnyStateMachine>();
+  readonly #declared = new Map<NodeId, readonly (readonly [string, number])[]>();
+  readonly #active = new Map<string, Active>();
+  /** Versions whose migration failed. They are retried only when declared again, so all replicas retry together. */
+  readonly #failed = new Set<string>();
+  /** The validators for which `#activate` last ran. Not state: running it again changes nothing. */
+  #settledFor: readonly NodeId[] | undefined;
+
+  /** Throws `INVALID_OPTIONS` for one definition given twice, or too many. */
+  constructor(definitions: readonly AnyStateMachine[]) {
+    for (const definition of definitions) this.#definitions.set(idOf(definition.name, definition.version), definition);
+    if (this.#definitions.size !== definitions.length || definitions.length > maxMachines) {
+      const why = `At most ${maxMachines} state machines can be given, each name and version once.`;
+      throw new QuorateError('INVALID_OPTIONS', why, { given: definitions.map((one) => idOf(one.name, one.version)) });
+    }
+  }
+
+  apply(command: MachineCommand, context: CommandContext): Answer {
+    if (command.kind === 'machines.declare') return this.#declare(command.machines, context);
+    this.#activate(context);
+    const active = this.#active.get(command.name);
+    if (active === undefined || active.version < command.version) return this.#missing(command, context.validators);
+    const decoded = decodePayload(command.command);
+    const { client } = context;
+    if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
+    const { time, nextToken } = context;
+    return answerOf(command.name, active.running.apply(decoded.value, { time, client, nextToken }, context));
+  }
+
+  query(query: MachineQuery): Answer {
+    const active = this.#active.get(query.name);
+    if (query.kind === 'machines.version') return done(active?.version ?? 0);
+    if (active === undefined || active.version < query.version) return this.#missing(query, []);
+    const decoded = decodePayload(query.query);
+    if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
+    return answerOf(query.name, active.running.query(decoded.value));
+  }
+
+  /** Declarations do not count: validators repeat them at each start. */
+  isBlank(): boolean {
+    return [...this.#active].every(([of, { version: at, running }]) => {
+      return Buffer.compare(running.snapshot(), this.#code(of, at).start().snapshot()) === 0;
+    });
+  }
+
+  snapshot(): Value {
+    return {
+      declared: [...this.#declared].sort(byKey),
+      active: [...this.#active]
+        .map(([of, active]) => [of, active.version, active.running.snapshot()] as const)
+        .sort(byKey),
+      failed: [...this.#failed].sort(),
+    };
+  }
+
+  restore(snapshot: Value): void {
+    const state = v.parse(machineSnapshot, snapshot);
+    this.#settledFor = undefined;
+    this.#declared.clear();
+    for (const [node, machines] of state.declared) this.#declared.set(node, machines);
+    this.#failed.clear();
+    for (const id of state.failed) this.#failed.add(id);
+    this.#active.clear();
+    for (const [of, at, stored] of state.active) {
+      const running = this.#code(of, at).start();
+      running.restore(stored);
+      this.#active.set(of, { version: at, running });
+    }
+  }
+
+  #declare(machines: readonly (readonly [string, number])[], context: CommandContext): Answer {
+    const { client, validators } = context;
+    if (!validators.includes(client)) {
+      return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+    }
+    for (const node of this.#declared.keys()) if (!validators.includes(node)) this.#declared.delete(node);
+    if (machines.length === 0) this.#declared.delete(client);
+    else this.#declared.set(client, machines);
+    for (const [of, at] of machines) this.#failed.delete(idOf(of, at));
+    this.#settledFor = undefined;
+    this.#activate(context);
+    return done();
+  }
+
+  /** Activates the machines that all validators have, in the highest version that works. Reruns for new validators. */
+  #activate(context: Context): void {
+    const { validators } = context;
+    if (this.#settledFor === validators) return;
+    this.#settledFor = validators;
+    const [first] = validators;
+    const candidates = first === undefined ? [] : [...(this.#declared.get(first) ?? [])].sort((a, b) => b[1] - a[1]);
+    for (const [of, at] of candidates) {
+      const before = this.#active.get(of);
+      if (before !== undefined && before.version >= at) continue;
+      if (before === undefined && this.#active.size >= maxMachines) continue;
+      if (this.#failed.has(idOf(of, at)) || !validators.every((node) => this.#has(node, of, at))) continue;
+      const running = this.#code(of, at).start();
+      if (before !== undefined && !migrated(running, before)) {
+        this.#failed.add(idOf(of, at));
+        continue;
+      }
+      this.#active.set(of, { version: at, running });
+      context.emit(topicOf(of), { version: at });
+    }
+  }
+
+  #has(node: NodeId, of: string, at: number): boolean {
+    return this.#declared.get(node)?.some(([given, which]) => given === of && which === at) === true;
+  }
+
+  #missing(wanted: { readonly name: string; readonly version: number }, validators: readonly NodeId[]): Answer {
+    const waitingFor = validators.filter((node) => !this.#has(node, wanted.name, wanted.version));
+    const active = this.#active.get(wanted.name)?.version;
+    return refused('STATE_MACHINE_MISSING', { name: wanted.name, version: wanted.version, active, waitingFor });
+  }
+
+  /** Returns a machine's definition. All other validators have it, so a replica without it must stop. */
+  #code(of: string, at: number): AnyStateMachine {
+    const definition = this.#definitions.get(idOf(of, at));
+    if (definition !== undefined) return definition;
+    const why = `The group runs state machine '${of}' in version ${at}, which this process does not define. Start a program that defines it in coordination.machines, or 'quorate up --load FILE' with a FILE that exports it in 'machines'.`;
+    throw new FatalApplicationError(why, {
+      cause: new QuorateError('STATE_MACHINE_MISSING', why, { name: of, version: at }),
+    });
+  }
+}
+
+export const topicOf = (machine: string): string => `machines/${machine}`;
+const idOf = (of: string, at: number): string => `${of}@${at}`;
+
+/** Migrates the state. Returns false, at every replica alike, if that fails; the old version then stays active. */
+function migrated(running: RunningMachine, before: Active): boolean {
+  try {
+    running.migrate(before.running.snapshot(), before.version);
+    return true;
+  } catch {
+    return false; // Commands for the new version are refused as not active.
+  }
+}
+
+const answerOf = (machine: string, answer: Answer): Answer =>
+  answer.ok ? answer : refused(answer.code, { machine, ...answer.data });

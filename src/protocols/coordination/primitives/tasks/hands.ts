@@ -1,0 +1,55 @@
+/**
+ * Runs several tasks concurrently, each in its own take-and-work loop.
+ *
+ * At most one loop is in the queue's wait list, so that other workers get their turn. When that loop gets a task, more
+ * may be ready, so it wakes an idle loop. Under load all loops take and finish tasks in parallel, and each waits for
+ * the validators without blocking the others.
+ */
+import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import { endsNormally } from '../../../../base/runtime/closable.ts';
+import { untilAborted } from '../../../../base/runtime/waiting.ts';
+
+/** Takes a task and returns a function that processes it. Returns undefined if none is ready and `waits` is false. */
+export type TakeWork = (waits: boolean, signal: AbortSignal) => Promise<(() => Promise<void>) | undefined>;
+
+/** Runs `count` loops until `signal` aborts or the mesh stops, and their tasks have ended. Rejects if taking fails. */
+export async function workWithHands(
+  count: number,
+  take: TakeWork,
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal | undefined },
+): Promise<void> {
+  const failed = new AbortController();
+  const over = AbortSignal.any([failed.signal, ...(signal === undefined ? [] : [signal])]);
+  const rest = rests(clock);
+  const idle: (() => void)[] = [];
+  let isWaiting = false;
+  const work = async (): Promise<never> => {
+    for (;;) {
+      const waits = !isWaiting;
+      isWaiting = true;
+      const task = await take(waits, over);
+      if (waits) isWaiting = false;
+      if (task !== undefined) {
+        idle.shift()?.();
+        await task();
+        await rest();
+      } else if (isWaiting) await untilAborted(new Promise<void>((resolve) => idle.push(resolve)), over);
+    }
+  };
+  const hands = Array.from({ length: count }, () => work().catch((error: unknown) => failed.abort(error)));
+  await Promise.all(hands);
+  if (!endsNormally(failed.signal.reason, signal)) throw failed.signal.reason;
+}
+
+/**
+ * Returns a function that yields to the event loop at most every 10 ms. In a single-process mesh a worker never waits
+ * for I/O, so it would otherwise starve timers and sockets.
+ */
+export function rests(clock: Clock): () => Promise<void> {
+  let restedAt = clock.now();
+  return async () => {
+    if (clock.now() - restedAt <= 10) return;
+    await pause(clock, 0);
+    restedAt = clock.now();
+  };
+}

@@ -1,0 +1,56 @@
+/** Validates and encodes new tasks, and splits them into commands. */
+import * as v from 'valibot';
+import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
+import { encodedWithin, givenName } from '../../client/arguments.ts';
+import { type CoordinationTools, newId } from '../../client/tools.ts';
+import { maxValueBytes } from '../../machine/limits.ts';
+import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
+import type { NewTask } from './tasks.ts';
+
+const defaultAttempts = 5;
+const defaultBackoffMs = 1_000;
+/** Maximum size of the new tasks in one command, in bytes. It leaves room for the rest of the command. */
+const maxAddedBytes = 48 * 1024;
+
+const newTaskArguments = v.object({
+  input: v.optional(v.unknown()),
+  for: v.optional(v.unknown()),
+  key: v.optional(givenName),
+  priority: v.optional(wholeFrom(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)),
+  after: v.optional(v.pipe(v.array(givenName), v.maxLength(maxAfter, `must name at most ${maxAfter} tasks`))),
+  notBefore: v.optional(
+    v.union([v.date(), v.pipe(v.number(), v.finite())], 'must be a date, or milliseconds since 1970'),
+  ),
+  attempts: v.optional(wholeFrom(1, maxAttempts)),
+  maxLosses: v.optional(wholeFrom(1, 1_000_000)),
+  backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
+});
+
+/** Encodes a task for the validators. Throws the same argument errors as `add`. */
+export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>): NewTaskCommand {
+  checkCall('a task', newTaskArguments, task);
+  const { input, key = newId(tools), priority = 0, after = [], notBefore = 0 } = task;
+  const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
+  compileCriteria(task.for);
+  return {
+    ...{ key, priority, after: [...after], attempts, backoffMs },
+    ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
+    // The encoding is canonical, so that adding the same task again is recognized.
+    input: encodedWithin(maxValueBytes, 'The input of a task', input),
+    notBefore: Math.max(0, Math.ceil(Number(notBefore))),
+    // The encoding is canonical, so that tasks with equal criteria share one ready list.
+    ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
+  };
+}
+
+/** Returns as many tasks from index `from` as fit into one command, and at least one. */
+export function firstPart(tasks: readonly NewTaskCommand[], from: number): NewTaskCommand[] {
+  let bytes = 0;
+  const over = tasks.findIndex(({ input, key, after, for: criteria }, at) => {
+    if (at < from) return false;
+    bytes += 160 + input.length + (criteria?.length ?? 0) + 3 * [key, ...after].join('').length;
+    return at > from && bytes > maxAddedBytes;
+  });
+  return tasks.slice(from, over < 0 ? undefined : over);
+}

@@ -1,0 +1,50 @@
+/** Converts the validators' replies about tasks into public types and error messages. */
+import * as v from 'valibot';
+import type { Value } from '../../../../base/value.ts';
+import { decodeStored, type Sentences } from '../../client/answers.ts';
+import { type Cause, changeEvent, type TaskRecord } from './commands.ts';
+import type { TaskInfo } from './tasks.ts';
+
+/** Polling interval of a waiting caller, in milliseconds. Polling only makes up for lost events. */
+export const askAgainMs = 10_000;
+
+/** Returns a predicate that matches change events of the task `key`. */
+export const isAbout =
+  (key: string) =>
+  (payload: Value): boolean =>
+    v.is(changeEvent, payload) && payload.key === key;
+
+export const sentences: Sentences = {
+  NOT_FOUND: ({ key }) =>
+    `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
+  ALREADY_EXISTS: ({ key }) =>
+    `Task '${key}' already exists with a different input. Nothing was added. Use another key.`,
+};
+
+function worded(cause: Cause): string {
+  switch (cause.code) {
+    case 'abandoned':
+      return 'Nothing was heard of it for 30 days.';
+    case 'workers-lost':
+      return `It has lost ${cause.losses} workers: their processes ended, or stood still for longer than their lease.`;
+    case 'dependency-failed':
+      return `It waited, and '${cause.key}' has failed. Retry that one.`;
+    case 'dependency-cancelled':
+      return `It waited, and '${cause.key}' was cancelled or forgotten.`;
+  }
+}
+
+export function infoOf<Input, Result>(record: TaskRecord): TaskInfo<Input, Result> {
+  const { key, state, priority, after, notBefore, failures, error, question, holder, addedBy, addedAt, changedAt } =
+    record;
+  return {
+    ...{ key, state, priority, after, failures, question, addedBy, addedAt, changedAt },
+    error: typeof error === 'object' ? worded(error) : error,
+    input: decodeStored(record.input),
+    notBefore: notBefore === 0 ? undefined : notBefore,
+    for: record.for && decodeStored(record.for),
+    note: record.note && decodeStored(record.note),
+    result: record.result && decodeStored(record.result),
+    holder: holder && { node: holder.node, agent: holder.agent },
+  };
+}

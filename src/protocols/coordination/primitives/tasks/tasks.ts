@@ -1,0 +1,252 @@
+/**
+ * Tasks that outlive the process that works on them.
+ *
+ * One worker at a time holds a task, under a lease that its process renews automatically. If that process dies, the
+ * task returns to the queue with its last progress note, and another worker takes it. Work on a task can therefore
+ * start more than once. A resource can use the task's `token` to reject writes from a stale worker (`TokenGuard`).
+ */
+
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { TraceContext } from '../../../../base/reporting/telemetry.ts';
+import type { AgentId, Value } from '../../../../base/value.ts';
+import type { Criteria } from '../../../../crdt/registry/criteria.ts';
+import type { InScope, OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+
+export interface TaskQueues {
+  /**
+   * Returns the queue with this name. A new queue is empty. Names are 1 to 256 characters long.
+   *
+   * @example
+   * const builds = mesh.coordination.tasks<{ commit: string }, string>('builds');
+   * await builds.add({ input: { commit: 'a1b2c3' } });
+   * await builds.work(async ({ input }) => build(input.commit), { concurrency: 4, signal });
+   */
+  tasks<Input = Value, Result = Value>(queue: string, options?: InScope): Tasks<Input, Result>;
+  /**
+   * Returns up to 64 unanswered questions from all queues, oldest task first. Answer one with
+   * `tasks(queue).answer(key, answer)`. Rejects like any read.
+   */
+  openQuestions(options?: ReadOptions & InScope): Promise<readonly TaskQuestion[]>;
+  /** Returns the queues that have tasks or waiting workers, sorted by name. Rejects like any read. */
+  queues(options?: ReadOptions & InScope): Promise<readonly TaskQueueStatus[]>;
+}
+
+export interface TaskQueueStatus {
+  readonly queue: string;
+  /** The number of tasks in each state. Ended tasks count until they are removed. */
+  readonly tasks: Readonly<Record<TaskState, number>>;
+}
+
+/** A question of a task that waits for a human's answer. */
+export interface TaskQuestion extends Pick<TaskInfo, 'key' | 'holder' | 'changedAt'> {
+  readonly queue: string;
+  readonly question: string;
+}
+
+/**
+ * The state of a task.
+ *
+ * - `waiting`: it waits for the tasks in `after`, for `notBefore`, or for its next attempt.
+ * - `ready`: the next available worker takes it.
+ * - `running`: a worker holds it.
+ * - `asking`: it waits for a human's answer to `question`.
+ * - `done`, `failed`, `cancelled`: it has ended.
+ *
+ * A task fails when a task in its `after` fails, and waits again when that task is retried. A task that is `ready`, or
+ * `asking` without a worker, fails after 30 days without activity.
+ */
+export type TaskState = 'waiting' | 'ready' | 'running' | 'asking' | 'done' | 'failed' | 'cancelled';
+
+export interface NewTask<Input = Value> {
+  /** The input for the worker. At most 32 KiB, encoded. */
+  readonly input: Input;
+  /**
+   * Identifies the task in its queue. Adding an existing key has no effect if the input is the same, and is rejected
+   * otherwise. Default: random.
+   */
+  readonly key?: string | undefined;
+  /** Tasks with higher priority are taken first; ties go to the task added first. An integer, default 0. */
+  readonly priority?: number | undefined;
+  /** Keys of up to 64 tasks that must be done first. Each must be in the queue, or earlier in the same call. */
+  readonly after?: readonly string[] | undefined;
+  /** The earliest time at which a worker may take it: a date, or milliseconds since 1970. At most a year from now. */
+  readonly notBefore?: Date | number | undefined;
+  /** Only agents that meet these criteria can take the task. The criteria are those of `registry.query`. */
+  readonly for?: Criteria | undefined;
+  /** Maximum number of attempts, including the first: 1 to 1,000. Default 5. */
+  readonly attempts?: number | undefined;
+  /** The task fails once this many workers have died or hung while holding it: 1 to 1,000,000. Default 16. */
+  readonly maxLosses?: number | undefined;
+  /** The delay after the first failure, in milliseconds. It doubles with each failure, up to an hour. Default 1,000. */
+  readonly backoffMs?: number | undefined;
+}
+
+/** A task as any node can read it. Times are milliseconds since 1970. */
+export interface TaskInfo<Input = Value, Result = Value> {
+  readonly key: string;
+  readonly state: TaskState;
+  readonly input: Input;
+  readonly priority: number;
+  /** The dependencies that are not done yet. */
+  readonly after: readonly string[];
+  readonly notBefore: number | undefined;
+  readonly for: Criteria | undefined;
+  /** The number of failed attempts. */
+  readonly failures: number;
+  /** The reason for the last failure, for a delay by a rate limit, or for a cancellation caused by a dependency. */
+  readonly error: string | undefined;
+  /** The last note that its worker saved with `progress`. */
+  readonly note: Value;
+  /** The question that waits for a human's answer. */
+  readonly question: string | undefined;
+  /** Set when the task is done. */
+  readonly result: Result | undefined;
+  /** The worker that holds the task. */
+  readonly holder: { readonly node: NodeId; readonly agent: AgentId | undefined } | undefined;
+  readonly addedBy: NodeId;
+  readonly addedAt: number;
+  readonly changedAt: number;
+}
+
+export interface TakeOptions {
+  /** The agent on this node that does the work. Required to take tasks that have criteria. */
+  readonly as?: AgentId | undefined;
+  /**
+   * How long an unresponsive process keeps a task, in milliseconds: 100 to 3,600,000. Default 10,000. The lease is
+   * renewed automatically.
+   */
+  readonly leaseMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface WorkerOptions extends TakeOptions {
+  /**
+   * Maximum number of tasks in progress at once. A task whose `signal` has aborted counts until its work ends, for at
+   * most 5 s more. Default 1.
+   */
+  readonly concurrency?: number | undefined;
+}
+
+/** A task that this process holds. Only the first call of `finish`, `fail` or `giveBack` has an effect. */
+export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
+  readonly key: string;
+  readonly input: Input;
+  /** The last note that the previous worker saved with `progress`. Continue from there. */
+  readonly note: Value;
+  /** The number of earlier attempts that failed. */
+  readonly failures: number;
+  /** The authenticated node that added the task. */
+  readonly addedBy: NodeId;
+  /** The fencing token, higher than that of every previous worker. Send it with every write that the task makes. */
+  readonly token: number;
+  /**
+   * The trace context of the task: `mesh.call(agent, message, { trace: task.trace })`. Calls in the handler of `work`
+   * use it automatically. Undefined if the task is not traced.
+   */
+  readonly trace: TraceContext | undefined;
+  /** Aborts with `GRANT_LOST` when this worker loses the task, because the lease expired or the task was cancelled. */
+  readonly signal: AbortSignal;
+  /**
+   * Saves a progress note, for people and for the next worker if this one dies. At most 4 KiB, encoded. Rejects with
+   * `GRANT_LOST`, `LIMIT_EXCEEDED`, or the errors of any command. Need not be awaited.
+   */
+  progress(note: Value): Promise<void>;
+  /**
+   * Completes the task with a result, or with the value of a promise. If the promise rejects, the attempt fails. A
+   * result above 32 KiB, encoded, fails the task and rejects with `PAYLOAD_TOO_LARGE`. Rejects with `GRANT_LOST` if
+   * another worker has the task, or with the errors of any command. Need not be awaited.
+   *
+   * While the promise is pending, `fail` and `giveBack` still end the task. The promise's value is then ignored.
+   */
+  finish(result?: Result | PromiseLike<Result>): Promise<void>;
+  /**
+   * Reports that this attempt failed. The task is retried after a delay, unless this was its last attempt or `retry` is
+   * false. A `RATE_LIMITED` error does not count as an attempt: the task is retried when the limit allows it.
+   */
+  fail(error: unknown, options?: { readonly retry?: boolean }): Promise<void>;
+  /** Returns the task to the queue for another worker. This does not count as a failure. */
+  giveBack(note?: Value): Promise<void>;
+  /**
+   * Asks a human a question, and waits for the answer (`tasks.answer`, or `quorate tasks answer`). Answers are stored:
+   * a later worker that asks the same question gets the same answer. A task can have at most 8 questions of at most
+   * 1,000 characters each. `signal` ends the wait, but the question stays open until another one replaces it.
+   */
+  askHuman(question: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<Value>;
+}
+
+export interface Tasks<Input = Value, Result = Value> {
+  readonly name: string;
+  /**
+   * Adds one or more tasks, and resolves with their keys. It is safe to repeat with the same keys. Large lists are
+   * added in batches of up to 48 KiB, so the first tasks may have been added even after an error.
+   *
+   * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS` (the key exists with another input), `NOT_FOUND` (a task in `after` is
+   * unknown or cancelled), `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`, and the errors of any command.
+   *
+   * @example
+   * await pages.add(urls.map((url) => ({ key: url, input: { url } })));
+   * await pages.add({ key: 'index', input: { url: '/' }, after: urls });
+   */
+  add(task: NewTask<Input>, options?: OrderingOptions): Promise<string>;
+  add(tasks: readonly NewTask<Input>[], options?: OrderingOptions): Promise<string[]>;
+  /**
+   * Calls `handler` for each task, up to `concurrency` at a time. The return value becomes the task's result. An error
+   * fails that attempt and does not affect other tasks. Resolves when `signal` has aborted or the mesh stops, and the
+   * running tasks have ended.
+   */
+  work(handler: (task: Task<Input, Result>) => Result | PromiseLike<Result>, options?: WorkerOptions): Promise<void>;
+  /**
+   * Yields tasks to a `for await` loop. The end of the loop body finishes the task, unless the body has already ended
+   * it. Leaving the loop by an error or `break` fails an unfinished task. Ends like `work`.
+   *
+   * To process several tasks at once, pass a promise to `finish` and do not await it.
+   *
+   * @example
+   * for await (const task of builds.worker({ concurrency: 4, signal })) {
+   *   void task.finish(build(task.input));
+   * }
+   */
+  worker(options?: WorkerOptions): AsyncIterable<Task<Input, Result>>;
+  /**
+   * Waits for a task and takes it. Returns undefined if none became available in time. The caller must end the task.
+   * With `await using`, leaving the scope fails an unfinished task. Throws the errors of any command.
+   */
+  take(
+    options?: TakeOptions & {
+      /** With `false`, takes a task only if one is ready now. Default true. */
+      readonly wait?: boolean | undefined;
+      /** Default: `coordination.timeoutMs` of the mesh. */
+      readonly timeoutMs?: number | undefined;
+    },
+  ): Promise<Task<Input, Result> | undefined>;
+  /**
+   * Returns one task, or undefined if it is unknown. Failed tasks are kept for a week, done and cancelled tasks for an
+   * hour. When space runs out, the node whose done and cancelled tasks use the most space loses its oldest ones
+   * earlier.
+   */
+  get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined>;
+  /**
+   * Waits until the task has ended, and returns its result. Throws `NOT_FOUND`, or `HANDLER_FAILED` if the task failed
+   * or was cancelled. Waits indefinitely unless `timeoutMs` is given; then it throws `TIMED_OUT`.
+   */
+  result(key: string, options?: OrderingOptions): Promise<Result>;
+  /** Lists all tasks, or those in one state, most recently changed last. Pages are fetched as the loop advances. */
+  list(options?: ReadOptions & { readonly state?: TaskState | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
+  /**
+   * Yields every task, and then each change. A slow reader gets the newest state of each task. Ends when `signal`
+   * aborts or the mesh stops.
+   */
+  watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
+  /** Answers the question of a task. Throws `NOT_FOUND` if the task has no open question. */
+  answer(key: string, answer: Value, options?: OrderingOptions): Promise<void>;
+  /**
+   * Cancels a task and all tasks that depend on it. The worker's `signal` aborts soon after. Resolves with false if the
+   * task is unknown, done or already cancelled.
+   */
+  cancel(key: string, options?: OrderingOptions): Promise<boolean>;
+  /**
+   * Requeues a failed task with its attempts reset, or takes a task from its worker and requeues it. Resolves with
+   * false for other tasks, including those that failed because of a dependency.
+   */
+  retry(key: string, options?: OrderingOptions): Promise<boolean>;
+}

@@ -1,0 +1,178 @@
+/** Gives each data directory a single owner, by locking a file in it. */
+import { constants } from 'node:fs';
+import { access, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { QuorateError } from '../base/errors.ts';
+
+import { type FileLock, lockFile } from './file-lock.ts';
+import { codeOf, createWhole, ifThere, isTemporary, unusable } from './whole-file.ts';
+
+export const lockName = 'node.lock';
+/** Names the process that holds the lock. This is a separate file because only the owner can read the locked one. */
+const ownerName = 'node.owner';
+
+export interface DataDirLock {
+  /** Idempotent. */
+  release(): Promise<void>;
+}
+
+/** Creates the directory (0700) when it is missing. Throws `DATA_DIR_UNUSABLE`. */
+export async function prepareDataDir(path: string): Promise<void> {
+  try {
+    await makeDirectory(resolve(path));
+    await access(path, constants.R_OK | constants.W_OK | constants.X_OK);
+  } catch (cause) {
+    throw unusable(path, codeOf(cause) === 'ENOENT' ? await whyNotMade(path, cause) : cause);
+  }
+}
+
+/**
+ * Creates the directory and its parents. `mkdir` with `recursive` is not used because it never returns
+ * when an existing parent cannot contain new directories, as in `/proc`.
+ */
+async function makeDirectory(path: string): Promise<void> {
+  const make = async (): Promise<void> => {
+    try {
+      await mkdir(path, { mode: 0o700 });
+    } catch (error) {
+      if (codeOf(error) !== 'EEXIST' || !(await stat(path)).isDirectory()) throw error;
+    }
+  };
+  try {
+    await make();
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error;
+    await makeDirectory(dirname(path));
+    await make();
+  }
+}
+
+/** Finds the real cause of a failed `mkdir`. On a read-only file system, Node.js reports only `ENOENT`. */
+async function whyNotMade(path: string, cause: unknown): Promise<unknown> {
+  let parent = resolve(path);
+  for (;;) {
+    parent = dirname(parent);
+    try {
+      await access(parent, constants.W_OK);
+      return cause;
+    } catch (error) {
+      if (codeOf(error) !== 'ENOENT') return error;
+    }
+  }
+}
+
+/**
+ * Returns false if no process holds the directory's lock, or a process has only just taken it.
+ * True may be stale, because a killed owner leaves its file behind.
+ */
+export async function hasOwner(path: string): Promise<boolean> {
+  return access(join(path, ownerName)).then(
+    () => true,
+    () => false,
+  );
+}
+
+/**
+ * Creates the directory if it is missing, and locks it until `release` is called.
+ * Throws `DATA_DIR_LOCKED`, which names the owner, or `DATA_DIR_UNUSABLE`.
+ */
+export async function lockDataDir(path: string): Promise<DataDirLock> {
+  await prepareDataDir(path);
+  const owner = join(path, ownerName);
+  const lock = await locked(path, owner);
+  await removeLeftovers(path);
+  const letGo = async (): Promise<void> => {
+    try {
+      // Remove the file while the lock is still held, before the next owner writes its own.
+      await rm(owner, { force: true });
+    } finally {
+      lock.release();
+    }
+  };
+  let released: Promise<void> | undefined;
+  try {
+    // Create the file anew, because a write would follow a link.
+    await rm(owner, { force: true });
+    await writeFile(owner, `process ${process.pid} on ${hostname()}\n`, { mode: 0o600, flag: 'wx' });
+  } catch (cause) {
+    await letGo();
+    throw unusable(path, cause);
+  }
+  return {
+    release: () => {
+      released ??= letGo();
+      return released;
+    },
+  };
+}
+
+/** The version of the directory layout. Raise it when an older Quorate would misread the files of a newer one. */
+export const layout = 1;
+const layoutName = 'layout';
+
+/** Throws `DATA_DIR_UNUSABLE` if a newer Quorate has written to the directory. The caller must hold the lock. */
+export async function checkLayout(path: string): Promise<void> {
+  const file = join(path, layoutName);
+  try {
+    const found = await ifThere(readFile(file, 'latin1'));
+    if (found === undefined) await createWhole(file, `${layout}\n`);
+    else if (Number(found) !== layout) throw new Error(otherLayout(found.trim()));
+  } catch (error) {
+    throw unusable(path, error);
+  }
+}
+
+export function otherLayout(found: string): string {
+  if (!(Number(found) > layout)) return `${layoutName} in it is damaged. Delete that file if no newer version ran here`;
+  return `a newer version of Quorate has written it (layout ${found}; this one reads ${layout}). Start that version, or choose another directory`;
+}
+
+/** The folders that a node creates for its logs. */
+const ownFolder = /^(mesh|(mesh\/)?validator(-[0-9a-f]{16})?)$/;
+
+/**
+ * Returns the names in a data directory and in the node's own folders, with `/` as the separator. Other folders are not
+ * entered: they may belong to the user or to another node, or be links that lead anywhere, also in a circle.
+ */
+export async function namesInDataDir(path: string, folder = ''): Promise<string[]> {
+  const names = (await readdir(join(path, folder))).map((name) => (folder === '' ? name : `${folder}/${name}`));
+  const below = names.filter((name) => ownFolder.test(name)).map((name) => namesInDataDir(path, name).catch(noFolder));
+  return [...names, ...(await Promise.all(below)).flat()];
+}
+
+function noFolder(error: unknown): string[] {
+  if (codeOf(error) === 'ENOTDIR' || codeOf(error) === 'ENOENT') return [];
+  throw error;
+}
+
+/** Removes unused files left by a start or a compaction that was killed or ran out of disk space. */
+async function removeLeftovers(path: string): Promise<void> {
+  for (const name of await namesInDataDir(path).catch(() => [])) {
+    const file = join(path, name);
+    // Only the owner of the lock writes a file of that name.
+    const isLog = name.endsWith('.log.next');
+    if (isLog || (isTemporary(name) && (await isOld(file)))) await rm(file, { force: true }).catch(() => undefined);
+  }
+}
+
+/** Returns whether a temporary file is stale. A recent one may be a key that another process is still creating. */
+async function isOld(file: string): Promise<boolean> {
+  const found = await stat(file).catch(() => undefined);
+  return found !== undefined && Math.abs(Date.now() - found.mtimeMs) > 60_000;
+}
+
+async function locked(path: string, owner: string): Promise<FileLock> {
+  try {
+    const lock = lockFile(join(path, lockName));
+    if (lock !== undefined) return lock;
+  } catch (error) {
+    const { errcode, message } = error as { readonly errcode?: number; readonly message: string };
+    const why = `${lockName} in it cannot be locked: ${message}. Choose a directory on a local disk`;
+    throw unusable(path, errcode === undefined ? error : new Error(why, { cause: error }));
+  }
+  const named = (await readFile(owner, 'utf8').catch(() => '')).trim();
+  const holder = named === '' ? 'another node' : named;
+  const message = `The data directory ${path} is in use by ${holder}. Stop it, or give this node a directory of its own.`;
+  throw new QuorateError('DATA_DIR_LOCKED', message, { path, holder });
+}

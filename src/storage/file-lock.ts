@@ -1,0 +1,57 @@
+/**
+ * A file lock that is released when its owner ends, even if the process is killed or the worker thread is terminated.
+ *
+ * The lock is an open exclusive transaction on an empty SQLite database, because SQLite uses the locks of the operating
+ * system. A process id would not show whether the owner is alive: ids are reused, and differ between containers.
+ * Nothing else in this process may open the file, because closing it would release the lock (POSIX).
+ */
+import type * as Sqlite from 'node:sqlite';
+import { oldestNode } from '../base/version.ts';
+
+const sqliteBusy = 5;
+
+export interface FileLock {
+  release(): void;
+}
+
+/** Keeps the databases from being garbage-collected, which would close them and free their locks. */
+const held = new Set<Sqlite.DatabaseSync>();
+
+/** Locks the file, creating it if necessary. Returns undefined if it is already locked. */
+export function lockFile(file: string): FileLock | undefined {
+  let database: Sqlite.DatabaseSync | undefined;
+  try {
+    const { DatabaseSync } = sqlite();
+    database = new DatabaseSync(file);
+    // No journal: there is nothing to write.
+    database.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+  } catch (error) {
+    database?.close();
+    if ((error as { readonly errcode?: number }).errcode === sqliteBusy) return undefined;
+    throw error;
+  }
+  const locked = database;
+  held.add(locked);
+  return {
+    release() {
+      held.delete(locked);
+      locked.close();
+    },
+  };
+}
+
+/** Loads SQLite and suppresses the "experimental" warning of older Node.js versions, which users cannot act on. */
+function sqlite(): typeof Sqlite {
+  const { emitWarning } = process;
+  process.emitWarning = () => undefined;
+  let found: typeof Sqlite | undefined;
+  try {
+    found = process.getBuiltinModule('node:sqlite');
+  } finally {
+    process.emitWarning = emitWarning;
+  }
+  if (found !== undefined) return found;
+  throw new Error(
+    `this Node.js, ${process.version}, has no SQLite to lock it with. Use Node.js ${oldestNode} or newer`,
+  );
+}

@@ -1,0 +1,116 @@
+/** Writes files atomically, even across a crash, and explains file system errors. */
+import { randomBytes } from 'node:crypto';
+import { link, open, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { messageOf, QuorateError } from '../base/errors.ts';
+
+/** Creates a file (0600) whose content is on disk before its name appears. Returns false if the file exists. */
+export async function createWhole(file: string, content: string | Uint8Array): Promise<boolean> {
+  const temporary = await writeTemporary(file, content);
+  try {
+    await link(temporary, file);
+  } catch (error) {
+    if (codeOf(error) === 'EEXIST') return false;
+    throw error;
+  } finally {
+    await rm(temporary, { force: true });
+  }
+  await syncDirectory(dirname(file));
+  return true;
+}
+
+/** Replaces a file's content atomically and durably. A crash leaves either the old content or the new. */
+export async function replaceWhole(file: string, content: string | Uint8Array): Promise<void> {
+  const temporary = await writeTemporary(file, content);
+  try {
+    await rename(temporary, file);
+  } catch (error) {
+    await rm(temporary, { force: true });
+    throw error;
+  }
+  await syncDirectory(dirname(file));
+}
+
+/** Overwrites the start of a file, which needs no free space. A write of less than one disk sector is atomic. */
+export async function overwrite(file: string, content: string): Promise<void> {
+  const handle = await open(file, 'r+');
+  try {
+    await handle.write(content, 0);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Resolves with undefined when the file or folder isn't there. */
+export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
+  try {
+    return await reading;
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return undefined;
+    throw error;
+  }
+}
+
+/** Returns whether `name` is the name of a temporary file created by this module. */
+export const isTemporary = (name: string): boolean => /\.\d+\.[0-9a-f]{8}\.tmp$/.test(name);
+
+async function writeTemporary(file: string, content: string | Uint8Array): Promise<string> {
+  const temporary = `${file}.${process.pid}.${randomBytes(4).toString('hex')}.tmp`;
+  const handle = await open(temporary, 'wx', 0o600);
+  try {
+    await handle.writeFile(content);
+    await handle.sync();
+  } catch (error) {
+    await rm(temporary, { force: true });
+    throw error;
+  } finally {
+    await handle.close();
+  }
+  return temporary;
+}
+
+export async function syncDirectory(path: string): Promise<void> {
+  if (process.platform === 'win32') return; // Directories cannot be opened there; NTFS keeps a journal of its own.
+  const handle = await open(path, 'r');
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+export function codeOf(error: unknown): string | undefined {
+  const { code } = (error ?? {}) as { readonly code?: unknown };
+  return typeof code === 'string' ? code : undefined;
+}
+
+const fullCodes: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT']);
+const notPermitted = 'this user may not read and write it. Change its owner or mode, or choose another directory';
+const notADirectory = 'it is not a directory. Choose another path';
+const reasons: Readonly<Record<string, string>> = {
+  EACCES: notPermitted,
+  EPERM: notPermitted,
+  ENOTDIR: notADirectory,
+  EEXIST: notADirectory,
+  ENOSPC: 'the disk is full. Free some space',
+  EDQUOT: "the user's disk quota is used up. Free some space",
+  EMFILE: 'this process has too many files open. Raise the limit (ulimit -n)',
+  EROFS: 'the file system is read-only. Choose another directory',
+};
+
+/** Returns advice for a full disk or an exhausted quota, and undefined for any other error. */
+export function whyOfDisk(error: unknown): string | undefined {
+  const code = codeOf(error);
+  return code !== undefined && fullCodes.has(code) ? reasons[code] : undefined;
+}
+
+/** Returns `DATA_DIR_UNUSABLE` for an error of the file system; coded errors pass unchanged. */
+export function unusable(path: string, error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  const code = codeOf(error);
+  const said = messageOf(error);
+  const why = (code === undefined ? undefined : reasons[code]) ?? said;
+  const message = `The data directory ${path} cannot be used: ${why}.`;
+  return new QuorateError('DATA_DIR_UNUSABLE', message, { path, code }, { cause: error });
+}

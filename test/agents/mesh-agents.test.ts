@@ -1,0 +1,46 @@
+import { expect, it, vi } from 'vitest';
+import { createMesh } from '../../src/index.ts';
+
+it('disposes of an agent whose call takes longer than stopTimeoutMs', async () => {
+  await using mesh = await createMesh();
+  const [begun, answer] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const dispose = vi.fn(async () => undefined);
+  const think = (): Promise<void> => {
+    begun.resolve();
+    return answer.promise;
+  };
+  mesh.agents.define('thinker', () => ({ think, [Symbol.asyncDispose]: dispose }), { stopTimeoutMs: 1 });
+  await mesh.agents.start('thinker', { id: 'ada' });
+  await mesh.cast('ada', null, { method: 'think' });
+  await begun.promise;
+  await mesh.agents.stop('ada');
+  answer.resolve();
+  expect(dispose).toHaveBeenCalledOnce();
+});
+
+it('refuses a missing key, a kind that is not a name, and an unknown option', async () => {
+  await using mesh = await createMesh();
+  const { agents } = mesh;
+  expect(() => agents.get('account', undefined as never)).toThrow('needs a key');
+  expect(() => agents.get('account', { id: 7 } as never)).toThrow('needs a key');
+  await expect(agents.start({ kind: 'account' } as never)).rejects.toThrow('kind must be a string');
+  await expect(agents.stop('ada', { sgnal: 1 } as never)).rejects.toThrow("Did you mean 'signal'");
+});
+
+it('a team refuses an unknown role, and starts no members after it has ended', async () => {
+  await using mesh = await createMesh();
+  mesh.agents.define('judge', () => ({ ask: () => 'yes' }));
+  const team = await mesh.agents.team('panel', { roles: { judge: { kind: 'judge' } } });
+  await expect(team.askAll(null, { role: 'jugde' })).rejects.toThrow('role must be one of judge');
+  await team[Symbol.asyncDispose]();
+  await expect(team.ask(null)).rejects.toMatchObject({ code: 'STOPPED' });
+  expect(mesh.agents.list().map(({ id }) => id)).toEqual(['panel/judge-1', 'team/panel']);
+});
+
+it('errors have the same data as those of other parts', async () => {
+  await using mesh = await createMesh();
+  const large = mesh.agents.start('store', { input: new Uint8Array(9_000) });
+  await expect(large).rejects.toMatchObject({ data: { bytes: 9_003, limit: 8_192 } });
+  const wrong = mesh.call('ada', null, { retries: -1 });
+  await expect(wrong).rejects.toMatchObject({ data: { fields: { retries: 'must be a whole number from 0 to 100' } } });
+});

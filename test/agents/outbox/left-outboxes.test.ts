@@ -1,0 +1,65 @@
+import { expect, test } from 'vitest';
+import { LeftOutboxes, type LeftOutboxesParts } from '../../../src/agents/outbox/left-outboxes.ts';
+import type { MeshOutbox } from '../../../src/agents/outbox/mesh-outbox.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import type { Lock } from '../../../src/protocols/coordination/primitives/grants/grants.ts';
+import { ownerOf } from '../../../src/protocols/sharing/owner.ts';
+import { HandClock } from '../../node/hand-clock.ts';
+
+const [self, idle] = [createIdentity().id, createIdentity().id];
+const minute = 60_000;
+
+/** What node `self` sends for others, after so many minutes in which these outboxes had something in them. */
+async function takenAfter(minutes: number, left: readonly NodeId[], isLocked = false): Promise<readonly NodeId[]> {
+  const clock = new HandClock();
+  const taken: NodeId[] = [];
+  const tasks = { waiting: 0, ready: 1, running: 0, asking: 0, done: 0, failed: 0, cancelled: 0 };
+  const lock = { signal: new AbortController().signal, release: async () => undefined } as unknown as Lock;
+  const parts: LeftOutboxesParts = {
+    coordination: {
+      queues: async () => left.map((node) => ({ queue: `zone/z/outbox/${node}`, tasks })),
+      lock: async () => (isLocked ? Promise.reject(new Error('held')) : lock),
+    },
+    tools: { self, zone: 'z', clock },
+    entries: { nodes: () => [self, idle], onNodes: () => () => undefined, zoneOf: () => 'z' },
+    make: (node) => {
+      taken.push(node);
+      return {
+        start: () => undefined,
+        finish: async () => undefined,
+        stop: async () => undefined,
+      } as unknown as MeshOutbox;
+    },
+  };
+  const outboxes = new LeftOutboxes(parts);
+  for (let passed = 0; passed < minutes; passed++) {
+    clock.turn(minute);
+    await new Promise(setImmediate);
+  }
+  await outboxes.stop();
+  return taken;
+}
+
+const lostOf = (owner: NodeId): NodeId => {
+  for (;;) {
+    const { id } = createIdentity();
+    if (ownerOf(id, [self, idle]) === owner) return id;
+  }
+};
+
+test('a node that does nothing holds up what a device has left for a minute', async () => {
+  const [ours, other] = [lostOf(self), lostOf(idle)];
+  expect(await takenAfter(10, [ours, other])).toEqual([]);
+  expect(await takenAfter(11, [ours, other])).toEqual([ours]);
+  expect(await takenAfter(12, [ours, other])).toEqual([ours, other]);
+});
+
+test('one node sends at a time', async () => {
+  expect(await takenAfter(20, [lostOf(self)], true)).toEqual([]);
+});
+
+test('outboxes of invented nodes take little room', async () => {
+  const invented = Array.from({ length: 300 }, () => createIdentity().id);
+  expect(await takenAfter(20, invented)).toHaveLength(64);
+});

@@ -1,0 +1,23 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import manifest from '../../package.json' with { type: 'json' };
+import { oldestNode, tooOld, version } from '../../src/base/version.ts';
+
+it('the package says of itself what its manifest says', () => {
+  expect({ version, node: `>=${oldestNode}` }).toEqual({ version: manifest.version, node: manifest.engines.node });
+});
+
+it.each(['README.md', 'docs/tutorial.md', 'llms.txt'])('%s names the oldest Node.js', (file) => {
+  const text = readFileSync(new URL(`../${file}`, import.meta.url), 'utf8');
+  expect(text).toMatch(new RegExp(`Node(\\.js)? ${oldestNode.replace(/\.0$/, '')} or newer`));
+});
+
+it('says what a Node.js that is too old lacks, and nothing to a newer one', () => {
+  const [major = 0, minor = 0] = oldestNode.split('.').map(Number);
+  expect(tooOld(oldestNode)).toBeUndefined();
+  expect(tooOld(`${major}.${minor + 100}.1`)).toBeUndefined();
+  expect(tooOld(`${major + 1}.0.0`)).toBeUndefined();
+  for (const old of [`${major}.${minor - 1}.9`, `${major - 2}.99.0`, '9.0.0']) {
+    expect(tooOld(old)).toBe(`Quorate needs Node.js ${oldestNode} or newer, and this is ${old}.`);
+  }
+});

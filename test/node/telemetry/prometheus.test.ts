@@ -1,0 +1,108 @@
+/** What Prometheus gets from `/metrics`, and from an application's SDK, is what docs/telemetry.md says. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import * as api from '@opentelemetry/api';
+import { PrometheusExporter, PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
+import { DataPointType, MeterProvider, type MetricData } from '@opentelemetry/sdk-metrics';
+import { expect, it, vi } from 'vitest';
+import { createMesh, type Mesh, type OpenTelemetryApi } from '../../../src/index.ts';
+import { measured } from '../../../src/integrations/web/metrics.ts';
+
+/** An SDK with its exporter for Prometheus. Like the exporters for OTLP, it asks for cumulative values. */
+function sdk() {
+  const exporter = new PrometheusExporter({ preventServerStart: true });
+  const collect = async () => (await exporter.collect()).resourceMetrics;
+  const serializer = new PrometheusSerializer('', false, undefined, true, true);
+  const telemetry = { ...api, metrics: new MeterProvider({ readers: [exporter] }) };
+  return { telemetry, collect, read: async () => serializer.serialize(await collect()) };
+}
+
+function endpoint() {
+  const { telemetry, routes } = measured();
+  let ahead = 0;
+  const read = async () => {
+    // Moves past the time for which an answer is reused.
+    ahead += 3_600_000;
+    const now = vi.spyOn(performance, 'now').mockReturnValueOnce(ahead);
+    const answer = routes['/metrics']?.answer(new Request('http://localhost/metrics'));
+    now.mockRestore();
+    return ((await answer) as Response).text();
+  };
+  return { telemetry, read };
+}
+
+/** Translates as "Prometheus and OpenMetrics Compatibility" in the OpenTelemetry specification says. */
+function overOtlp({ descriptor: { name, unit }, dataPointType }: MetricData): string {
+  const words: Record<string, string> = {
+    s: 'seconds',
+    By: 'bytes',
+    1: dataPointType === DataPointType.GAUGE ? 'ratio' : '',
+  };
+  const parts = [name, words[unit] ?? unit.replace(/\{.*\}/, ''), dataPointType === DataPointType.SUM ? 'total' : ''];
+  return parts.filter(Boolean).join('_').replaceAll('.', '_');
+}
+
+async function working(telemetry: OpenTelemetryApi) {
+  const coordination = { validators: ['self'], durable: false } as const;
+  const mesh = await createMesh({ mode: 'cluster', name: 'ada', discover: false, coordination, telemetry });
+  await mesh.registry.register('worker', () => 1);
+  await mesh.call('worker', 1);
+  await mesh.coordination.counter('hits').add(1);
+  return mesh;
+}
+
+/** Makes the node say this of itself, until the mock is restored. */
+function pretend(mesh: Mesh) {
+  const status = mesh.status();
+  const monitors = [{ id: 'heat', value: 7, level: 'warning' }];
+  const infrastructure = { ...status.infrastructure, monitors } as never;
+  const findings = [{ check: 'disk', level: 'warn', found: 'nearly full' }] as const;
+  const spies = [
+    vi.spyOn(mesh, 'status').mockReturnValue({ ...status, infrastructure }),
+    vi.spyOn(mesh, 'health').mockReturnValue({ alive: true, ready: true, findings }),
+  ];
+  return () => {
+    for (const spy of spies) spy.mockRestore();
+  };
+}
+
+it('has the same names on both routes, and the documented alerts use them', async () => {
+  const [pushed, scraped] = [sdk(), endpoint()];
+  await using one = await working(pushed.telemetry);
+  await using other = await working(scraped.telemetry);
+  for (const mesh of [one, other]) pretend(mesh);
+  const ours = (names: string[]) => names.filter((name) => /^(quorate|rpc)_/.test(name)).sort();
+  const names = ours((await pushed.collect()).scopeMetrics.flatMap(({ metrics }) => metrics.map(overOtlp)));
+  expect(ours((await scraped.read()).match(/(?<=^# TYPE )\w+/gm) ?? [])).toEqual(names);
+  expect(names).toEqual(expect.arrayContaining(['quorate_monitor_value', 'quorate_monitor_level']));
+
+  const page = readFileSync(join(import.meta.dirname, '../../../docs/telemetry.md'), 'utf8');
+  const documented = (page.match(/\b(quorate|rpc)_\w+/g) ?? []).map((name) => name.replace(/_count$/, ''));
+  expect(documented).toContain('quorate_ready');
+  expect(names).toEqual(expect.arrayContaining(documented));
+});
+
+it.each([
+  // What the SDK repeats is at least a value that the gauge has had.
+  ['an SDK', sdk, ['7', '1'], '0'],
+  ['/metrics', endpoint, [undefined, undefined], undefined],
+])('invents no value for a gauge that has none any more: %s', async (_, route, ofMonitor, readyLater) => {
+  const { telemetry, read } = route();
+  const values = async (...names: string[]) => {
+    const text = await read();
+    return names.map((name) => new RegExp(`^quorate_${name}\\{.*\\} (\\S+)$`, 'm').exec(text)?.[1]);
+  };
+  await using mesh = await working(telemetry);
+  const restore = pretend(mesh);
+  expect(await values('monitor_value', 'monitor_level', 'findings', 'ready')).toEqual(['7', '1', '1', '1']);
+  restore();
+  vi.spyOn(mesh, 'health').mockReturnValue({ alive: true, ready: true, findings: [] });
+  expect(await values('monitor_value', 'monitor_level', 'findings', 'ready')).toEqual([...ofMonitor, '0', '1']);
+  await mesh.stop();
+  expect(await values('ready')).toEqual(['0']);
+  expect(await values('ready')).toEqual([readyLater]);
+
+  await using again = await working(telemetry);
+  pretend(again);
+  expect(await values('ready')).toEqual(['1']);
+});

@@ -1,0 +1,75 @@
+import { expect, it } from 'vitest';
+import { workWithHands } from '../../../../../src/protocols/coordination/primitives/tasks/hands.ts';
+import { ManualClock, settle } from '../../local-tools.ts';
+
+/** A queue of which the test sees who waits in line, and what is worked on. */
+class Queue {
+  readonly over = new AbortController();
+  readonly open = new Set<() => void>();
+  readonly line: PromiseWithResolvers<void>[] = [];
+  tasks = 0;
+  taken = 0;
+
+  readonly take = async (waits: boolean, signal: AbortSignal): Promise<(() => Promise<void>) | undefined> => {
+    signal.throwIfAborted();
+    this.taken += 1;
+    if (this.tasks === 0) {
+      if (!waits) return undefined;
+      const turn = Promise.withResolvers<void>();
+      this.line.push(turn);
+      signal.addEventListener('abort', () => turn.reject(signal.reason));
+      await turn.promise;
+    }
+    this.tasks -= 1;
+    return () => new Promise((resolve) => this.open.add(resolve));
+  };
+
+  add(count: number): void {
+    this.tasks += count;
+    this.line.shift()?.resolve();
+  }
+
+  finish(): void {
+    for (const resolve of this.open) resolve();
+    this.open.clear();
+  }
+}
+
+it('one hand waits in line, and all work when there is enough to do', async () => {
+  const queue = new Queue();
+  const working = workWithHands(4, queue.take, { clock: new ManualClock(), signal: queue.over.signal });
+  await settle();
+  expect([queue.line.length, queue.open.size]).toEqual([1, 0]);
+  queue.taken = 0;
+  queue.add(1);
+  await settle();
+  expect([queue.line.length, queue.open.size, queue.taken]).toEqual([1, 1, 1]);
+  queue.add(9);
+  await settle();
+  expect([queue.line.length, queue.open.size, queue.tasks]).toEqual([0, 4, 6]);
+  for (let round = 0; round < 3; round++) {
+    queue.finish();
+    await settle();
+  }
+  expect([queue.line.length, queue.open.size, queue.tasks]).toEqual([1, 0, 0]);
+  queue.add(1);
+  await settle();
+  queue.over.abort();
+  queue.finish();
+  await working;
+});
+
+it('what ends one hand ends all, once their tasks have ended', async () => {
+  const queue = new Queue();
+  const reason = new Error('the mesh has stopped');
+  const working = workWithHands(3, queue.take, { clock: new ManualClock(), signal: undefined });
+  queue.add(1);
+  await settle();
+  queue.line[0]?.reject(reason);
+  let isOver = false;
+  const ended = expect(working.finally(() => (isOver = true))).rejects.toBe(reason);
+  await settle();
+  expect(isOver).toBe(false);
+  queue.finish();
+  await ended;
+});
