@@ -1,6 +1,6 @@
 /**
  * `npm run docs [FOLDER]` builds a searchable site from the documents and the comments of the public API.
- * docs/README.md defines the order of the pages.
+ * docs/README.md and PROTOCOL.md define the order of the pages.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -51,6 +51,10 @@ function addSections(page: DocumentReflection): void {
     }
   }
 }
+
+const protocol = readFileSync(join(root, 'PROTOCOL.md'), 'utf8');
+for (const [, path = ''] of protocol.matchAll(/^\| \[[^\]]+\]\(([^)#]+\.md)\)/gm))
+  kinds.set(join(root, path), 'Wire protocol');
 
 const records = join(root, 'docs/decisions');
 for (const record of readdirSync(records).filter((name) => /^\d/.test(name)))

@@ -13,6 +13,7 @@ const documents = [
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`),
 ];
+const protocolPages = readdirSync(join(root, 'docs/protocol')).map((name) => `docs/protocol/${name}`);
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
 /** As GitHub makes it of a heading. */
@@ -32,7 +33,7 @@ function problemOf(document: string, target: string): string | undefined {
   return anchors.includes(anchor) ? undefined : `${target}: no such heading`;
 }
 
-describe.each(documents)('%s', (document) => {
+describe.each([...documents, ...protocolPages])('%s', (document) => {
   const text = read(document);
 
   test('links to what exists', () => {
@@ -51,6 +52,11 @@ test('docs/README.md lists every page', () => {
   const index = read('docs/README.md');
   const pages = documents.filter((name) => name.startsWith('docs/') && name !== 'docs/README.md');
   expect(pages.filter((name) => !index.includes(`](${name.slice('docs/'.length)})`))).toEqual([]);
+});
+
+test('PROTOCOL.md lists every page of the protocol', () => {
+  const index = read('PROTOCOL.md');
+  expect(protocolPages.filter((name) => !index.includes(`](${name})`))).toEqual([]);
 });
 
 test('the index of docs/internals.md names files that exist', () => {

@@ -1,5 +1,5 @@
 /**
- * The worked examples of PROTOCOL.md, made by the code they describe. Each is the text of one fenced block,
+ * The worked examples of docs/protocol, made by the code they describe. Each is the text of one fenced block,
  * by the name that follows `hex` in the fence.
  */
 import { hash } from 'node:crypto';
@@ -458,7 +458,7 @@ function identityExample(): string {
     `public key  ${hex(author.publicKey)}`,
     `node id     ${author.id}`,
     `mesh tag    ${hex(meshTag('default'))}  of "default"`,
-    `head        ${hex(envelopes().head)}  content hash of the envelope below`,
+    `head        ${hex(envelopes().head)}  content hash of the example envelope`,
   ].join('\n');
 }
 

@@ -1,31 +1,29 @@
-/** PROTOCOL.md says what the code does: its examples are the code's own bytes, its limits the code's own numbers. */
-import { readFileSync } from 'node:fs';
+/** The pages of the wire protocol say what the code does: their examples are its bytes, their limits its numbers. */
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { examples } from './protocol-examples.ts';
+import { limitSources } from './protocol-limits.ts';
 
 const root = join(import.meta.dirname, '../..');
-const document = readFileSync(join(root, 'PROTOCOL.md'), 'utf8');
+const readAll = (patterns: string[]) =>
+  globSync(patterns, { cwd: root }).map((file) => ({ file, text: readFileSync(join(root, file), 'utf8') }));
+const pages = readAll(['PROTOCOL.md', 'docs/protocol/*.md']);
+const sources = readAll(['src/**/*.ts']);
 
-const blocks = new Map(
-  [...document.matchAll(/^```hex (\S+)\n([\s\S]*?)\n?```$/gm)].map(([, name = '', body = '']) => [name, body]),
+const blocks = pages.flatMap(({ text }) =>
+  [...text.matchAll(/^```hex (\S+)\n([\s\S]*?)\n?```$/gm)].map(([, name = '', body = '']) => ({ name, body })),
 );
 
-interface Limit {
-  readonly what: string;
-  readonly value: number;
-  readonly name: string;
-  readonly file: string;
-}
-
-function limitsOfDocument(): Limit[] {
-  const rows = document.matchAll(/^\| ([^|]+) \| ([\d,]+) \|[^|]*\| `([^`]+)` in `([^`]+)` \|$/gm);
-  return [...rows].map(([, what = '', value = '', name = '', file = '']) => ({
-    what,
-    value: Number(value.replaceAll(',', '')),
-    name,
-    file,
-  }));
+/** Every row of the page's tables of limits. A value that is no number becomes NaN, and fails. */
+function limitsOfPage(text: string) {
+  const tables = [...text.matchAll(/^\| what \| value \| unit \|\n.*\n((?:\|.*\n)+)/gm)];
+  return tables
+    .flatMap(([, rows = '']) => rows.trim().split('\n'))
+    .map((row) => {
+      const [, what = '', value = ''] = row.split('|').map((cell) => cell.trim());
+      return { what, value: Number(value.replaceAll(',', '')) };
+    });
 }
 
 /** What the name is set to in the source: a number, a product of numbers, or one shifted left. */
@@ -45,26 +43,44 @@ function numberInSource(source: string, name: string): number[] {
   });
 }
 
-describe('PROTOCOL.md', () => {
-  test('has every example, and no other', () => {
-    expect([...blocks.keys()].sort()).toEqual(Object.keys(examples).sort());
+/** The source files that set the name to a number, and that export `beside` if it is given. */
+function sourcesOf(name: string, beside: string | undefined) {
+  const exported = new RegExp(`^export [a-z ]+ ${beside}\\b`, 'm');
+  return sources.filter(
+    ({ text }) =>
+      text.includes(name) && (beside === undefined || exported.test(text)) && numberInSource(text, name).length > 0,
+  );
+}
+
+describe('the pages of the wire protocol', () => {
+  test('have every example, and no other', () => {
+    expect(blocks.map(({ name }) => name).sort()).toEqual(Object.keys(examples).sort());
   });
 
   test.each(Object.entries(examples))('the example "%s" is what the code produces', (name, make) => {
-    expect(blocks.get(name)).toBe(make());
+    expect(blocks.find((block) => block.name === name)?.body).toBe(make());
   });
 
-  const limits = limitsOfDocument();
+  const limits = pages.flatMap(({ file, text }) =>
+    limitsOfPage(text).map((limit, at) => {
+      const [, name = '', beside] = limitSources[file]?.[at] ?? [];
+      return { ...limit, page: file, name, beside };
+    }),
+  );
 
-  test('has a row for every limit, and reads each of them', () => {
-    const table = document.slice(document.indexOf('## 19. Limits'));
-    const rows = table.split('\n').filter((line) => line.includes('` in `'));
-    expect(limits.length).toBe(rows.length);
+  test('have a row for every limit, and each of them is read', () => {
+    for (const page of new Set([...pages.map(({ file }) => file), ...Object.keys(limitSources)])) {
+      const rows = limits.filter((limit) => limit.page === page).map(({ what }) => what);
+      expect(rows, page).toEqual((limitSources[page] ?? []).map(([what]) => what));
+    }
     expect(limits.length).toBeGreaterThan(90);
   });
 
-  test.each(limits)('$what: $value, from $name in $file', ({ name, value, file }) => {
-    const values = new Set(numberInSource(readFileSync(join(root, file), 'utf8'), name));
+  test.each(limits)('$page, $what: $value, from $name', ({ name, value, beside }) => {
+    const found = sourcesOf(name, beside);
+    const files = found.map(({ file }) => file);
+    expect(files, `protocol-limits.ts must lead to one file that sets ${name}`).toHaveLength(1);
+    const values = new Set(found.flatMap(({ text }) => numberInSource(text, name)));
     expect([...values]).toEqual([value]);
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Makes a later version of Quorate of these sources, for `node --import`: one that says more than this one in its hello and in its feeds, as PROTOCOL.md allows
- * (section 18), and speaks the wire versions in `TEST_WIRE_VERSIONS`.
+ * (under "Versions"), and speaks the wire versions in `TEST_WIRE_VERSIONS`.
  */
 import { registerHooks } from 'node:module';
 

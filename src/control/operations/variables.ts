@@ -24,7 +24,7 @@ type Variables = Mesh['variables'];
 type Observed = ReturnType<Variables['observe']>;
 type Write = Awaited<ReturnType<ReturnType<Variables['adopt']>['set']>>;
 
-/** The ordered map in which agreed values are kept (PROTOCOL.md). */
+/** The ordered map in which agreed values are kept (docs/protocol/variables.md). */
 const agreementsMap = 'quorate/variables';
 /** How long to wait for the validators' reply, and then again for this node's own watch to catch up. */
 const agreementWaitMs = 2_000;

@@ -1,5 +1,5 @@
 /**
- * Parses a Yjs update (V1 encoding) strictly as PROTOCOL.md describes it, so that all nodes agree on what is valid.
+ * Parses a Yjs update (V1 encoding) strictly by docs/protocol/feeds.md, so that all nodes agree on what is valid.
  * The header of document.ts lists the rules. Yjs cannot do this check: it accepts about a third of all updates with
  * flipped bits, retains items that it cannot place, and can use over 100 bytes of memory per input byte.
  *
