@@ -27,6 +27,8 @@ test.each([
   ['saves-lost-on-redeploy', /^saves: the plain agent lost/],
   ['slow-stop-of-two', /^stop: /],
   ['slow-stop-of-three', /^stop: /],
+  ['stopped-in-turn-last-disk-lost', /^liveness: .* sees 0 of 1 validators/],
+  ['disks-lost-in-turn', /^tokens: /],
   ['recover-from-backup', /^tasks: .* are lost/],
   ['recover-from-backup', /^workflows: .* is lost/],
 ])('%s shows %s', async (scenario, fault) => {
