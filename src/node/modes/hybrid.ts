@@ -6,14 +6,15 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { defineGroup, idOf } from '../../protocols/coordination/group/definition.ts';
+import { validatorRole } from '../../protocols/coordination/group/seats.ts';
 import { scoped, scopedNames } from '../../protocols/coordination/scope.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { type ClusterCoordination, type ClusterCoordinationParts, entriesOf, followGroup } from './coordination.ts';
-import { validatorRole } from './seats.ts';
+import { entriesOf } from './coordination.ts';
+import { type ClusterCoordination, type ClusterCoordinationParts, FollowedGroup } from './followed-group.ts';
 
 /** One device decides alone; three decide by majority. */
 const seats = 3;
@@ -42,7 +43,7 @@ export function hybridCoordination<Custom>(
   // Pin the group of named validators, so that no other member can displace it.
   const ids = zoneValidators?.map((id) => (id === 'self' ? host.identity.id : id));
   const named = ids && idOf(defineGroup(zoneGroup(options), ids, 0));
-  const ofZone = followGroup(
+  const ofZone = new FollowedGroup(
     {
       ...assembly,
       options: {
@@ -59,8 +60,8 @@ export function hybridCoordination<Custom>(
       protocolSuffix: '/zone',
       entries: entriesOf(parts.entries, zone),
     },
-  );
-  const ofCluster = followGroup(
+  ).coordination();
+  const ofCluster = new FollowedGroup(
     {
       ...assembly,
       options: {
@@ -71,7 +72,7 @@ export function hybridCoordination<Custom>(
     },
     together,
     { ...parts, name: mesh, files: host.meshFiles ?? host.files, isOptional: true, ofZone: ofZone.ordering },
-  );
+  ).coordination();
   const stopping = new AbortController();
   const silence = untilSearchEnds(host.identity.id, assembly);
   /** Founds the zone's group. Nodes take turns, so that those that start together found only one. */

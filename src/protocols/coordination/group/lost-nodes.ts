@@ -1,8 +1,8 @@
 /** Validators report exited processes, so that their tasks, workflows and claims are freed before the leases expire. */
-import type { NodeId } from '../../base/identity/node-id.ts';
-import { isExpected } from '../../protocols/coordination/client/client.ts';
-import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { isGone, type Membership } from '../../protocols/membership/membership.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { isGone, type Membership } from '../../membership/membership.ts';
+import { isExpected } from '../client/client.ts';
+import type { CoordinationTools } from '../client/tools.ts';
 
 /** How long a report is retried. Most leases have expired by then. */
 const withinMs = 10_000;
@@ -15,17 +15,17 @@ export interface LostNodesParts {
   readonly epochOf: (node: NodeId) => number | undefined;
 }
 
-export function tellOfLostNodes({ membership, tools, isValidator, epochOf }: LostNodesParts): void {
+export function reportLostNodes({ membership, tools, isValidator, epochOf }: LostNodesParts): void {
   membership.on('change', ({ member: { id: node, state } }) => {
     // A node removed without evidence of its exit may be only partitioned, so it keeps its leases.
     if (state === 'removed' || !isGone(membership, node) || !isValidator()) return;
     const epoch = epochOf(node);
-    if (epoch !== undefined) tellOfLostProcess(tools, node, epoch);
+    if (epoch !== undefined) reportLostProcess(tools, node, epoch);
   });
 }
 
 /** Reports that the processes of `node` up to `epoch` have exited. */
-export function tellOfLostProcess(
+export function reportLostProcess(
   { client, onError }: CoordinationTools,
   node: NodeId,
   epoch: number,

@@ -12,14 +12,19 @@ const whySwitched: Readonly<Record<SwitchReason, string>> = {
   asked: 'an operator has chosen it. The locks, tasks and shared data of the former group are not carried over.',
 };
 
-export function tellOfGroup<Custom>(assembly: Assembly<Custom>, event: GroupEvent, nameOf: NameOf, name: string): void {
+export function reportGroupEvent<Custom>(
+  assembly: Assembly<Custom>,
+  event: GroupEvent,
+  nameOf: NameOf,
+  name: string,
+): void {
   const { options, events } = assembly;
   const { logger } = options;
   if (event.kind === 'failed') {
     logger.error(event.error.message, { code: event.error.code, ...event.error.data });
     events.emit('validatorFailed', { error: event.error });
   } else if (event.kind === 'rivalry') {
-    tellRivalry(assembly, event.rivalry, name);
+    reportRivalry(assembly, event.rivalry, name);
   } else if (event.kind === 'switched') {
     const { former, group, reason } = event;
     const message = `From now on this node follows another group of validators for '${name}': ${whySwitched[reason]}`;
@@ -46,7 +51,11 @@ export function tellOfGroup<Custom>(assembly: Assembly<Custom>, event: GroupEven
   }
 }
 
-function tellRivalry<Custom>({ options, events }: Assembly<Custom>, rivalry: Rivalry | undefined, name: string): void {
+function reportRivalry<Custom>(
+  { options, events }: Assembly<Custom>,
+  rivalry: Rivalry | undefined,
+  name: string,
+): void {
   const { logger } = options;
   if (rivalry === undefined) {
     logger.info(`There is one group of validators for '${name}' again.`);

@@ -1,51 +1,39 @@
 /** Manages which members are validators: promotes members while there are too few, and replaces one that leaves. */
 
-import { QuorateError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
-import { duration } from '../../base/reporting/duration.ts';
-import { pause } from '../../base/runtime/clock.ts';
-import { idOf } from '../../protocols/coordination/group/definition.ts';
-import type { GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
-import type { Offers } from '../../protocols/coordination/group/offers.ts';
-import {
-  type Candidate,
-  faultyOf,
-  Promotion,
-  validatorsWithout,
-} from '../../protocols/coordination/group/promotion.ts';
-import { isGone, type Membership } from '../../protocols/membership/membership.ts';
-import { type Group, isValidator, quorumOf } from '../../protocols/pbft/group.ts';
-import type { ResolvedOptions } from '../options.ts';
-import type { Assembly } from '../parts.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { duration } from '../../../base/reporting/duration.ts';
+import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { isGone, type Membership } from '../../membership/membership.ts';
+import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
+import { idOf } from './definition.ts';
+import type { GroupOrdering } from './group-ordering.ts';
+import type { Offers } from './offers.ts';
+import { type Candidate, faultyOf, Promotion, validatorsWithout } from './promotion.ts';
 
 /** The role by which a member offers to become a validator. */
 export const validatorRole = 'validator';
 
-type ListOptions = Pick<ResolvedOptions, 'mode' | 'bootstrap' | 'discover'>;
-
-/**
- * Returns true if the bootstrap list names several hosts. Addresses that end in the same node id are one host.
- * Undefined for the second node of a process (`seat-keeper.ts`), which does not have the operator's list.
- */
-export function isListed({ mode, bootstrap, discover }: ListOptions): boolean | undefined {
-  // The list of a hybrid node names the mesh's hosts, not those of its zone.
-  if (mode === 'hybrid') return false;
-  return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size > 1 : undefined;
+export interface SeatsParts {
+  readonly ordering: GroupOrdering;
+  readonly membership: Membership;
+  readonly offers: Offers;
+  readonly clock: Clock;
+  /** As `coordination.promoteUpTo`. */
+  readonly upTo: number;
+  /** True if this node's bootstrap list names several hosts. */
+  readonly isListed: boolean;
+  readonly onError: (error: unknown, where: string) => void;
 }
 
-export function promote<Custom>(
-  { options, clock, onError }: Assembly<Custom>,
-  ordering: GroupOrdering,
-  membership: Membership,
-  offers: Offers,
-): Promotion | undefined {
-  const { promoteUpTo = 0 } = options.coordination;
-  if (promoteUpTo === 0) return undefined;
+export function promote(parts: SeatsParts): Promotion | undefined {
+  const { ordering, membership, clock, upTo, onError } = parts;
+  if (upTo === 0) return undefined;
   return new Promotion({
     clock,
-    upTo: promoteUpTo,
+    upTo,
     onError,
-    candidates: () => candidatesAmong(options, ordering, membership, offers),
+    candidates: () => candidatesAmong(parts),
     isAlive: (id) => membership.get(id)?.state === 'alive',
     isPresent: (id) => ordering.present.includes(id),
     group: () => ordering.validator?.group,
@@ -59,15 +47,18 @@ export function promote<Custom>(
   });
 }
 
+/** Reports whether this candidate is a validator without the state, or a listed host that will replace a missing one. */
+export function awaitsSeat({ ordering: { self, group, present }, upTo, isListed }: SeatsParts): boolean {
+  if (group === undefined || !isListed || present.length < quorumOf(group)) return false;
+  const { validators } = group;
+  if (validators.includes(self)) return !present.includes(self);
+  return present.length < validators.length && validators.length < upTo;
+}
+
 /** Returns the live members that offer to be validators of the group that this node follows. */
-function candidatesAmong(
-  options: ListOptions,
-  { definition, group }: GroupOrdering,
-  membership: Membership,
-  offers: Offers,
-): Candidate[] {
+function candidatesAmong({ ordering, membership, offers, isListed: isListedHere }: SeatsParts): Candidate[] {
+  const { definition, group } = ordering;
   if (definition === undefined) return [];
-  const isListedHere = isListed(options) === true;
   return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves, isListed = isListedHere }]) => {
     const member = membership.get(id);
     if (member?.state !== 'alive' || leaves) return [];
@@ -87,27 +78,22 @@ const lookMs = 50;
  * this node may return soon. Otherwise the remaining members become the validators, if `validatorsWithout` allows it.
  * Returns as soon as nobody is left to wait for. Once the quorum has exited, commands fail with `STOPPED`. Never rejects.
  */
-export async function giveUpSeat<Custom>(
-  assembly: Assembly<Custom>,
-  ordering: GroupOrdering,
-  membership: Membership,
-  offers: Offers,
-): Promise<void> {
+export async function giveUpSeat(parts: SeatsParts): Promise<void> {
+  const { ordering, membership, offers, upTo, onError } = parts;
   const { definition } = ordering;
-  const { promoteUpTo = 0 } = assembly.options.coordination;
-  if (promoteUpTo < 2 || definition === undefined) return;
+  if (upTo < 2 || definition === undefined) return;
   const over = new AbortController();
   try {
     offers.leave(definition);
-    await handOver(assembly, { ordering, membership, offers, groupId: idOf(definition) }, over.signal);
+    await handOver({ ...parts, groupId: idOf(definition) }, over.signal);
   } catch (error) {
-    assembly.onError(error, 'giving up the seat of a validator');
+    onError(error, 'giving up the seat of a validator');
   } finally {
     over.abort();
   }
   const stopIfDeserted = (): void => {
     if (!isDeserted(ordering, membership)) return;
-    ordering.stop().catch((error: unknown) => assembly.onError(error, 'stopping the validator'));
+    ordering.stop().catch((error: unknown) => onError(error, 'stopping the validator'));
   };
   // Tasks and workflows stop next. They would each wait for a quorum to record their ends.
   membership.on('change', stopIfDeserted);
@@ -119,27 +105,20 @@ function isDeserted({ group }: GroupOrdering, membership: Membership): boolean {
   return group !== undefined && group.validators.filter((id) => !isGone(membership, id)).length < quorumOf(group);
 }
 
-interface Departure {
-  readonly ordering: GroupOrdering;
-  readonly membership: Membership;
-  readonly offers: Offers;
+interface Departure extends SeatsParts {
   /** Hexadecimal. */
   readonly groupId: string;
 }
 
-async function handOver<Custom>(
-  { options, clock }: Assembly<Custom>,
-  departure: Departure,
-  signal: AbortSignal,
-): Promise<void> {
-  const { ordering } = departure;
+async function handOver(departure: Departure, signal: AbortSignal): Promise<void> {
+  const { ordering, clock } = departure;
   const began = clock.now();
   let voteAt = began;
   let problem: unknown;
   for (; clock.now() < began + handOverMs; await pause(clock, lookMs)) {
     const { group } = ordering;
     if (group === undefined) return;
-    const step = nextStep(options, departure, group, clock.now() >= began + leaveTogetherMs);
+    const step = nextStep(departure, group, clock.now() >= began + leaveTogetherMs);
     if (step.kind === 'go') return;
     if (step.kind === 'await' && (await areDeciding(ordering, group, step.validators))) return;
     if (step.kind !== 'vote' || clock.now() < voteAt || ordering.validator?.nextGroup !== undefined) continue;
@@ -167,12 +146,8 @@ type Step =
   /** Wait until a quorum of these validators decides, or vote for them. */
   | { readonly kind: 'await' | 'vote'; readonly validators: readonly NodeId[] };
 
-function nextStep(
-  options: ListOptions,
-  { ordering, membership, offers, groupId }: Departure,
-  group: Group,
-  hasListened: boolean,
-): Step {
+function nextStep(departure: Departure, group: Group, hasListened: boolean): Step {
+  const { ordering, membership, offers, groupId } = departure;
   const { self } = ordering;
   const offered = offers.of(groupId);
   // A node that installs a large state may be too busy to answer probes.
@@ -188,7 +163,7 @@ function nextStep(
     id !== self && membership.get(id)?.state === 'alive' && offered.get(id)?.leaves !== true;
   const staying = group.validators.filter(stays);
   if (staying.length >= quorumOf(group)) return { kind: 'await', validators: staying };
-  const candidates = candidatesAmong(options, ordering, membership, offers);
+  const candidates = candidatesAmong(departure);
   const successors = validatorsWithout(group, self, { candidates, isAlive: stays });
   if (successors === undefined) return { kind: 'go' };
   return hasListened ? { kind: 'vote', validators: successors } : { kind: 'listen' };

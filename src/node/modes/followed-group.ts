@@ -1,0 +1,276 @@
+/** Connects one group of validators to the rest of a node. A cluster node follows one group, and a hybrid node two. */
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
+import { type GroupEvent, GroupOrdering } from '../../protocols/coordination/group/group-ordering.ts';
+import { GroupValidators } from '../../protocols/coordination/group/group-validators.ts';
+import { reportLostNodes, reportLostProcess } from '../../protocols/coordination/group/lost-nodes.ts';
+import { Offers } from '../../protocols/coordination/group/offers.ts';
+import type { GroupEntries } from '../../protocols/coordination/group/rivals.ts';
+import {
+  awaitsSeat,
+  giveUpSeat,
+  promote,
+  type SeatsParts,
+  validatorRole,
+} from '../../protocols/coordination/group/seats.ts';
+import { requireReach, statusOf, trustOf } from '../../protocols/coordination/group/status.ts';
+import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
+import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
+import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
+import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
+import { type CoordinationParts, coordinationOver, createMachine } from '../../protocols/coordination/primitives.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
+import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
+import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
+import { maxFaulty } from '../../protocols/pbft/quorum.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { PlatformCoordination } from '../assemble.ts';
+import { migratingMachine } from '../files/format-1/load.ts';
+import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
+import type { Host } from '../host.ts';
+import type { ResolvedOptions } from '../options.ts';
+import type { Assembly } from '../parts.ts';
+import { declare, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
+import { reportGroupEvent } from './group-events.ts';
+
+export interface ClusterCoordination extends PlatformCoordination {
+  readonly ordering: GroupOrdering;
+  /** Starts coordination. Call it after joining the mesh. */
+  start(): Promise<void>;
+  /** Returns the number of rejected remote messages, by reason. */
+  refused(): Iterable<readonly [reason: string, times: number]>;
+  /** Returns the peers whose connections must be kept: the validators, and on a validator also its clients. */
+  neededPeers(): NodeId[];
+}
+
+export interface ClusterCoordinationParts {
+  readonly membership: Membership & Pick<MeshMembership, 'ensureConnected' | 'whenJoined' | 'diagnostics'>;
+  /** Returns the epoch of a node's latest known process. */
+  readonly epochOf: (node: NodeId) => number | undefined;
+  readonly locate: Locate;
+  /** The store `counters`. */
+  readonly entries: SharedEntries;
+  readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
+  /** Called when this node learns the group, or a later set of validators. */
+  readonly onKnown: () => void;
+}
+
+/** The settings specific to one group of validators. */
+export interface GroupParts extends Omit<ClusterCoordinationParts, 'entries'> {
+  /** The group's name, which is included in everything that its validators sign. */
+  readonly name: string;
+  readonly files: ValidatorFiles;
+  readonly entries: GroupEntries;
+  readonly protocolSuffix?: string;
+  readonly founding?: FoundingRole;
+  /** The group of this node's zone, if it has its own. */
+  readonly ofZone?: GroupOrdering;
+  /** Whether this node also works without the group. Commands then fail fast if too few validators are reachable. */
+  readonly isOptional?: boolean;
+}
+
+/** This node's client for a group of validators, and its validator if it is a member of the group. */
+export class FollowedGroup<Custom> {
+  readonly #assembly: Assembly<Custom>;
+  readonly #host: Host;
+  readonly #parts: GroupParts;
+  readonly #machines: readonly AnyStateMachine[];
+  readonly #startedAt: number;
+  readonly #ordering: GroupOrdering;
+  readonly #tools: CoordinationTools;
+  readonly #primitives: CoordinationParts;
+  readonly #seats: SeatsParts;
+  readonly #promotion: ReturnType<typeof promote>;
+  readonly #stopping = new AbortController();
+  #stopWitnessing: (() => void) | undefined;
+
+  /** Must be called before the network starts. */
+  constructor(assembly: Assembly<Custom>, host: Host, parts: GroupParts) {
+    const { options, clock, onError } = assembly;
+    const { membership, epochOf, locate, entries, isOptional = false } = parts;
+    this.#assembly = assembly;
+    this.#host = host;
+    this.#parts = parts;
+    this.#machines = stateMachines(assembly);
+    this.#startedAt = Math.floor(clock.wallNow());
+    const ordering = this.#makeOrdering();
+    this.#ordering = ordering;
+    const checkReach = isOptional ? () => requireReach(ordering, membership, host.network) : undefined;
+    this.#tools = toolsFor(assembly, ordering, host, this.#nameOf, locate, checkReach);
+    this.#primitives = this.#makePrimitives();
+    // Pass membership's failure detection to the replica, so that it replaces a failed primary sooner.
+    membership.on('change', ({ member }) => {
+      if (member.state === 'left') ordering.validator?.replica.suspect(member.id);
+      else if (member.state === 'unreachable') ordering.validator?.replica.doubt(member.id);
+    });
+    reportLostNodes({ membership, tools: this.#tools, isValidator: () => this.#isValidator, epochOf });
+    const listed = isListed(options);
+    const offers = new Offers(entries, host.identity.id, listed);
+    const upTo = options.coordination.promoteUpTo ?? 0;
+    this.#seats = { ordering, membership, offers, clock, upTo, isListed: listed === true, onError };
+    this.#promotion = promote(this.#seats);
+  }
+
+  /** Returns the group as the node's platform uses it. */
+  coordination(): ClusterCoordination {
+    const ordering = this.#ordering;
+    const registryNames = new RegistryNames(this.#primitives.names, () => {
+      const { definition, group } = ordering;
+      if (definition === undefined || group === undefined) return undefined;
+      return { id: definition.id, epoch: group.epoch, groupAt: (epoch) => ordering.groupAt(epoch) };
+    });
+    return {
+      ...this.#primitives,
+      ordering,
+      tools: this.#tools,
+      registryNames,
+      start: () => ordering.start(),
+      refused: () => ordering.refused,
+      neededPeers: () => ordering.neededPeers(),
+      giveUpSeat: () => giveUpSeat(this.#seats),
+      stop: () => this.#stop(),
+    };
+  }
+
+  async #stop(): Promise<void> {
+    this.#promotion?.stop();
+    this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
+    await this.#primitives.stop();
+    await this.#ordering.stop();
+  }
+
+  readonly #nameOf = (node: string): string => this.#parts.membership.nameOf(node);
+
+  readonly #ensureConnected = (peer: NodeId, signal?: AbortSignal): Promise<void> =>
+    this.#parts.membership.ensureConnected(peer, signal);
+
+  get #isValidator(): boolean {
+    return this.#ordering.group?.validators.includes(this.#host.identity.id) === true;
+  }
+
+  get #isCandidate(): boolean {
+    return this.#assembly.options.roles.includes(validatorRole);
+  }
+
+  #makeOrdering(): GroupOrdering {
+    const { options, clock, onError } = this.#assembly;
+    const { identity, network, verifier = new SignatureVerifier(), defer } = this.#host;
+    const { name, files, entries, founding, onMisbehaviour, protocolSuffix = '' } = this.#parts;
+    const [verify, machines] = [verifyWith(verifier), this.#machines];
+    return new GroupOrdering({
+      identity,
+      meshName: name,
+      protocolSuffix,
+      founding,
+      network,
+      clock,
+      verifier,
+      ...(defer === undefined ? {} : { defer }),
+      nameOf: this.#nameOf,
+      ensureConnected: this.#ensureConnected,
+      makeMachine: () => createMachine(verify, machines),
+      makeMigratingMachine: () =>
+        migratingMachine({ verify, machines, tools: this.#tools, signal: this.#stopping.signal }),
+      openLog: (definition) => files.openLog(definition),
+      memory: files.memory,
+      validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
+      entries,
+      validatorSince: async (definition) => (await files.beganAt(definition)) ?? this.#startedAt,
+      options: {
+        founders: founders(options, identity.id),
+        pinned: options.coordination.group,
+        timeoutMs: options.coordination.timeoutMs,
+        trustChanges: options.coordination.changes === 'trust',
+        trustsMembers: (options.coordination.promoteUpTo ?? 0) > 1,
+      },
+      onMisbehaviour,
+      onListenerError: onError,
+      log: (level, message, data) => options.logger[level](message, data),
+      onEvent: (event) => this.#onEvent(event),
+    });
+  }
+
+  #makePrimitives(): CoordinationParts {
+    const { options, clock, founding } = this.#assembly;
+    const { membership, protocolSuffix, ofZone } = this.#parts;
+    const { identity, network } = this.#host;
+    const ordering = this.#ordering;
+    const needsValidators = founding !== undefined || options.coordination.group !== undefined;
+    const zonePeers = (): NodeId[] =>
+      membership
+        .members()
+        .filter(({ id, zone, state }) => id !== identity.id && zone === options.zone && state === 'alive')
+        .map(({ id }) => id);
+    return coordinationOver(this.#tools, {
+      // Hierarchical barriers are for several zones.
+      ...(protocolSuffix === undefined && {
+        zone: {
+          link: new NetworkZoneLink(network, clock, zonePeers, this.#ensureConnected),
+          check: (certificate) => verifyCertificate(certificate, trustOf(ordering)),
+        },
+      }),
+      validators: new GroupValidators(ordering, this.#nameOf, ofZone),
+      status: () => ({
+        ...statusOf(ordering, needsValidators),
+        awaitsSeat: this.#isCandidate && awaitsSeat(this.#seats),
+      }),
+    });
+  }
+
+  #onEvent(event: GroupEvent): void {
+    const { definition } = this.#ordering;
+    if (event.kind === 'learned' || event.kind === 'group') {
+      if (definition !== undefined && this.#isCandidate) this.#seats.offers.offer(definition);
+      this.#parts.onKnown();
+    }
+    // Declare on both events, because this node may not be a validator yet when its replica starts.
+    if (this.#isValidator && (event.kind === 'validating' || event.kind === 'group')) {
+      void declare(this.#tools, this.#machines, this.#stopping.signal);
+      this.#stopWitnessing ??= witnessHomes(this.#tools);
+    } else if (event.kind === 'group' || event.kind === 'switched') {
+      this.#stopWitnessing?.();
+      this.#stopWitnessing = undefined;
+    }
+    if (event.kind === 'validating') {
+      const { onError } = this.#assembly;
+      this.#reportFormerProcess().catch((error: unknown) =>
+        onError(error, 'reporting the former process of this node'),
+      );
+    }
+    reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);
+  }
+
+  /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */
+  async #reportFormerProcess(): Promise<void> {
+    const { definition } = this.#ordering;
+    const { identity, epoch } = this.#host;
+    const beganAt = definition && (await this.#parts.files.beganAt(definition));
+    if (beganAt !== undefined && beganAt < this.#startedAt && this.#isValidator) {
+      reportLostProcess(this.#tools, identity.id, epoch - 1, this.#stopping.signal);
+    }
+  }
+}
+
+/**
+ * Returns true if the bootstrap list names several hosts. Addresses that end in the same node id are one host.
+ * Undefined for the second node of a process (`seat-keeper.ts`), which does not have the operator's list.
+ */
+function isListed<Custom>({ mode, bootstrap, discover }: ResolvedOptions<Custom>): boolean | undefined {
+  // The list of a hybrid node names the mesh's hosts, not those of its zone.
+  if (mode === 'hybrid') return false;
+  return discover ? new Set(bootstrap.map((address) => address.split('/p2p/').at(-1))).size > 1 : undefined;
+}
+
+function founders<Custom>(
+  options: ResolvedOptions<Custom>,
+  self: NodeId,
+): { readonly validators: readonly NodeId[]; readonly f: number } | undefined {
+  const { validators, f } = options.coordination;
+  if (validators === undefined) return undefined;
+  const ids = validators.map((id) => (id === 'self' ? self : id));
+  if (ids.includes(self) && options.coordination.durable && options.dataDir === undefined) throw noDirectory();
+  return { validators: ids, f: f ?? maxFaulty(ids.length) };
+}

@@ -1,0 +1,229 @@
+/** Builds a member that automatically finds the other nodes on this machine, and their validator. */
+
+import { wrongOptions } from '../../base/checks/arguments.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { validatorNameAt } from '../../base/identity/node-name.ts';
+import { directOnes } from '../../base/identity/relayed-address.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import { isOfThisMachine } from '../../p2p/own-address.ts';
+import { defineGroup, encodeDefinition } from '../../protocols/coordination/group/definition.ts';
+import { validatorRole } from '../../protocols/coordination/group/seats.ts';
+import { siteIn, stateDirectory } from '../../storage/state-directory.ts';
+import { assemble } from '../assemble.ts';
+import { ensureNodeKey } from '../files/node-key.ts';
+import { groupMemory } from '../files/validator-files.ts';
+import { ClusterPlatform } from '../modes/cluster.ts';
+import type { ResolvedOptions } from '../options.ts';
+import type { Assembly, MeshParts } from '../parts.ts';
+import { realHost } from './real-host.ts';
+import { type KeptNode, SeatKeeper } from './seat-keeper.ts';
+import { holdsIdentity, openSite, type Site, type SiteOptions } from './site.ts';
+import { stoppedBeside } from './stopped-beside.ts';
+
+const assembleCluster = async <Custom>(assembly: Assembly<Custom>): Promise<MeshParts<Custom>> =>
+  assemble(assembly, new ClusterPlatform(assembly, await realHost(assembly)));
+
+/** Builds the member. `startNode` starts a second node in this process. */
+export async function assembleOnSite<Custom>(
+  assembly: Assembly<Custom>,
+  startNode: (options: ResolvedOptions) => Promise<KeptNode>,
+): Promise<MeshParts<Custom>> {
+  const { options, lifecycle } = assembly;
+  const state = stateDirectory(options.dataDir);
+  // A validator with an in-memory log forgets its votes when it ends, so its identity must not be reused.
+  const isForgetful = !options.coordination.durable && options.dataDir === undefined;
+  const hasSite = options.discover && state !== undefined && !isForgetful;
+  // A hybrid node shares a site with its zone. Its bootstrap addresses imply nothing about the zone's validators.
+  const isHybrid = options.mode === 'hybrid';
+  const { validators, group, zoneValidators, found } = options.coordination;
+  const isTold = isHybrid
+    ? zoneValidators !== undefined
+    : validators !== undefined || group !== undefined || options.allow !== undefined;
+  if (found === 'now' && (!hasSite || isHybrid || isTold)) throw cannotFound();
+  if (!hasSite) return assembleCluster(assembly);
+  const local = Promise.all(isHybrid ? [] : options.bootstrap.map((address) => isOfThisMachine(address)));
+  const isGuest = (await untilAborted(local, options.signal)).includes(false);
+  const site = await openUsableSite(state, options, { isGuest, mayDecide: !isTold });
+  // Do not fall back to an in-memory validator: it could grant again what another process has already granted.
+  if (site === undefined) return assembleCluster(assembly);
+  // Closed last, so that other nodes can find this one until it has stopped.
+  lifecycle.add('site', () => site.close());
+  const decides = !isTold && site.seat === site.dataDir;
+  if (decides) await site.declareMachines();
+  const founding = isHybrid || isTold ? undefined : { founder: await prepareFounding(site, options, isGuest) };
+  const assembled = await assembleCluster<Custom>({
+    ...assembly,
+    onListening: (addresses) => site.listening(addresses),
+    neighbours: [...site.neighbours, ...site.beside],
+    isDataDirLocked: true,
+    stoppedBeside: options.dataDir === undefined ? () => stoppedBeside(site.dataDir, options.mesh) : undefined,
+    mayDecide: decides,
+    founding,
+    options: {
+      ...options,
+      dataDir: site.dataDir,
+      ...(decides && !isHybrid ? deciding(options) : {}),
+    },
+  });
+  const parts = { ...assembled, discoverable: true };
+  if (decides) {
+    lifecycle.add('seat', async () => {
+      if (await site.isLast()) await parts.giveUpSeat?.();
+    });
+  }
+  const { seat } = site;
+  return isTold || decides || seat === undefined ? parts : keepSeat(assembly, parts, { ...site, seat }, startNode);
+}
+
+/** Runs this machine's validator as a second node, whenever no other process runs it. */
+function keepSeat<Custom>(
+  { options, lifecycle, clock, onError }: Assembly<Custom>,
+  parts: MeshParts<Custom>,
+  site: Site & { readonly seat: string },
+  startNode: (options: ResolvedOptions) => Promise<KeptNode>,
+): MeshParts<Custom> {
+  const { seat } = site;
+  const keeper = new SeatKeeper({
+    seat,
+    clock,
+    membership: parts.membership,
+    check: async () => {
+      const missing = await site.missingMachines();
+      if (missing.length > 0) throw lacking(missing);
+    },
+    start: async (signal) => {
+      await site.declareMachines();
+      return startNode({ ...seatOptions(options, seat, parts), signal });
+    },
+    site,
+    onError,
+  });
+  lifecycle.add('validator of this machine', () => keeper.stop());
+  const { coordination } = parts;
+  const status: typeof coordination.status = () => {
+    const own = coordination.status();
+    return { ...own, failure: own.failure ?? keeper.failure };
+  };
+  return { ...parts, coordination: { ...coordination, status } };
+}
+
+/**
+ * Opens the site. If the state directory is unusable, as in many containers, a `dataDir` becomes its own site. Without
+ * one, returns undefined for a node that can run without a directory, and has no identity there.
+ */
+async function openUsableSite<Custom>(
+  state: string,
+  { mesh, mode, zone, dataDir, bootstrap, coordination, signal, logger }: ResolvedOptions<Custom>,
+  role: Pick<SiteOptions, 'isGuest' | 'mayDecide'>,
+): Promise<Site | undefined> {
+  const machines = coordination.machines.map(({ name }) => name);
+  const options = { ...role, mesh, zone: mode === 'hybrid' ? zone : undefined, dataDir, machines, signal, logger };
+  try {
+    return await openSite(state, options);
+  } catch (error) {
+    if (!isQuorateError(error, 'DATA_DIR_UNUSABLE')) throw error;
+    if (dataDir !== undefined) {
+      if (!String(error.data['path']).startsWith(state)) throw error;
+      logger.warn(
+        `${error.message} This node keeps everything in ${dataDir} instead, and does not find other nodes of this machine by itself. QUORATE_STATE_DIR can name another directory for that.`,
+      );
+      return openSite(siteIn(dataDir), options);
+    }
+    if (await holdsIdentity(state, options)) throw error;
+    // On its own, this node could never acquire a lock. Fail now rather than at the first attempt.
+    if ((bootstrap.length === 0 && role.mayDecide) || coordination.found === 'now') throw nowhereToKeep(error);
+    logger.warn(
+      `${error.message} Until it starts with a directory that it can use, this node keeps nothing, finds no others on this machine, and decides nothing: locks, votes and shared data need validators elsewhere.`,
+    );
+    return undefined;
+  }
+}
+
+function cannotFound(): QuorateError {
+  return wrongOptions({
+    'coordination.found':
+      "can be 'now' only where validators are chosen automatically: with mode: 'cluster' and a state directory, and without validators, group, allow or discover: false",
+  });
+}
+
+function nowhereToKeep(error: QuorateError): QuorateError {
+  const message = `${error.message} QUORATE_STATE_DIR or dataDir can name another directory.`;
+  return new QuorateError('DATA_DIR_UNUSABLE', message, error.data, { cause: error });
+}
+
+function lacking(names: readonly string[]): QuorateError {
+  const what = `state machine${names.length === 1 ? '' : 's'} ${names.map((name) => `'${name}'`).join(', ')}`;
+  return new QuorateError(
+    'STATE_MACHINE_MISSING',
+    `The validator of this machine needs the ${what}, which this process does not define. Locks, votes and shared data wait until a program that defines it runs, or 'quorate up --load FILE' with a FILE that exports it in 'machines'.`,
+    { name: names[0] },
+  );
+}
+
+/** The default number of validators, one per machine. Four tolerate one that crashes, hangs or is malicious. */
+const seats = 4;
+
+const foundedAlready =
+  "This machine knows the validators of its mesh, so coordination.found: 'now' (--found now) founds nothing. Remove it: after the loss of this disk, it would found a second mesh.";
+
+/**
+ * Founds a group with this machine's validator as its only member, if the machine knows none and has nobody to ask.
+ * The validator may be running in an earlier process that is still waiting for a group (`GroupFinder`).
+ * If there is a bootstrap list, returns the validator for which this node may found one later (`founding.ts`).
+ */
+async function prepareFounding<Custom>(
+  { seat, dataDir, hasGuest, isDecidedBeside }: Site,
+  { mesh, bootstrap, coordination, logger }: ResolvedOptions<Custom>,
+  isGuest: boolean,
+): Promise<NodeId | undefined> {
+  if (seat === undefined) return undefined;
+  const [ofSeat, own] = [groupMemory(seat), groupMemory(dataDir)];
+  const [known, remembered] = [await ofSeat.load(), await own.load()];
+  // What one node of a machine knows, all know. Otherwise a new one could confirm that there is no group.
+  if (known !== undefined && remembered === undefined) await own.save(known);
+  if (known === undefined && remembered !== undefined) await ofSeat.save(remembered);
+  const isNow = coordination.found === 'now';
+  if (known !== undefined || remembered !== undefined) {
+    if (isNow) logger.warn(foundedAlready);
+    return undefined;
+  }
+  if (!isNow && (isDecidedBeside || (hasGuest && !isGuest))) return undefined;
+  const founder = await ensureNodeKey(seat);
+  if (!isNow && bootstrap.length > 0) return founder;
+  await ofSeat.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
+  return undefined;
+}
+
+type DecidingOptions = Pick<ResolvedOptions, 'roles' | 'coordination'>;
+
+/** Returns the options that make a node this machine's validator: it offers to validate the group that it follows. */
+function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
+  const { changes = 'trust', promoteUpTo = seats } = coordination;
+  return {
+    roles: roles.includes(validatorRole) ? roles : [...roles, validatorRole],
+    coordination: { ...coordination, changes, promoteUpTo },
+  };
+}
+
+/** Returns the options for the second node: this node's, without its identity, agents and addresses. */
+function seatOptions<Custom>(
+  { listen, metadata: _, ...options }: ResolvedOptions<Custom>,
+  dataDir: string,
+  { id, membership, addresses }: Pick<MeshParts<Custom>, 'id' | 'membership' | 'addresses'>,
+): ResolvedOptions {
+  return {
+    ...options,
+    name: validatorNameAt(membership.get(id)?.name ?? 'node'),
+    metadata: undefined,
+    dataDir,
+    listen: listen.map((address) => address.replace(/\/tcp\/\d+/, '/tcp/0')),
+    announce: [],
+    bootstrap: directOnes(addresses()),
+    discover: false,
+    coordination: { ...(options.mode === 'hybrid' ? options : deciding(options)).coordination, found: 'majority' },
+    roles: [validatorRole],
+    capacity: {},
+    telemetry: false,
+  };
+}

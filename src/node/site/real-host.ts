@@ -1,0 +1,69 @@
+/** The real host of a member: its key and epoch in the data directory, the libp2p network, and its logs on disk. */
+import { mkdir } from 'node:fs/promises';
+import { createIdentity, type Identity } from '../../base/identity/identity.ts';
+import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../p2p/libp2p/network.ts';
+import { FeedJournal, type FeedJournalParts } from '../../protocols/replication/feed-journal.ts';
+import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
+import { lookAtDisk } from '../../storage/disk-room.ts';
+import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
+import { openLogFiles } from '../../storage/log-files.ts';
+import { migrateFiles } from '../files/format-1/load.ts';
+import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
+import type { Host } from '../host.ts';
+import { type Assembly, partOf } from '../parts.ts';
+
+export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host> {
+  const { options, version, telemetry, onError } = assembly;
+  const { clock } = partOf(assembly, 'network');
+  const { identity, epoch } = await openIdentity(assembly);
+  const network = new Libp2pNetwork({
+    identity,
+    meshName: options.mesh,
+    version,
+    epoch,
+    listen: options.listen,
+    announce: options.announce,
+    relay: options.relay,
+    ...(options.networkKey === undefined ? {} : { networkKey: options.networkKey }),
+    ...(options.allow === undefined ? {} : { allow: options.allow }),
+    clock,
+    meter: telemetry?.meter as Libp2pNetworkOptions['meter'],
+    onError,
+  });
+  const { dataDir, coordination } = options;
+  const isHybrid = options.mode === 'hybrid';
+  const ofMesh = dataDir === undefined ? undefined : ofWholeMesh(dataDir);
+  if (isHybrid && ofMesh !== undefined) await mkdir(ofMesh, { recursive: true, mode: 0o700 });
+  return {
+    identity,
+    epoch,
+    network,
+    files: validatorFiles(dataDir, coordination.durable),
+    journal: await openJournal(assembly),
+    lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
+    ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable) }),
+  };
+}
+
+async function openJournal<Custom>({ options, clock }: Assembly<Custom>): Promise<FeedJournal | undefined> {
+  const { dataDir: path, mesh, logger } = options;
+  if (path === undefined) return undefined;
+  const log: FeedJournalParts['log'] = (level, message, data) => logger[level](message, data);
+  return FeedJournal.open({ files: await openLogFiles(path), path, mesh, clock, log });
+}
+
+/** Locks the data directory and loads the key and next epoch. Without a data directory, creates a new identity. */
+async function openIdentity<Custom>(
+  assembly: Assembly<Custom>,
+): Promise<{ readonly identity: Identity; readonly epoch: number }> {
+  const { dataDir } = assembly.options;
+  // A new identity may start with any epoch. The wall clock gives a readable one.
+  if (dataDir === undefined) return { identity: createIdentity(), epoch: assembly.clock.wallNow() };
+  if (assembly.isDataDirLocked !== true) {
+    const lock = await lockDataDir(dataDir);
+    assembly.lifecycle.add('data directory', () => lock.release());
+  }
+  await migrateFiles(dataDir, assembly.options.mesh);
+  await checkLayout(dataDir);
+  return { identity: await loadOrCreateIdentity(dataDir), epoch: await nextEpoch(dataDir) };
+}

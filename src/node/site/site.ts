@@ -1,0 +1,346 @@
+/**
+ * The state that one user's nodes of one mesh share on a machine: how they find each other, where each stores its
+ * identity, and which directory holds the validator.
+ *
+ * The first node's data directory is the seat, and the process that holds its lock runs the validator. The operating
+ * system releases the lock however the process ends. Another process then takes it and continues from the log
+ * (`seat-keeper.ts`). If all processes end, the next start continues from the log, so nothing is lost.
+ *
+ * The layout of `<state>/<mesh>/`:
+ * - `node-1`, `node-2` …: data directories for nodes without a `dataDir`. Each start takes the first free one.
+ * - `running/`: one file per node, with its address and data directory. The node runs while that directory is locked.
+ * - `seat`: the path of the validator's directory.
+ * - `machines`: the state machines that a process must define to run the validator.
+ * - `kept/`: locked by a process that runs the validator for a node that has ended.
+ * - `wanted/`: locked by a starting node that wants the seat back.
+ * - `joined/`: the same layout, from earlier releases (`site-root.ts`).
+ * - `zones/<zone>/`: the same layout for a zone's hybrid nodes. They have their own validators, and also find the
+ * other nodes of the mesh.
+ * - `starting/`: locked while a node starts, so that only one of several concurrent starts founds the mesh.
+ */
+import { randomBytes } from 'node:crypto';
+import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import { pause, realClock } from '../../base/runtime/clock.ts';
+import { idOf } from '../../protocols/coordination/group/definition.ts';
+import { type DataDirLock, hasOwner, lockDataDir } from '../../storage/data-dir.ts';
+import { ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
+import { groupMemory, ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
+import { chooseRoot, groupIdIn, groupIn, hasIdentity, joinedIn, nodesIn, seatIn } from './site-root.ts';
+
+const lockRetryMs = 20;
+/** A start takes less time than this, even on a busy machine, unless its process is suspended. */
+const lockSilenceMs = 15_000;
+/** A start that hangs must not block all others for ever. */
+const lockPatienceMs = 120_000;
+
+export interface Site {
+  /** The data directory of this node, locked until `close`. */
+  readonly dataDir: string;
+  /** The addresses of a few nodes of the mesh that run on this machine. */
+  readonly neighbours: readonly string[];
+  /** The addresses of nodes on this machine in other zones, or in no zone if this node is in one. */
+  readonly beside: readonly string[];
+  /** Whether one of the `beside` nodes knows the mesh-wide validators. */
+  readonly isDecidedBeside: boolean;
+  /** The data directory of this machine's validator. */
+  readonly seat: string | undefined;
+  /** Whether a node that runs on this machine has the addresses of other machines. */
+  readonly hasGuest: boolean;
+  /** Reports whether no other node of the mesh runs on this machine. */
+  isLast(): Promise<boolean>;
+  /** Marks the seat as kept, so that a starting node may reclaim it. Throws `DATA_DIR_LOCKED` if it is already kept. */
+  keep(): Promise<DataDirLock>;
+  /** Reports whether a starting node wants the seat. */
+  isWanted(): Promise<boolean>;
+  /** Returns the state machines that this machine's validator needs and this process does not define. */
+  missingMachines(): Promise<readonly string[]>;
+  /** Records this process's state machines as required. Call it when this process starts to run the validator. */
+  declareMachines(): Promise<void>;
+  /** Publishes this node's address to other local nodes. Call it once the node is listening. */
+  listening(addresses: readonly string[]): Promise<void>;
+  /** Releases all locks after the node has stopped or failed to start. Idempotent. */
+  close(): Promise<void>;
+}
+
+export interface SiteOptions {
+  readonly mesh: string;
+  /** The zone, for a hybrid node. */
+  readonly zone?: string | undefined;
+  /** If undefined, a free directory of the site is used. */
+  readonly dataDir: string | undefined;
+  /** Whether this node's bootstrap list names another machine. */
+  readonly isGuest: boolean;
+  /** Whether this node may run the validator of this machine: its options name no validators. */
+  readonly mayDecide: boolean;
+  /** Names of the state machines that this process defines. */
+  readonly machines: readonly string[];
+  readonly signal: AbortSignal | undefined;
+  readonly logger: Pick<Logger, 'warn'>;
+}
+
+const homeOf = (state: string, { mesh, zone }: Pick<SiteOptions, 'mesh' | 'zone'>): string =>
+  zone === undefined ? join(state, mesh) : join(state, mesh, zonesName, zone);
+
+/** Reports whether the site holds the identity of a node. Throws `DATA_DIR_UNUSABLE` if that cannot be read. */
+export async function holdsIdentity(state: string, options: Pick<SiteOptions, 'mesh' | 'zone'>): Promise<boolean> {
+  const home = homeOf(state, options);
+  return (await nodesIn(home)).length + (await nodesIn(joinedIn(home))).length > 0;
+}
+
+/** Throws `DATA_DIR_UNUSABLE` and `DATA_DIR_LOCKED`, and rejects with the reason of the signal. */
+export async function openSite(
+  state: string,
+  { mesh, zone, dataDir, isGuest, mayDecide, machines, signal, logger }: SiteOptions,
+): Promise<Site> {
+  const home = homeOf(state, { mesh, zone });
+  const starting = await lockWhenFree(join(home, 'starting'), signal, (holder) =>
+    logger.warn(
+      `Waiting for ${holder}: it is starting a node of mesh '${mesh}'. If it is suspended, resume it, or end it.`,
+    ),
+  );
+  let lock: DataDirLock | undefined;
+  try {
+    const given = dataDir === undefined ? undefined : resolve(dataDir);
+    const root = await chooseRoot(home, given);
+    const running = join(root, 'running');
+    await mkdir(running, { recursive: true, mode: 0o700 });
+    const neighbours = await neighboursIn(running);
+    // A guest that names its validators may be of another mesh than the local nodes.
+    const isApart = isGuest && !mayDecide;
+    const beside = isApart ? [] : await neighboursBeside(join(state, mesh), home);
+    if (mayDecide && given !== undefined) await seatRecovery(root, given);
+    let seat = await readSeat(root);
+    const needed = join(root, 'machines');
+    const missingMachines = async (): Promise<readonly string[]> => {
+      const names = await readFile(needed, 'utf8').catch(() => '');
+      return names.split('\n').filter((name) => name !== '' && !machines.includes(name));
+    };
+    const maySit = seat !== undefined && (await missingMachines()).length === 0;
+    const own =
+      given === undefined ? await takeDirectory(root, seat, maySit, signal) : await takeBack(root, given, seat, signal);
+    lock = own.lock;
+    if (seat === undefined && mayDecide && neighbours.length === 0) {
+      await rm(needed, { force: true });
+      await replaceWhole(join(root, 'seat'), own.path);
+      seat = own.path;
+    }
+    const file = join(running, `${process.pid}-${randomBytes(4).toString('hex')}${isGuest ? guestMark : ''}`);
+    return {
+      dataDir: own.path,
+      neighbours: isApart ? [] : neighbours.map(({ address }) => address),
+      beside: beside.map(({ address }) => address),
+      isDecidedBeside: (await Promise.all(beside.map(({ dataDir: other }) => knowsMeshGroup(other)))).includes(true),
+      seat,
+      hasGuest: neighbours.some((one) => one.isGuest || root !== home),
+      isLast: async () => (await neighboursIn(running, own.path)).length === 0,
+      keep: () => lockDataDir(join(root, keptName)),
+      isWanted: () => isLocked(join(root, wantedName)),
+      missingMachines,
+      async declareMachines() {
+        if (machines.length > 0) await replaceWhole(needed, machines.join('\n'));
+      },
+      async listening(addresses) {
+        // Prefer loopback, which is always available.
+        const address = addresses.find((one) => one.startsWith('/ip4/127.')) ?? addresses[0];
+        if (address !== undefined) await replaceWhole(file, `${address}\n${own.path}`);
+        await starting.release();
+      },
+      async close() {
+        await rm(file, { force: true });
+        await own.lock.release();
+        await starting.release();
+      },
+    };
+  } catch (error) {
+    await lock?.release();
+    await starting.release();
+    throw error;
+  }
+}
+
+/** A few neighbours are enough to join; membership then supplies the others. */
+const maxNeighbours = 3;
+
+/** Waits for a lock. Calls `onLong` if one process holds it for long; a series of short holders is normal. */
+async function lockWhenFree(
+  path: string,
+  signal: AbortSignal | undefined,
+  onLong: (holder: string) => void,
+): Promise<DataDirLock> {
+  let latest = { holder: '', since: 0, isTold: false };
+  for (;;) {
+    try {
+      return await lockDataDir(path);
+    } catch (error) {
+      if (!isQuorateError(error, 'DATA_DIR_LOCKED')) throw error;
+      const holder = String(error.data['holder']);
+      if (holder !== latest.holder) latest = { holder, since: realClock.now(), isTold: false };
+      const waitedMs = realClock.now() - latest.since;
+      if (waitedMs > lockPatienceMs) {
+        const message = `No node can start here: ${holder} has been starting one for two minutes. End it, and try again.`;
+        throw new QuorateError('DATA_DIR_LOCKED', message, error.data);
+      }
+      if (!latest.isTold && waitedMs > lockSilenceMs) {
+        latest.isTold = true;
+        onLong(holder);
+      }
+    }
+    await pause(realClock, lockRetryMs, signal);
+  }
+}
+
+interface Taken {
+  readonly path: string;
+  readonly lock: DataDirLock;
+}
+
+async function take(path: string): Promise<Taken> {
+  return { path, lock: await lockDataDir(path) };
+}
+
+/** Locks a data directory. Prefers the seat if it is free or only kept, so that no second node is needed. */
+async function takeDirectory(
+  root: string,
+  seat: string | undefined,
+  maySit: boolean,
+  signal: AbortSignal | undefined,
+): Promise<Taken> {
+  if (maySit && seat !== undefined && dirname(seat) === root && (await isAvailable(root, seat))) {
+    try {
+      return await takeBack(root, seat, seat, signal);
+    } catch (error) {
+      if (!isQuorateError(error, 'DATA_DIR_LOCKED')) throw error;
+    }
+  }
+  for (let number = 1; ; number++) {
+    const path = join(root, `node-${number}`);
+    const taken = path === seat ? undefined : await takeIfFree(path);
+    if (taken !== undefined) return taken;
+  }
+}
+
+const isAvailable = async (root: string, seat: string): Promise<boolean> =>
+  (await isLocked(join(root, keptName))) || (await isFree(seat));
+
+const keptName = 'kept';
+const wantedName = 'wanted';
+/** How long to wait for the keeping process to stop its second node. */
+const backPatienceMs = 30_000;
+/** How long to wait otherwise. Other processes briefly take a lock to test whether it is free. */
+const glanceMs = 500;
+
+/** Locks a data directory, reclaiming it from a keeper if needed. Throws `DATA_DIR_LOCKED` if a node runs there. */
+async function takeBack(
+  root: string,
+  path: string,
+  seat: string | undefined,
+  signal: AbortSignal | undefined,
+): Promise<Taken> {
+  const free = await takeIfFree(path);
+  if (free !== undefined) return free;
+  const wish = path === seat ? await lockDataDir(join(root, wantedName)) : undefined;
+  try {
+    for (const since = realClock.now(); ; ) {
+      const taken = await takeIfFree(path);
+      if (taken !== undefined) return taken;
+      const patienceMs = path === seat && (await isLocked(join(root, keptName))) ? backPatienceMs : glanceMs;
+      if (realClock.now() - since > patienceMs) return await take(path);
+      await pause(realClock, lockRetryMs, signal);
+    }
+  } finally {
+    await wish?.release();
+  }
+}
+
+/** Reports whether a directory is locked. Checks for an owner first, which is cheaper and usually sufficient. */
+async function isLocked(path: string): Promise<boolean> {
+  return (await hasOwner(path)) && !(await isFree(path));
+}
+
+async function takeIfFree(path: string): Promise<Taken | undefined> {
+  try {
+    return await take(path);
+  } catch (error) {
+    if (isQuorateError(error, 'DATA_DIR_LOCKED')) return undefined;
+    throw error;
+  }
+}
+
+export async function isFree(path: string): Promise<boolean> {
+  const taken = await takeIfFree(path);
+  await taken?.lock.release();
+  return taken !== undefined;
+}
+
+/** Returns undefined when there is no seat, or when its directory was deleted to start from scratch. */
+async function readSeat(root: string): Promise<string | undefined> {
+  const file = join(root, 'seat');
+  const path = await seatIn(root);
+  if (path === undefined || (await hasIdentity(path))) return path;
+  if (dirname(path) === root) return undefined;
+  throw new QuorateError(
+    'DATA_DIR_UNUSABLE',
+    `The agreed state of this mesh is in ${path}, which is missing. Mount its disk. To start without it, delete ${file}.`,
+    { path },
+  );
+}
+
+/** Makes a recovered directory the seat, in place of the validator that it was recovered for. */
+async function seatRecovery(root: string, dataDir: string): Promise<void> {
+  const group = await groupIn(dataDir);
+  if (group === undefined || group.recovers.length === 0) return;
+  const isValidator = (await validatorFiles(dataDir, true).beganAt(group)) !== undefined;
+  if (isValidator && (await groupIdIn(await seatIn(root))) !== idOf(group)) {
+    await replaceWhole(join(root, 'seat'), dataDir);
+  }
+}
+
+const zonesName = 'zones';
+
+/** Returns the mesh's nodes on this machine that are outside the directory `own`. */
+async function neighboursBeside(whole: string, own: string): Promise<Neighbour[]> {
+  const zones = (await ifThere(readdir(join(whole, zonesName)))) ?? [];
+  const parts = [whole, ...zones.map((zone) => join(whole, zonesName, zone))].filter((part) => part !== own);
+  const found: Neighbour[] = [];
+  for (const root of parts.flatMap((part) => [part, joinedIn(part)])) {
+    if (found.length < maxNeighbours) found.push(...(await neighboursIn(join(root, 'running'))));
+  }
+  return found;
+}
+
+const knowsMeshGroup = async (dataDir: string): Promise<boolean> =>
+  (await groupMemory(ofWholeMesh(dataDir)).load()) !== undefined;
+
+interface Neighbour {
+  readonly address: string;
+  readonly dataDir: string;
+  readonly isGuest: boolean;
+}
+
+/** Ends the name of a node's file in `running`, if its bootstrap list names another machine. */
+const guestMark = '-guest';
+const guestsFirst = (a: string, b: string): number => Number(b.endsWith(guestMark)) - Number(a.endsWith(guestMark));
+
+/** Returns a few running nodes, except the one in the directory `except`. Removes the files of killed nodes. */
+async function neighboursIn(running: string, except?: string): Promise<Neighbour[]> {
+  const found: Neighbour[] = [];
+  const names = await ifThere(readdir(running)).catch((error: unknown) => {
+    throw unusable(running, error);
+  });
+  for (const name of names?.sort(guestsFirst) ?? []) {
+    if (found.length === maxNeighbours) break;
+    const file = join(running, name);
+    const text = await readFile(file, 'utf8').catch(() => '');
+    const end = text.indexOf('\n');
+    const dataDir = text.slice(end + 1);
+    if (dataDir === except) continue;
+    // A crash may have truncated the file.
+    const isRunning = end > 0 && (await hasIdentity(dataDir)) && !(await isFree(dataDir));
+    if (isRunning) found.push({ address: text.slice(0, end), dataDir, isGuest: name.endsWith(guestMark) });
+    else await rm(file, { force: true });
+  }
+  return found;
+}
