@@ -46,7 +46,7 @@ const variablesOf = ({ variables }: Mesh, tag: string) => ({
 const gate = (tag: string) => ({ id: `${tag}-gate`, participants: ['early', 'late'], leaseMs: hourMs });
 
 /** Uses every primitive under names that start with `tag`. */
-export async function fill({ mesh, ledger }: Node, tag: string) {
+async function fill({ mesh, ledger }: Node, tag: string) {
   const { coordination } = mesh;
   await coordination.counter(tag).add(7, patient);
   await coordination.sequence(tag).next({ count: 10 });
@@ -93,7 +93,7 @@ export async function fill({ mesh, ledger }: Node, tag: string) {
 export type Filled = Awaited<ReturnType<typeof fill>>;
 
 /** A process that stops gives these back, and one that was killed does once it takes another lock. */
-export async function checkHeld({ mesh: { id, coordination } }: Node, { tag, held }: Filled): Promise<void> {
+async function checkHeld({ mesh: { id, coordination } }: Node, { tag, held }: Filled): Promise<void> {
   for (const [name, token] of Object.entries(held)) {
     const holders = (await coordination.inspect(`${tag}-${name}`, patient))?.holders ?? [];
     assert.deepEqual(
@@ -109,7 +109,7 @@ export async function checkHeld({ mesh: { id, coordination } }: Node, { tag, hel
   assert.deepEqual([accepted, votes[0]?.reason], [true, 'why not']);
 }
 
-export async function check({ mesh, ledger }: Node, { tag, node, version, held }: Filled): Promise<void> {
+async function check({ mesh, ledger }: Node, { tag, node, version, held }: Filled): Promise<void> {
   const { coordination } = mesh;
   assert.equal(mesh.id, node);
   assert.equal(await coordination.counter(tag).add(1, patient), 8);
@@ -136,14 +136,14 @@ export async function check({ mesh, ledger }: Node, { tag, node, version, held }
 }
 
 /** Runs commands one after the other, each in its own batch. 128 of them reach a checkpoint. Returns the sum. */
-export async function count({ mesh }: Node, times: number): Promise<number> {
+async function count({ mesh }: Node, times: number): Promise<number> {
   const counter = mesh.coordination.counter('count');
   for (let done = 0; done < times; done++) await counter.add(1, patient);
   return counter.add(0, patient);
 }
 
 /** Leaves a refusal among the stored replies. Release d54ad5b0 worded it differently. */
-export async function beRefused({ mesh }: Node): Promise<void> {
+async function beRefused({ mesh }: Node): Promise<void> {
   const counter = mesh.coordination.counter('full');
   await counter.add(Number.MAX_SAFE_INTEGER, patient);
   await assert.rejects(counter.add(1, patient), { code: 'LIMIT_EXCEEDED' });
@@ -159,7 +159,7 @@ function defineWork(mesh: Mesh, by: string) {
 }
 
 /** What came with release bfe389bf: agents with saved state, workflows, tasks. */
-export async function fillWork({ mesh }: Node): Promise<void> {
+async function fillWork({ mesh }: Node): Promise<void> {
   const run = await defineWork(mesh, 'earlier').start(null, { id: 'run' });
   for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
   await mesh.agents.start('keeper', { id: 'keeper' });
@@ -167,7 +167,7 @@ export async function fillWork({ mesh }: Node): Promise<void> {
   await mesh.coordination.tasks('queue').add({ key: 'open', input: odd });
 }
 
-export async function checkWork({ mesh }: Node): Promise<void> {
+async function checkWork({ mesh }: Node): Promise<void> {
   const job = defineWork(mesh, 'later');
   // Nobody starts the agent again: the mesh remembers that it should run.
   await until(() => mesh.registry.lookup('keeper')?.node === mesh.id);
@@ -179,13 +179,13 @@ export async function checkWork({ mesh }: Node): Promise<void> {
 }
 
 /** For a hybrid node that reaches no other. */
-export async function fillZone({ mesh }: Node) {
+async function fillZone({ mesh }: Node) {
   await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, patient);
   const { key } = await mesh.outbox.cast('office', odd, { keepMs: hourMs });
   return { node: mesh.id, key };
 }
 
-export async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeof fillZone>>): Promise<void> {
+async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnType<typeof fillZone>>): Promise<void> {
   assert.equal(mesh.id, node);
   assert.equal(await mesh.coordination.counter('parts', { scope: 'zone' }).get(patient), 5);
   assert.deepEqual(
@@ -198,17 +198,17 @@ export async function checkZone({ mesh }: Node, { node, key }: Awaited<ReturnTyp
 }
 
 /** Votes to add a validator, and returns once the change is in force. */
-export async function addValidator({ mesh }: Node, node: string): Promise<void> {
+async function addValidator({ mesh }: Node, node: string): Promise<void> {
   const { validators } = mesh.coordination;
   await validators.add(node as Mesh['id'], patient);
   await until(() => validators.list().validators.includes(node as Mesh['id']));
 }
 
-export const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.status() });
+const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.status() });
 
 /** Adds to a counter and takes a lock in turns, and reports each answer, until `stopLoad`. */
 let isLoading = false;
-export async function load({ mesh }: Node, name: string): Promise<void> {
+async function load({ mesh }: Node, name: string): Promise<void> {
   isLoading = true;
   while (isLoading) {
     const sum = await mesh.coordination.counter(name).add(1, patient);
@@ -216,12 +216,30 @@ export async function load({ mesh }: Node, name: string): Promise<void> {
     process.send?.({ answered: { sum, token: lock.token } });
   }
 }
-export async function stopLoad(): Promise<void> {
+async function stopLoad(): Promise<void> {
   isLoading = false;
 }
 
 /** Returns the counter of `load`, and a new token. */
-export async function afterLoad({ mesh }: Node, name: string) {
+async function afterLoad({ mesh }: Node, name: string) {
   await using lock = await mesh.coordination.lock('contended', patient);
   return { sum: await mesh.coordination.counter(name).get(patient), token: lock.token };
 }
+
+/** What a test can ask a node to do. */
+export const steps = {
+  fill,
+  checkHeld,
+  check,
+  count,
+  beRefused,
+  fillWork,
+  checkWork,
+  fillZone,
+  checkZone,
+  addValidator,
+  load,
+  stopLoad,
+  afterLoad,
+  status,
+};

@@ -1,5 +1,5 @@
 /** A node of any version, which runs the functions of `contents.ts` that its parent names (`remote-node.ts`). */
-import * as contents from './contents.ts';
+import { defineLedger, steps } from './contents.ts';
 
 const { entry, options, now } = JSON.parse(process.argv[2] ?? '');
 if (now !== undefined) {
@@ -8,19 +8,17 @@ if (now !== undefined) {
   Date.now = () => realNow() + shift;
 }
 const quorate: typeof import('../../src/index.ts') = await import(entry);
-const ledger = contents.defineLedger(quorate.defineStateMachine);
+const ledger = defineLedger(quorate.defineStateMachine);
 const starting = quorate.createMesh({
   mode: 'cluster',
   ...options,
   coordination: { ...options.coordination, machines: [ledger] },
 });
 
-const steps: Readonly<Record<string, unknown>> = { ...contents };
-
 async function run(name: string, argument: never): Promise<unknown> {
   const mesh = await starting;
   if (name === 'stop') return mesh.stop();
-  return (steps[name] as typeof contents.count)({ mesh, ledger }, argument);
+  return steps[name as 'count']({ mesh, ledger }, argument);
 }
 
 process.on('message', ({ id, name, argument }: { id: number; name: string; argument: never }) => {

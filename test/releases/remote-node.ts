@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { execArgv } from '../programs.ts';
-import type * as contents from './contents.ts';
+import type { steps } from './contents.ts';
 
-type Contents = Omit<typeof contents, 'defineLedger'>;
+type Contents = typeof steps;
 
 export interface NodeSetup {
   /** The folder of a built package. Default: today's code. */
