@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { decodePayload, encodePayload } from '../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../src/base/identity/identity.ts';
 import type { Value } from '../../src/base/value.ts';
+import { createMachine } from '../../src/node/wiring/machine.ts';
 import { coordinationParameters } from '../../src/protocols/coordination/machine/limits.ts';
-import { createMachine } from '../../src/protocols/coordination/primitives.ts';
 
 const client = createIdentity().id;
 /** As long in bytes as 256 characters can be. */

@@ -23,7 +23,6 @@ import { encodedWithin } from '../../protocols/coordination/client/arguments.ts'
 import { underLease } from '../../protocols/coordination/client/lease.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
-import { type Entry, maxCalls, type Written } from '../../protocols/coordination/primitives/journal/commands.ts';
 import {
   calledInStep,
   codeHasChanged,
@@ -37,6 +36,7 @@ import {
   tooLate,
   tooManyCalls,
 } from './failures.ts';
+import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { OwnJournal } from './own-journal.ts';
 import type { Slots } from './slots.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';

@@ -5,8 +5,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import type { Value } from '../../base/value.ts';
 import { otherVersion } from '../../protocols/coordination/client/answers.ts';
-import { type Entry, maxCalls } from '../../protocols/coordination/primitives/journal/commands.ts';
 import { describeThrown } from '../../protocols/messaging/outcome.ts';
+import { type Entry, maxCalls } from './journal/commands.ts';
 
 /** A thrown error, as stored in the journal. */
 export interface Failure {

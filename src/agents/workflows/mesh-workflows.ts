@@ -19,6 +19,8 @@ import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lea
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
+import { Execution } from './execution.ts';
+import { type FlowParts, flowOver } from './flow.ts';
 import {
   definedSchema,
   listSchema,
@@ -27,9 +29,7 @@ import {
   nodeTopic,
   ownedSchema,
   type Serves,
-} from '../../protocols/coordination/primitives/journal/commands.ts';
-import { Execution } from './execution.ts';
-import { type FlowParts, flowOver } from './flow.ts';
+} from './journal/commands.ts';
 import { runHandle, statusOf } from './run-handle.ts';
 import { Slots } from './slots.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';

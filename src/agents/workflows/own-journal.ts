@@ -8,13 +8,7 @@ import { pause } from '../../base/runtime/clock.ts';
 import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import {
-  appendedSchema,
-  type Entry,
-  entriesSchema,
-  maxBatchBytes,
-  type Written,
-} from '../../protocols/coordination/primitives/journal/commands.ts';
+import { appendedSchema, type Entry, entriesSchema, maxBatchBytes, type Written } from './journal/commands.ts';
 
 export interface OwnJournalParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'self' | 'onError'>;

@@ -19,14 +19,8 @@ import {
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
-import {
-  entriesSchema,
-  foundSchema,
-  type Head,
-  runTopic,
-  type Telling,
-} from '../../protocols/coordination/primitives/journal/commands.ts';
 import { decoded, type Failure, type Obstacle } from './failures.ts';
+import { entriesSchema, foundSchema, type Head, runTopic, type Telling } from './journal/commands.ts';
 import type { Approval, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 const sentences: Sentences = {

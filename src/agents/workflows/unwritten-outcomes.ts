@@ -2,7 +2,7 @@
  * The outcomes of steps that ran on this node and are not in a journal yet. They outlive the execution of their run,
  * because this node may lose the run and get it back.
  */
-import type { Written } from '../../protocols/coordination/primitives/journal/commands.ts';
+import type { Written } from './journal/commands.ts';
 
 /** The outcomes of one run, by their place in it. */
 export interface Outcomes {

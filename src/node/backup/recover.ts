@@ -9,7 +9,6 @@ import { realClock } from '../../base/runtime/clock.ts';
 import { encodeDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
 import { type Recovery, recoverGroup } from '../../protocols/coordination/group/recovery.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
-import { createReducers } from '../../protocols/coordination/primitives.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
@@ -22,6 +21,7 @@ import { memoryFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { hasIdentity, joinedIn, nodesIn } from '../site/site-root.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
+import { createReducers } from '../wiring/machine.ts';
 import { groupInFiles, type NodeFiles, type RestoredNode, readBackup, readDataDir } from './backup.ts';
 
 export interface RecoverOptions {

@@ -6,7 +6,6 @@ import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import { type Finding, fail, ok, warn } from '../../base/reporting/finding.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
-import { createReducers } from '../../protocols/coordination/primitives.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
@@ -20,6 +19,7 @@ import { unusable } from '../../storage/whole-file.ts';
 import { withMachineForLog } from '../files/format-1/load.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
+import { createReducers } from '../wiring/machine.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';

@@ -21,7 +21,7 @@ import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
-import { type CoordinationParts, coordinationOver, createMachine } from '../../protocols/coordination/primitives.ts';
+import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -34,6 +34,7 @@ import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { declare, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
+import { createMachine } from '../wiring/machine.ts';
 import { reportGroupEvent } from './group-events.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {

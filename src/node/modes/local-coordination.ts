@@ -7,7 +7,7 @@ import { localGroupId } from '../../protocols/coordination/certificates/certific
 import { LocalOrdering } from '../../protocols/coordination/client/local-ordering.ts';
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
-import { coordinationOver, createMachine } from '../../protocols/coordination/primitives.ts';
+import { coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { scoped } from '../../protocols/coordination/scope.ts';
 import { LocalValidators } from '../../protocols/coordination/validators.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -22,6 +22,7 @@ import {
   toolsFor,
   verifyWith,
 } from '../wiring/coordination-tools.ts';
+import { createMachine } from '../wiring/machine.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,

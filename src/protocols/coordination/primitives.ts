@@ -1,6 +1,5 @@
 import type { CoordinationTools } from './client/tools.ts';
 import type { Coordination, OrderingStatus } from './coordination.ts';
-import { CoordinationMachine } from './machine/machine.ts';
 import type { AnyReducer } from './machine/reducer.ts';
 import { atomsOver } from './primitives/atoms/machine-atoms.ts';
 import { MapReducer } from './primitives/atoms/map-reducer.ts';
@@ -13,7 +12,6 @@ import type { ZoneParts } from './primitives/barrier/zone-relay.ts';
 import { claimsOver } from './primitives/claims/ordered-claims.ts';
 import { OrderedGrants } from './primitives/grants/ordered-grants.ts';
 import { GrantReducer } from './primitives/grants/reducer.ts';
-import { JournalReducer } from './primitives/journal/reducer.ts';
 import { NameClaims } from './primitives/names/name-claims.ts';
 import { NamesReducer } from './primitives/names/reducer.ts';
 import { OrderedProposals } from './primitives/proposals/ordered-proposals.ts';
@@ -28,12 +26,7 @@ import { OrderedTasks } from './primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from './primitives/tasks/reducer.ts';
 import type { Validators } from './validators.ts';
 
-/** Creates the machine in its founding state, the same at every validator, with the application's state machines. */
-export function createMachine(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): CoordinationMachine {
-  return new CoordinationMachine(createReducers(verify, stateMachines));
-}
-
-export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): AnyReducer[] {
+export function primitiveReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): AnyReducer[] {
   return [
     new GrantReducer(),
     new BarrierReducer(verify),
@@ -46,7 +39,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new NamesReducer(),
     new QuotasReducer(),
     new TotalsReducer(),
-    new JournalReducer(),
     new TasksReducer(),
   ];
 }

@@ -1,5 +1,6 @@
 /** Workflows whose connection to the validators fails in every way, and a journal without room. */
 import { describe, expect, it, vi } from 'vitest';
+import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
 import type { Flow } from '../../../src/agents/workflows/workflows.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
@@ -7,7 +8,6 @@ import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { createMesh } from '../../../src/node/mesh.ts';
 import type { AnyReducer } from '../../../src/protocols/coordination/machine/reducer.ts';
-import { JournalReducer } from '../../../src/protocols/coordination/primitives/journal/reducer.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/coordination/local-tools.ts';
 
 const faults: readonly Fault[] = ['before', 'after', 'later'];

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { sameBytes } from '../../../base/encoding/byte-fields.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import { decodeDefinition, type GroupDefinition } from '../../../protocols/coordination/group/definition.ts';
-import { createReducers } from '../../../protocols/coordination/primitives.ts';
 import { groupOfLog, readLog } from '../../../protocols/pbft/driver/log-frames.ts';
 import { LogWriter } from '../../../protocols/pbft/driver/log-writer.ts';
 import { logName, nextLogName } from '../../../protocols/pbft/driver/write-ahead-log.ts';
@@ -13,6 +12,7 @@ import { encodeStable } from '../../../protocols/pbft/encoding.ts';
 import { createReplicated, takeSnapshot } from '../../../protocols/pbft/replicated.ts';
 import { openLogFiles } from '../../../storage/log-files.ts';
 import { ifThere } from '../../../storage/whole-file.ts';
+import { createReducers } from '../../wiring/machine.ts';
 import { MigratingMachine } from './machine.ts';
 
 /** The log as that release left it. Nothing reads this file again. */

@@ -16,8 +16,8 @@ import { CoordinationMachine } from '../../../protocols/coordination/machine/mac
 import type { AnyReducer } from '../../../protocols/coordination/machine/reducer.ts';
 import type { VerifySignature } from '../../../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../../../protocols/coordination/primitives/state-machines/state-machines.ts';
-import { createReducers } from '../../../protocols/coordination/primitives.ts';
 import type { CommandContext } from '../../../protocols/pbft/application.ts';
+import { createReducers } from '../../wiring/machine.ts';
 import { withOldRules } from './rules.ts';
 import { fromFormat1, toFormat1 } from './state.ts';
 

@@ -1,5 +1,6 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
+import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
@@ -19,7 +20,6 @@ import { tagOf } from '../../../../src/protocols/coordination/primitives/barrier
 import { BarrierReducer } from '../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { claimsName } from '../../../../src/protocols/coordination/primitives/grants/area.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
-import { JournalReducer } from '../../../../src/protocols/coordination/primitives/journal/reducer.ts';
 import { NamesReducer } from '../../../../src/protocols/coordination/primitives/names/reducer.ts';
 import { ProposalsReducer } from '../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
 import { QuotasReducer } from '../../../../src/protocols/coordination/primitives/quotas/reducer.ts';

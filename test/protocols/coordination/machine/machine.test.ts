@@ -4,9 +4,9 @@ import { describe, expect, test } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import { createMachine } from '../../../../src/node/wiring/machine.ts';
 import type { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { orderedRead, tickCommand } from '../../../../src/protocols/coordination/machine/machine.ts';
-import { createMachine } from '../../../../src/protocols/coordination/primitives.ts';
 
 const clients = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 const fresh = (): CoordinationMachine => createMachine(() => true, []);

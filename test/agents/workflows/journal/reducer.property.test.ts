@@ -1,14 +1,14 @@
 /** Whatever nodes say in whatever order: one owner for each run, one outcome for each call, bounded, and the same after a restart. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import type { Value } from '../../../../../src/base/value.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../../../../../src/protocols/coordination/machine/reducer.ts';
-import { JournalReducer } from '../../../../../src/protocols/coordination/primitives/journal/reducer.ts';
-import { runs } from '../../../../simulation/seeds.ts';
+import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
+import { encodeValue } from '../../../../src/base/encoding/codec.ts';
+import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
+import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import type { Value } from '../../../../src/base/value.ts';
+import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
+import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
+import { runs } from '../../../simulation/seeds.ts';
 
 const nodes = ['one', 'two', 'three', 'four'] as unknown as readonly NodeId[];
 const maxBytes = 60_000;

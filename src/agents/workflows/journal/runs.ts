@@ -1,5 +1,5 @@
 /** The state of a run in the journal reducer, and its size accounting. */
-import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Entry, Head, Written } from './commands.ts';
 
 /** A signal that arrived before the run waited for it. */

@@ -13,15 +13,22 @@
  * - Every command that adds bytes checks for space. One node gets at most half of the space.
  */
 import * as v from 'valibot';
-import { decodePayload } from '../../../../base/encoding/payload.ts';
-import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
-import { maxThings } from '../../machine/limits.ts';
-import type { Reducer } from '../../machine/reducer.ts';
-import { Room } from '../../machine/room.ts';
-import { bytes, knownNode, row, whole } from '../../machine/shapes.ts';
-import { byKey } from '../../machine/sorted.ts';
+import { decodePayload } from '../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import {
+  type Answer,
+  type CommandContext,
+  type Context,
+  done,
+  refused,
+  tooMany,
+} from '../../../protocols/coordination/machine/context.ts';
+import { maxThings } from '../../../protocols/coordination/machine/limits.ts';
+import type { Reducer } from '../../../protocols/coordination/machine/reducer.ts';
+import { Room } from '../../../protocols/coordination/machine/room.ts';
+import { bytes, knownNode, row, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { byKey } from '../../../protocols/coordination/machine/sorted.ts';
 import {
   type Entry,
   entryRow,
