@@ -17,7 +17,6 @@ import { ignorePromise, neverUnhandled } from '../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { accepted } from '../../protocols/coordination/client/answers.ts';
 import { encodedWithin, givenName, signalArguments } from '../../protocols/coordination/client/arguments.ts';
 import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
@@ -25,6 +24,7 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { newTaskCommand } from '../../protocols/coordination/primitives/tasks/new-task.ts';
 import { sentences } from '../../protocols/coordination/primitives/tasks/reading.ts';
+import { accepted } from '../../protocols/coordination/primitives/tasks/refusals.ts';
 import type { NewTask, Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { invitesRetry, unknownOutcome } from '../../protocols/messaging/outcome.ts';

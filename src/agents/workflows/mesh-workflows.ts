@@ -7,7 +7,7 @@ import { pause } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
 import {
   encodedWithin,
   givenName,
@@ -30,6 +30,7 @@ import {
   ownedSchema,
   type Serves,
 } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
 import { runHandle, statusOf } from './run-handle.ts';
 import { Slots } from './slots.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';

@@ -5,10 +5,11 @@
 
 import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
-import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { appendedSchema, type Entry, entriesSchema, maxBatchBytes, type Written } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
 
 export interface OwnJournalParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'self' | 'onError'>;

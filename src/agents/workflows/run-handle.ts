@@ -9,7 +9,7 @@ import { duration } from '../../base/reporting/duration.ts';
 import { closable } from '../../base/runtime/closable.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import { accepted, type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
 import {
   checkNames,
   encodedWithin,
@@ -21,6 +21,7 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { decoded, type Failure, type Obstacle } from './failures.ts';
 import { entriesSchema, foundSchema, type Head, runTopic, type Telling } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
 import type { Approval, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 const sentences: Sentences = {

@@ -21,8 +21,6 @@ import {
   type CommandContext,
   type Context,
   done,
-  refused,
-  tooMany,
 } from '../../../protocols/coordination/machine/context.ts';
 import { maxThings } from '../../../protocols/coordination/machine/limits.ts';
 import type { Reducer } from '../../../protocols/coordination/machine/reducer.ts';
@@ -42,6 +40,7 @@ import {
   runTopic,
   type Serves,
 } from './commands.ts';
+import { refused, tooMany } from './refusals.ts';
 import {
   add,
   costOf,

@@ -4,32 +4,33 @@ import { decodePayload } from '../../../base/encoding/payload.ts';
 import { type ErrorCode, type ErrorData, QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../machine/context.ts';
-import { limitIn, reasonIn } from '../machine/refusals.ts';
+import { limitIn, reasonIn, type Wording } from '../machine/refusals.ts';
 
 /** Error messages for refusals, by code. Where one is missing or returns undefined, the default message is used. */
 export type Sentences = Partial<Record<ErrorCode, (data: ErrorData) => string | undefined>>;
 
-const usual: Sentences = {
-  LIMIT_EXCEEDED: (data) =>
-    data['what'] === undefined
-      ? undefined
-      : `The validators keep at most ${data['limit']} ${limitIn(data)}. Nothing was changed. Remove some, or wait until some have ended.`,
-};
-
-/** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
-export function accepted(answer: Answer, sentences: Sentences = {}): Value {
-  if (answer.ok) return answer.value;
-  throw refusalError(answer, sentences);
+export interface Refusal {
+  readonly code: ErrorCode;
+  readonly data: ErrorData;
 }
 
-export function refusalError(
-  { code, data }: { readonly code: ErrorCode; readonly data: ErrorData },
-  sentences: Sentences,
-): QuorateError {
-  const sentence = sentences[code]?.(data) ?? usual[code]?.(data);
-  if (sentence !== undefined) return new QuorateError(code, sentence, data);
-  const reason = typeof data['reason'] === 'string' ? `: ${reasonIn(data)}` : '';
-  return new QuorateError(code, `The validators refused this command (${code}${reason}).`, data);
+/** Returns the value of an answer. Throws a refusal as an error, with the message for its code. */
+export function accepted(answer: Answer, sentences: Sentences = {}, wording: Wording = {}): Value {
+  if (answer.ok) return answer.value;
+  throw refusalError(answer, sentences, wording);
+}
+
+export function refusalError(refusal: Refusal, sentences: Sentences, wording: Wording): QuorateError {
+  const { code, data } = refusal;
+  return new QuorateError(code, sentences[code]?.(data) ?? defaultMessage(refusal, wording), data);
+}
+
+function defaultMessage({ code, data }: Refusal, wording: Wording): string {
+  if (code === 'LIMIT_EXCEEDED' && data['what'] !== undefined) {
+    return `The validators keep at most ${data['limit']} ${limitIn(data, wording)}. Nothing was changed. Remove some, or wait until some have ended.`;
+  }
+  const reason = typeof data['reason'] === 'string' ? `: ${reasonIn(data, wording)}` : '';
+  return `The validators refused this command (${code}${reason}).`;
 }
 
 /**

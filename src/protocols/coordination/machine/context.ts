@@ -2,7 +2,7 @@
 import type { ErrorCode } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { Limit, Reason } from './refusals.ts';
+import type { CommonReason } from './refusals.ts';
 
 /**
  * The result of a command or query. A refusal must be identical at every replica, whatever library versions it runs.
@@ -13,15 +13,15 @@ export type Answer =
   | { readonly ok: false; readonly code: ErrorCode; readonly data: { readonly [key: string]: Value } };
 
 export const done = (value: Value = undefined): Answer => ({ ok: true, value });
-type Details = { readonly [key: string]: Value } & { readonly reason?: Reason; readonly what?: Limit };
-export const refused = (code: ErrorCode, data: Details = {}): Answer => ({
-  ok: false,
-  code,
-  data,
-});
-/** Returns a `LIMIT_EXCEEDED` refusal. */
-export const tooMany = (what: Limit, limit: number, about: Details = {}): Answer =>
-  refused('LIMIT_EXCEEDED', { ...about, what, limit });
+
+/** The data of a refusal, with the codes that it may hold. */
+export type Details<Reason extends string, Limit extends string> = { readonly [key: string]: Value } & {
+  readonly reason?: Reason | CommonReason;
+  readonly what?: Limit;
+};
+
+/** Returns a refusal of the machine itself. Reducers use the function of that name from `defineRefusals`. */
+export const refused = (code: ErrorCode, data: Details<never, never> = {}): Answer => ({ ok: false, code, data });
 
 /** Everything that a reducer may use besides its own state. */
 export interface Context {

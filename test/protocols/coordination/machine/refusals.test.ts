@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
-import { refusalError } from '../../../../src/protocols/coordination/client/answers.ts';
+import { refusalError } from '../../../../src/protocols/coordination/primitives/proposals/refusals.ts';
 import type { TaskRecord } from '../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { infoOf } from '../../../../src/protocols/coordination/primitives/tasks/reading.ts';
 import { allReducers, Known, queries, Replica, steps } from './everything.ts';

@@ -6,7 +6,7 @@ import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { Value } from '../../../../base/value.ts';
-import { accepted, decodeStored, refusalError, understood } from '../../client/answers.ts';
+import { decodeStored, understood } from '../../client/answers.ts';
 import {
   checkNames,
   encodedWithin,
@@ -25,6 +25,7 @@ import type { Atoms, Counter, MapEntry, StrongMap, WatchOptions } from './atoms.
 import { conflictSchema, type MapPage, maxPageEntries, pageSchema, storedSchema } from './map-reducer.ts';
 import { watchMap } from './map-watch.ts';
 import { maxReserved } from './number-reducers.ts';
+import { accepted, refusalError } from './refusals.ts';
 
 const keyText = `must be text of at most ${maxNameLength} well-formed characters`;
 const key = v.pipe(

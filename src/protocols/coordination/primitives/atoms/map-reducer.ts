@@ -5,11 +5,12 @@
 import * as v from 'valibot';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type Context, done } from '../../machine/context.ts';
 import { maxNameLength, maxThings, maxValueBytes } from '../../machine/limits.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { bytes, integer, name, whole } from '../../machine/shapes.ts';
 import { byKey, byText, Sorted } from '../../machine/sorted.ts';
+import { refused, tooMany } from './refusals.ts';
 
 /** The most entries in one page. */
 export const maxPageEntries = 1_000;

@@ -10,11 +10,12 @@ import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { accepted, decodeStored, understood } from '../../client/answers.ts';
+import { decodeStored, understood } from '../../client/answers.ts';
 import type { CommandClient, Following } from '../../client/client.ts';
 import { integer } from '../../machine/shapes.ts';
 import type { MapChange } from './atoms.ts';
 import { changeSchema, maxPageEntries, pageSchema, topicOf } from './map-reducer.ts';
+import { accepted } from './refusals.ts';
 
 /** The limits of the buffer for a slow reader. */
 const maxWaiting = 10_000;

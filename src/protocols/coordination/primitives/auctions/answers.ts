@@ -2,11 +2,12 @@
 import { checked } from '../../../../base/checks/arguments.ts';
 import { decodeValue, encodeValue } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
-import { accepted, type Sentences, understood } from '../../client/answers.ts';
+import { type Sentences, understood } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
 import type { AuctionOptions, AuctionState, AuctionTerms, Bidder } from './auctions.ts';
 import { type AuctionView, viewSchema } from './book.ts';
 import { maxDurationMs } from './limits.ts';
+import { accepted } from './refusals.ts';
 import { type OrderedTerms, termsSchema } from './terms.ts';
 
 /**

@@ -16,7 +16,7 @@ import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import {
   type Book,
@@ -44,6 +44,7 @@ import {
 } from './commands.ts';
 import * as limits from './limits.ts';
 import { decide, ranked, type Sale } from './outcome.ts';
+import { refused, tooMany } from './refusals.ts';
 import { commitmentOf } from './sealing.ts';
 import { dutchPrice, longestMs, type OrderedTerms } from './terms.ts';
 

@@ -3,12 +3,13 @@
  * the encrypted amounts are in the ordered state.
  */
 import * as v from 'valibot';
-import { accepted, understood } from '../../client/answers.ts';
+import { understood } from '../../client/answers.ts';
 import { isRetryable } from '../../client/client.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { sentences, viewFrom } from './answers.ts';
 import type { AuctionView } from './book.ts';
 import { topics } from './commands.ts';
+import { accepted } from './refusals.ts';
 import { unsealBid } from './sealing.ts';
 
 const sealedSchema = v.array(

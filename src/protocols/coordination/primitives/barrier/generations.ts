@@ -17,10 +17,11 @@ import * as v from 'valibot';
 import { sameBytes } from '../../../../base/encoding/byte-fields.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, refused } from '../../machine/context.ts';
+import type { Answer } from '../../machine/context.ts';
 import { node, row } from '../../machine/shapes.ts';
 import { type GenerationRef, nonceSchema, type Outcome, outcomeSchema, participantOf, tagOf } from './commands.ts';
 import { Homes } from './homes.ts';
+import { refused } from './refusals.ts';
 import { type BarrierTerms, expectedOf, nameSchema, shareOf, termsSchema } from './terms.ts';
 
 const maxEnded = 4;

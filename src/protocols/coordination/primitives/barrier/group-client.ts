@@ -2,12 +2,11 @@
 import * as v from 'valibot';
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
-import { accepted, understood } from '../../client/answers.ts';
+import { understood } from '../../client/answers.ts';
 import type { Sent } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import { reasonIn } from '../../machine/refusals.ts';
 import type { Counting } from './barrier.ts';
 import {
   type Announcement,
@@ -21,6 +20,7 @@ import {
   type RelayedArrival,
   topicOf,
 } from './commands.ts';
+import { accepted, reasonIn } from './refusals.ts';
 import type { BarrierTerms } from './terms.ts';
 
 const standingSchema = v.variant('state', [

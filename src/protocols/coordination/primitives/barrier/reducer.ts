@@ -6,7 +6,7 @@
 import { encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import {
   arrivalBytes,
@@ -23,6 +23,7 @@ import {
   topicOf,
 } from './commands.ts';
 import { type Arrival, barriersFromSnapshot, Generations, snapshotOfBarrier } from './generations.ts';
+import { refused, tooMany } from './refusals.ts';
 import type { BarrierTerms } from './terms.ts';
 
 const maxBarriers = 10_000;

@@ -3,10 +3,11 @@ import * as v from 'valibot';
 import { QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
-import { refusalError, type Sentences } from '../../client/answers.ts';
+import type { Sentences } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
 import { type ClaimTerms, termsIn } from './area.ts';
 import { holderSchema, type KnownHolder } from './commands.ts';
+import { refusalError } from './refusals.ts';
 
 type Refusal = Extract<Answer, { ok: false }>;
 

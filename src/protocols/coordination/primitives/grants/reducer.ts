@@ -18,9 +18,8 @@ import * as v from 'valibot';
 import { maxPatterns } from '../../../../base/checks/path-patterns.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import type { Reducer } from '../../machine/reducer.ts';
-import type { Reason } from '../../machine/refusals.ts';
 import { bytes, knownNode, row } from '../../machine/shapes.ts';
 import { byKey, byText, Sorted } from '../../machine/sorted.ts';
 import { type Area, areaOf, claimsName, joinedValue, maxClaimBytes } from './area.ts';
@@ -44,6 +43,7 @@ import {
 } from './commands.ts';
 import { ClaimLine } from './line.ts';
 import { inspected, listClaims, listGrants } from './list.ts';
+import { type Reason, refused, tooMany } from './refusals.ts';
 
 /** The most claims, waiting or held, in total and per node. A guess. */
 const maxClaims = 50_000;

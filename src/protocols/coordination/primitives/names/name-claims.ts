@@ -11,7 +11,7 @@ import { type ErrorData, QuorateError, stopped } from '../../../../base/errors.t
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
-import { accepted, understood } from '../../client/answers.ts';
+import { understood } from '../../client/answers.ts';
 import { checkNames } from '../../client/arguments.ts';
 import { isExpected } from '../../client/client.ts';
 import { grantLost, KeptLease, type LossReason, leaseFromNow } from '../../client/lease.ts';
@@ -19,6 +19,7 @@ import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import { type CoordinationTools, newId } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { integer, knownNode } from '../../machine/shapes.ts';
+import { accepted } from './refusals.ts';
 
 /** The lease of a node's names, in milliseconds. A guess: longer than a restart takes. */
 const leaseMs = 30_000;

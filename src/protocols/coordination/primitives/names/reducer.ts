@@ -10,11 +10,12 @@
 import * as v from 'valibot';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import { maxThings } from '../../machine/limits.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { name as id, knownNode, whole } from '../../machine/shapes.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
+import { refused, tooMany } from './refusals.ts';
 
 /** The most names per node; equal to the default of `registry.maxAgentsPerNode`. */
 export const maxNamesPerNode = 10_000;

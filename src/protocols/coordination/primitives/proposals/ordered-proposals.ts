@@ -8,7 +8,6 @@ import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { isNodeId } from '../../../../base/identity/node-id.ts';
 import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import { accepted, refusalError } from '../../client/answers.ts';
 import {
   checkNames,
   encodedWithin,
@@ -43,6 +42,7 @@ import type {
   Voter,
 } from './proposals.ts';
 import { fetchRecord, listOpen, sentences } from './reading.ts';
+import { accepted, refusalError } from './refusals.ts';
 import { castBallot, checkBallot, Voters } from './voters.ts';
 
 const voteNames = { as: true, accept: true, value: true, reason: true, timeoutMs: true, signal: true } as const;

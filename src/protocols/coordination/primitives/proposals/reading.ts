@@ -3,10 +3,11 @@ import type * as v from 'valibot';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { AgentId } from '../../../../base/value.ts';
-import { accepted, type Sentences, understood } from '../../client/answers.ts';
+import { type Sentences, understood } from '../../client/answers.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxOpen, type ProposalRecord, pageSchema, recordSchema } from './commands.ts';
+import { accepted } from './refusals.ts';
 
 /** Resolves with the record, or with undefined if the proposal does not exist or is no longer stored. */
 export async function fetchRecord(

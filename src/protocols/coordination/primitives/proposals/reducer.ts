@@ -12,9 +12,8 @@ import * as v from 'valibot';
 import { decodeValue, encodeValue } from '../../../../base/encoding/codec.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import type { Reducer } from '../../machine/reducer.ts';
-import type { Reason } from '../../machine/refusals.ts';
 import {
   type Command,
   commands,
@@ -37,6 +36,7 @@ import {
   voteBytes,
 } from './commands.ts';
 import type { DecisionOutcome } from './proposals.ts';
+import { type Reason, refused, tooMany } from './refusals.ts';
 import { judge, ruleProblem } from './tally.ts';
 
 /** One proposal: the record that is stored and returned, and the data derived from it. */

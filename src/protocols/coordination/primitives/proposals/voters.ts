@@ -11,13 +11,13 @@ import { during, type Work } from '../../../../base/reporting/telemetry.ts';
 import { OwnContext } from '../../../../base/runtime/own-context.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
-import { accepted } from '../../client/answers.ts';
 import type { Following, RetryOptions } from '../../client/client.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxReasonLength, nodeTopic, type ProposalRecord } from './commands.ts';
 import { toProposal } from './decisions.ts';
 import type { Ballot, Voter } from './proposals.ts';
 import { fetchRecord, listOpen, sentences } from './reading.ts';
+import { accepted } from './refusals.ts';
 
 /** Polling interval for the list, in case events were lost. A guess, in milliseconds. */
 const rereadMs = 30_000;

@@ -6,9 +6,10 @@
  */
 import * as v from 'valibot';
 import { within } from '../../../../base/runtime/waiting.ts';
-import { accepted, understood } from '../../client/answers.ts';
+import { understood } from '../../client/answers.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
+import { accepted } from './refusals.ts';
 import type { TotalsCommand } from './totals-reducer.ts';
 
 export interface QuotaRequest {

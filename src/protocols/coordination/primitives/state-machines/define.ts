@@ -10,7 +10,8 @@ import { messageOf, QuorateError } from '../../../../base/errors.ts';
 import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import type { Value } from '../../../../base/value.ts';
 import { namesIn } from '../../client/arguments.ts';
-import { type Answer, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, done } from '../../machine/context.ts';
+import { refused, tooMany } from './refusals.ts';
 import { seal } from './seal.ts';
 import type {
   AnyStateMachine,

@@ -5,13 +5,13 @@ import { decodePayload, encodePayload } from '../../../../base/encoding/payload.
 import { type ErrorData, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
-import { accepted, otherVersion } from '../../client/answers.ts';
+import { otherVersion } from '../../client/answers.ts';
 import { encodedWithin, orderingArguments, readArguments } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { maxValueBytes } from '../../machine/limits.ts';
-import { reasonIn } from '../../machine/refusals.ts';
 import { topicOf } from './reducer.ts';
+import { accepted, reasonIn } from './refusals.ts';
 import type { AnyStateMachine, StateMachine, StateMachineDefinition, StateMachines } from './state-machines.ts';
 
 export function stateMachinesOver({ client, nameOf, timeoutMs: defaultMs }: CoordinationTools): StateMachines {

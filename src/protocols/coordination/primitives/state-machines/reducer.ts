@@ -13,12 +13,13 @@ import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { FatalApplicationError } from '../../../pbft/application.ts';
-import { type Answer, type CommandContext, type Context, done, refused } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import { maxValueBytes } from '../../machine/limits.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { bytes, knownNode, whole } from '../../machine/shapes.ts';
 import { byKey } from '../../machine/sorted.ts';
 import { machinesShare, maxPlainBytes } from './define.ts';
+import { refused } from './refusals.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
 /** The most machines per group, and the most definitions per validator. */

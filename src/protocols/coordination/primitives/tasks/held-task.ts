@@ -8,7 +8,7 @@ import type { Activity, Facts, TraceContext, Work } from '../../../../base/repor
 import { ignorePromise, isThenable, neverUnhandled } from '../../../../base/runtime/emitter.ts';
 import { firstOf, untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { accepted, decodeStored, understood } from '../../client/answers.ts';
+import { decodeStored, understood } from '../../client/answers.ts';
 import { encodedWithin } from '../../client/arguments.ts';
 import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
 import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
@@ -18,6 +18,7 @@ import { maxValueBytes } from '../../machine/limits.ts';
 import { bytes } from '../../machine/shapes.ts';
 import { changesOf, maxNoteBytes, maxPauseMs, maxTextLength, type TaskRecord } from './commands.ts';
 import { askAgainMs, isAbout, sentences } from './reading.ts';
+import { accepted } from './refusals.ts';
 import type { Task } from './tasks.ts';
 
 /** Longest time that releasing a task may delay shutdown, in milliseconds. */

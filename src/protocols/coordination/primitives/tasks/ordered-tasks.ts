@@ -11,7 +11,7 @@ import { firstOf, hasLeft, within } from '../../../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import type { AgentRecord } from '../../../../crdt/registry/record.ts';
-import { accepted, decodeStored, understood } from '../../client/answers.ts';
+import { decodeStored, understood } from '../../client/answers.ts';
 import {
   checkNames,
   encodedWithin,
@@ -48,6 +48,7 @@ import { rests, type TakeWork, workWithHands } from './hands.ts';
 import { HeldTask, workOn } from './held-task.ts';
 import { firstPart, newTaskCommand } from './new-task.ts';
 import { askAgainMs, infoOf, isAbout, sentences } from './reading.ts';
+import { accepted } from './refusals.ts';
 import type {
   NewTask,
   TakeOptions,

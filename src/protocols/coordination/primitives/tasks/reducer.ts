@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type CommandContext, type Context, done, refused, tooMany } from '../../machine/context.ts';
+import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import {
   type Cause,
@@ -20,6 +20,7 @@ import {
   taskStates,
   type Waiter,
 } from './commands.ts';
+import { refused, tooMany } from './refusals.ts';
 import {
   byTurn,
   bytesOf,
