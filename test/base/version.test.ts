@@ -8,7 +8,7 @@ it('the package says of itself what its manifest says', () => {
 });
 
 it.each(['README.md', 'docs/tutorial.md', 'llms.txt'])('%s names the oldest Node.js', (file) => {
-  const text = readFileSync(new URL(`../${file}`, import.meta.url), 'utf8');
+  const text = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
   expect(text).toMatch(new RegExp(`Node(\\.js)? ${oldestNode.replace(/\.0$/, '')} or newer`));
 });
 
