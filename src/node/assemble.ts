@@ -20,7 +20,7 @@ import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
 import type { LocalRegistry, RegistryDependencies } from '../protocols/registry/local-registry.ts';
 import type { Registry } from '../protocols/registry/registry.ts';
 import type { SharedEntries } from '../protocols/sharing/shared-entries.ts';
-import { tellOthers } from './health/health.ts';
+import { announceUnready } from './health/health.ts';
 import { type Assembly, drainAndStop, type MeshParts, messagingLimits, partOf } from './parts.ts';
 import { agentsOver } from './wiring/agents.ts';
 import type { Locate } from './wiring/coordination-tools.ts';
@@ -37,7 +37,7 @@ export interface Platform<Custom> {
     readonly missing?: number;
   };
   registry(parts: RegistryDependencies<Custom>): LocalRegistry<Custom>;
-  entries(): PlatformEntries;
+  stores(): SharedStores;
   messaging(parts: LocalMessagingOptions): LocalMessaging;
   coordination(locate: Locate): PlatformCoordination;
   /** Resolves when this node has joined the mesh. All parts that handle remote messages exist before it is called. */
@@ -59,7 +59,7 @@ export interface Platform<Custom> {
 }
 
 /** The shared entries, by store. */
-export interface PlatformEntries extends Readonly<Record<Extract<StoreName, 'variables' | 'counters'>, SharedEntries>> {
+export interface SharedStores extends Readonly<Record<Extract<StoreName, 'variables' | 'entries'>, SharedEntries>> {
   stop(): void;
 }
 
@@ -81,7 +81,7 @@ export type PlatformReport = Pick<
   | 'refused'
   | 'lastRefused'
   | 'pendingCalls'
-  | 'solitude'
+  | 'isolation'
   | 'lookAtDisk'
 >;
 
@@ -107,13 +107,13 @@ export async function assemble<Custom>(
   lifecycle.add('registry', () => registry.stop());
   // The parts below use only the common fields of agents, not the application's metadata.
   const agents = registry as unknown as LocalRegistry;
-  const entries = platform.entries();
-  lifecycle.add('shared entries', () => entries.stop());
+  const stores = platform.stores();
+  lifecycle.add('shared entries', () => stores.stop());
   const settled: typeof platform.settled = (options) => platform.settled(options);
   const receipts = new SharedReceipts({
-    entries: entries.counters,
+    entries: stores.entries,
     former: platform.former,
-    settle: () => void settled().catch(() => undefined), // The health checks report a full disk.
+    flush: () => void settled().catch(() => undefined), // The health checks report a full disk.
     onError: of('outbox').onError,
   });
   const messaging: LocalMessaging = platform.messaging({
@@ -134,7 +134,7 @@ export async function assemble<Custom>(
 
   const variables = variablesOver(of('variables'), {
     self,
-    entries: entries.variables,
+    entries: stores.variables,
     hlc,
     registry: agents as Registry<unknown>,
     messaging,
@@ -143,7 +143,7 @@ export async function assemble<Custom>(
   });
   lifecycle.add('variables', () => variables.stop());
   const infrastructure = infrastructureOver(of('infrastructure'), {
-    entries: entries.counters,
+    entries: stores.entries,
     registry: agents,
     membership,
     messaging,
@@ -154,13 +154,13 @@ export async function assemble<Custom>(
   });
   lifecycle.add('infrastructure', () => infrastructure.stop());
   keepCapacityFresh(of('capacity'), membership);
-  tellOthers(assembly.events, (unready) => membership.announce({ unready }));
+  announceUnready(assembly.events, (unready) => membership.announce({ unready }));
   const supervised =
     options.replicate === 'zone'
       ? noAgents()
       : agentsOver(of('agents'), {
           ...{ hlc, messaging, membership, infrastructure },
-          entries: entries.counters,
+          entries: stores.entries,
           registry: agents,
           settled,
           former: () => platform.former,
@@ -171,7 +171,7 @@ export async function assemble<Custom>(
     tools: coordination.tools,
     registry: agents,
     messaging,
-    entries: entries.counters,
+    entries: stores.entries,
     former: platform.former,
     settled,
     onUndelivered: (lost) => assembly.events.emit('undelivered', lost),
@@ -191,7 +191,7 @@ export async function assemble<Custom>(
     const left = new LeftOutboxes({
       coordination: coordination.coordination,
       tools: coordination.tools,
-      entries: entries.counters,
+      entries: stores.entries,
       make: (owner) => new MeshOutbox({ ...outboxParts, owner, former: [] }),
     });
     outbox.others = () => left.all();
@@ -211,6 +211,6 @@ export async function assemble<Custom>(
     outbox,
     variables: variables.variables,
     infrastructure,
-    refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': entries.counters.malformed }),
+    refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': stores.entries.malformed }),
   };
 }

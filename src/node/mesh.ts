@@ -12,8 +12,8 @@ import type { NodeHealth } from '../base/reporting/finding.ts';
 import { Log } from '../base/reporting/log.ts';
 import { type Clock, type Rng, realClock, realRng } from '../base/runtime/clock.ts';
 import { Emitter } from '../base/runtime/emitter.ts';
+import { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import { Lifecycle } from '../base/runtime/lifecycle.ts';
-import { Supervisor } from '../base/runtime/supervisor.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { tooOld, version } from '../base/version.ts';
@@ -196,7 +196,7 @@ class Node<Custom> implements Mesh<Custom> {
   readonly #options: ResolvedOptions<Custom>;
   readonly #events: Emitter<MeshEvents>;
   readonly #lifecycle: Lifecycle;
-  readonly #supervisor: Supervisor;
+  readonly #faultBoundary: FaultBoundary;
   readonly #ground: Ground;
   readonly #startedAt: number;
   readonly #log: Log;
@@ -217,7 +217,7 @@ class Node<Custom> implements Mesh<Custom> {
     this.#log = new Log({ logger, levels, clock: ground.clock, nameOf });
     this.#onError = this.#log.errorsOf('node');
     this.#events = new Emitter((error, type) => this.#onError(error, `listener of '${type}'`));
-    this.#supervisor = new Supervisor(ground.clock, (part, error, failures) => {
+    this.#faultBoundary = new FaultBoundary(ground.clock, (part, error, failures) => {
       // Log the first failure, and later ones exponentially less often.
       if (Number.isInteger(Math.log2(failures))) this.#onError(error, `${part}, failure ${failures}`);
     });
@@ -229,9 +229,9 @@ class Node<Custom> implements Mesh<Custom> {
     const assembly: Assembly<Custom> = {
       options: { ...this.#options, logger: this.#log.of('node') },
       version,
-      clock: this.#supervisor.clockOf('node'),
+      clock: this.#faultBoundary.clockOf('node'),
       rng: this.#ground.rng,
-      supervisor: this.#supervisor,
+      faultBoundary: this.#faultBoundary,
       lifecycle: this.#lifecycle,
       events: this.#events,
       fail: (error) => this.#fail(error),
@@ -253,7 +253,7 @@ class Node<Custom> implements Mesh<Custom> {
     } catch (error) {
       await this.#lifecycle.stop(); // Releases resources such as the lock on the data directory.
       this.#log.stop();
-      this.#supervisor.stop();
+      this.#faultBoundary.stop();
       throw error;
     }
     if (this.#failure !== undefined) {
@@ -388,9 +388,9 @@ class Node<Custom> implements Mesh<Custom> {
   }
 
   #watchHealth(): HealthWatch {
-    const { membership, coordination, solitude, lookAtDisk } = this.#running;
+    const { membership, coordination, isolation, lookAtDisk } = this.#running;
     return new HealthWatch({
-      clock: this.#supervisor.clockOf('health'),
+      clock: this.#faultBoundary.clockOf('health'),
       events: this.#events,
       lookAtDisk,
       facts: () => ({
@@ -400,8 +400,8 @@ class Node<Custom> implements Mesh<Custom> {
         coordination: coordination.status(),
         isPinned: this.#options.coordination.group !== undefined,
         agentsHeld: this.#running.agentsHeld(),
-        failing: this.#supervisor.failing(),
-        solitude: this.#options.bootstrap.length === 0 ? undefined : solitude(),
+        failing: this.#faultBoundary.failing(),
+        isolation: this.#options.bootstrap.length === 0 ? undefined : isolation(),
         nameOf: (node) => membership.nameOf(node),
       }),
     });
@@ -425,7 +425,7 @@ class Node<Custom> implements Mesh<Custom> {
     this.#state = 'stopping';
     await this.#lifecycle.stop();
     this.#log.stop();
-    this.#supervisor.stop();
+    this.#faultBoundary.stop();
     this.#state = 'stopped';
     this.#health?.stop();
     this.#events.emit('stopped', { error: this.#failure });

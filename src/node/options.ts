@@ -13,7 +13,7 @@ import { isNodeId, type NodeId } from '../base/identity/node-id.ts';
 import { hostName } from '../base/identity/node-name.ts';
 import { type Logger, type LogLevels, logLevels, logParts } from '../base/reporting/log.ts';
 import { printable } from '../base/reporting/printable.ts';
-import { tell } from '../base/runtime/emitter.ts';
+import { callListener } from '../base/runtime/emitter.ts';
 import type { Value } from '../base/value.ts';
 
 /**
@@ -310,7 +310,7 @@ function unfailing(logger: Logger): Logger {
     (level: keyof Logger): Logger['debug'] =>
     (message, data) => {
       const write = (): unknown => logger[level](message, data as Readonly<Record<string, unknown>>);
-      tell(write, [], (error) => defaultLogger.error(`The logger failed (${messageOf(error)}) on: ${message}`));
+      callListener(write, [], (error) => defaultLogger.error(`The logger failed (${messageOf(error)}) on: ${message}`));
     };
   return { debug: guarded('debug'), info: guarded('info'), warn: guarded('warn'), error: guarded('error') };
 }

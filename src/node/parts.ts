@@ -11,8 +11,8 @@ import type { Finding } from '../base/reporting/finding.ts';
 import type { Log } from '../base/reporting/log.ts';
 import type { Clock, Rng } from '../base/runtime/clock.ts';
 import type { Emitter } from '../base/runtime/emitter.ts';
+import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
-import type { Supervisor } from '../base/runtime/supervisor.ts';
 import { Deadline } from '../base/runtime/waiting.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
@@ -120,7 +120,7 @@ export interface MeshParts<Custom> {
   lastRefused(): MeshStatus['lastRefused'];
   pendingCalls(): number;
   /** Returns why this node is alone although it expects other nodes, or undefined if it is not. */
-  solitude(): string | undefined;
+  isolation(): string | undefined;
   /** Undefined if the node persists nothing. */
   readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
 }
@@ -138,7 +138,7 @@ export interface Assembly<Custom> {
   /** As in `MeshMembershipOptions`. */
   readonly neighbours?: readonly string[];
   /** Gives each part its own clock, so that a failing timer is attributed to its part and retried. */
-  readonly supervisor: Supervisor;
+  readonly faultBoundary: FaultBoundary;
   /** In `hybrid` mode: whether this node, rather than another on this machine, may validate its zone. Default true. */
   readonly mayDecide?: boolean;
   /** Set if validators are chosen automatically. `founder` is this machine's, if this node may found the mesh for it. */
@@ -158,11 +158,11 @@ export interface Assembly<Custom> {
 
 /** Returns the assembly for one part, with that part's own logger, clock and error handler. */
 export function partOf<Custom>(assembly: Assembly<Custom>, part: string): Assembly<Custom> {
-  const { options, log, supervisor } = assembly;
+  const { options, log, faultBoundary } = assembly;
   return {
     ...assembly,
     options: { ...options, logger: log.of(part) },
-    clock: supervisor.clockOf(part),
+    clock: faultBoundary.clockOf(part),
     onError: log.errorsOf(part),
   };
 }

@@ -112,7 +112,7 @@ describe('claims', () => {
     attacker.publish(...attacker.store.flush().slice(0, 1));
     const payload = new Uint8Array(70_000);
     for (const { id } of honest.nodes)
-      attacker.publishTo(id, attacker.seal({ seq: 2, payload, store: 'counters' }).bytes);
+      attacker.publishTo(id, attacker.seal({ seq: 2, payload, store: 'entries' }).bytes);
     await honest.isWell();
     for (const { mesh: node } of honest.nodes) {
       expect(node.status().feeds.some(({ store }) => store === 'counters')).toBe(false);

@@ -24,7 +24,7 @@ import { HonestMesh } from './honest-mesh.ts';
 
 const mesh = 'shared-state';
 const count = 3;
-type Store = 'variables' | 'counters';
+type Store = 'variables' | 'entries';
 type Fields = { readonly [key: string]: Value };
 /** Undefined: deleted. */
 type Entries = { readonly [key: string]: Value };
@@ -113,7 +113,7 @@ async function write(attacker: Attacker, store: Store, entries: Entries): Promis
 
 /** Its feeds have arrived everywhere as they stand. */
 async function isHeard(attacker: Attacker): Promise<void> {
-  for (const store of ['variables', 'counters'] as const) {
+  for (const store of ['variables', 'entries'] as const) {
     const head = attacker.store.head(attacker.id, store);
     if (head === undefined) continue;
     const reached = ({ mesh: node }: (typeof honest.nodes)[number]): boolean =>
@@ -169,7 +169,7 @@ function mutated(valid: Fields): fc.Arbitrary<Value> {
 }
 
 /** Valid entries that are about what honest nodes have; `n` makes each another one. */
-function lies(attacker: Attacker, n = 0): { readonly variables: Entries; readonly counters: Entries } {
+function lies(attacker: Attacker, n = 0): { readonly variables: Entries; readonly entries: Entries } {
   const wallNow = Date.now();
   const definition = (name: string): { readonly [key: string]: Value } => {
     const { terms } = honest
@@ -200,7 +200,7 @@ function lies(attacker: Attacker, n = 0): { readonly variables: Entries; readonl
       'd/model': alike('model'),
       'a/shared': n % 2 === 0 ? { version: n } : undefined,
     },
-    counters: {
+    entries: {
       'monitor/answers': monitorValue({
         digest: measureDigest(monitorTerms(answers)),
         birth: wallNow - n,
@@ -235,7 +235,7 @@ describe('a member that writes what it likes', () => {
   it('garbage and what is almost right, under every key', async () => {
     const attacker = await member();
     let stored = 0;
-    for (const store of ['variables', 'counters'] as const) {
+    for (const store of ['variables', 'entries'] as const) {
       for (const [key, valid] of Object.entries(lies(attacker)[store])) {
         const values = fc.sample(typeof valid === 'object' ? fc.oneof(strange, mutated(valid as Fields)) : strange, {
           numRuns: 60,
@@ -272,9 +272,9 @@ describe('a member that writes what it likes', () => {
     const began = performance.now();
     const rounds = 300;
     for (let n = 0; n < rounds; n++) {
-      const { variables, counters } = lies(attacker, n);
+      const { variables, entries } = lies(attacker, n);
       await write(attacker, 'variables', variables);
-      await write(attacker, 'counters', counters);
+      await write(attacker, 'entries', entries);
       if (n % 10 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     await isHeard(attacker);
@@ -296,7 +296,7 @@ describe('a member that writes what it likes', () => {
     const many = (prefix: string, keys: number, value: Value): Entries =>
       Object.fromEntries(Array.from({ length: keys }, (_, n) => [`${prefix}${n}`, value]));
     await write(attacker, 'variables', { ...many('x/', 40_000, 1), ...many('d/invented ', 3_000, definition) });
-    await write(attacker, 'counters', { ...many('breaker/guard/', 30_000, 0), ...many('limit/limit/', 30_000, 0) });
+    await write(attacker, 'entries', { ...many('breaker/guard/', 30_000, 0), ...many('limit/limit/', 30_000, 0) });
     await isHeard(attacker);
     await pollUntil(() => honest.nodes.every(({ mesh: node }) => node.variables.announced().length >= 1_000));
     for (const [index, { mesh: node }] of honest.nodes.entries()) {
@@ -388,7 +388,7 @@ describe('a member that writes what it likes', () => {
     };
     for (let n = 0; n < 20; n++) {
       const claim = encodeLimitEntry({ share: 1e9 - n, demand: 1e9, crowded: true });
-      await write(attacker, 'counters', { 'limit/limit': claim });
+      await write(attacker, 'entries', { 'limit/limit': claim });
       await isHeard(attacker);
       spend();
     }

@@ -33,7 +33,7 @@ test('in one process: agents hear each change, and who coordinates knows that th
 });
 
 describe('in a cluster', () => {
-  test('agents of nodes with and without the definition hear the changes of all, also when their teller dies', async () => {
+  test('agents of nodes with and without the definition hear the changes of all, also when their sender dies', async () => {
     const first = await node();
     const second = await beside([first]);
     const third = await beside([first, second]);

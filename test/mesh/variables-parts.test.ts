@@ -52,7 +52,7 @@ class Definer {
 
   tell(value: number): void {
     this.present = { value, agreed: false };
-    this.audience.tell(this.present);
+    this.audience.notify(this.present);
   }
 
   follow(): void {
@@ -86,10 +86,10 @@ test('agents on every node are told by one of them, and by the next when that on
     expect(new Set(notices.map(({ version }) => version)).size).toBe(6);
   }
 
-  const teller = definers.find(({ mesh }) => mesh.id === ownerOf('elsewhere', ids));
-  const other = definers.find((definer) => definer !== teller);
-  teller?.stop();
-  await teller?.mesh.stop();
+  const sender = definers.find(({ mesh }) => mesh.id === ownerOf('elsewhere', ids));
+  const other = definers.find((definer) => definer !== sender);
+  sender?.stop();
+  await sender?.mesh.stop();
   await pollUntil(() => told.at(-1)?.value === 5 && told.length >= 7);
   other?.tell(6);
   await pollUntil(() => told.at(-1)?.value === 6);
@@ -97,7 +97,7 @@ test('agents on every node are told by one of them, and by the next when that on
   let wakeUp: () => void = () => undefined;
   await toldAgent(third, 'slow', () => new Promise<void>((resolve) => (wakeUp = resolve)));
   await pollUntil(() => other?.mesh.registry.lookup('slow') !== undefined);
-  const asked = await other?.audience.tellAndWait({ value: 7, agreed: false }, { timeoutMs: 500 });
+  const asked = await other?.audience.notifyAndWait({ value: 7, agreed: false }, { timeoutMs: 500 });
   expect(asked?.acknowledged).toContain('elsewhere');
   expect(asked?.unacknowledged.map(({ agent: id }) => id)).toEqual(['slow']);
   wakeUp();
@@ -125,7 +125,7 @@ test('four validators put proposals in order; the proposer can wait until every 
   const definition = { version: 1, digest: 'd' };
   const { version } = await last.agreements.propose('v', { value: 1, definition, at, ifVersion: 0 });
   expect(last.heard).toEqual([{ value: 1, definition, at, version }]);
-  const result = await last.audience.tellAndWait({ value: 1, agreed: true, at }, { timeoutMs: 30_000 });
+  const result = await last.audience.notifyAndWait({ value: 1, agreed: true, at }, { timeoutMs: 30_000 });
   expect(result).toEqual({ acknowledged: meshes.map((_, index) => `agent-${index}`), unacknowledged: [] });
   for (const told of notices) expect(told.at(-1)).toMatchObject({ value: 1, agreed: true });
   await pollUntil(() => definers.every(({ heard }) => heard.length === 1));

@@ -4,7 +4,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import type { Clock } from '../../src/base/runtime/clock.ts';
 import { seededRng } from '../../src/base/runtime/clock.ts';
-import { Supervisor } from '../../src/base/runtime/supervisor.ts';
+import { FaultBoundary } from '../../src/base/runtime/fault-boundary.ts';
 import { simulateMesh } from '../../src/testing.ts';
 
 afterEach(() => vi.restoreAllMocks());
@@ -13,8 +13,8 @@ it('a mesh outlives its failing parts', async () => {
   const dice = seededRng(7);
   const failed = new Set<string>();
   let share = 0;
-  const { clockOf } = Supervisor.prototype;
-  vi.spyOn(Supervisor.prototype, 'clockOf').mockImplementation(function (this: Supervisor, part): Clock {
+  const { clockOf } = FaultBoundary.prototype;
+  vi.spyOn(FaultBoundary.prototype, 'clockOf').mockImplementation(function (this: FaultBoundary, part): Clock {
     const clock = clockOf.call(this, part);
     const failNowAndThen = (): void => {
       if (dice.float() >= share) return;

@@ -22,7 +22,7 @@ export class DeliveryNotes {
   readonly #entries: SharedEntries;
   readonly #settled: () => Promise<void>;
 
-  /** `entries` is the store `counters`. `settled` resolves when the writes to it are on disk. */
+  /** `settled` resolves when the writes to `entries` are on disk. */
   constructor(entries: SharedEntries, former: readonly FormerFeed[], settled: () => Promise<void>) {
     this.#entries = entries;
     this.#settled = settled;

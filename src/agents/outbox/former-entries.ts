@@ -8,6 +8,6 @@ export function formerEntries(
   former: readonly FormerFeed[],
   prefix: string,
 ): [string, Value][] {
-  const ours = former.filter(({ author, store }) => author === self && store === 'counters');
+  const ours = former.filter(({ author, store }) => author === self && store === 'entries');
   return ours.flatMap((feed) => [...feed.entries]).filter(([key]) => key.startsWith(prefix));
 }

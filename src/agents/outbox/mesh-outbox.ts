@@ -43,7 +43,6 @@ export interface OutboxParts {
   readonly tools: CoordinationTools;
   readonly registry: Pick<Registry, 'find' | 'lookup'>;
   readonly messaging: Pick<LocalMessaging, 'call' | 'callAt'>;
-  /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly former: readonly FormerFeed[];
   /** Resolves when this node's writes to `entries` are on disk. */

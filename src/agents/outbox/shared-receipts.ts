@@ -39,11 +39,10 @@ const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const receiptSchema = v.tuple([count, count, v.optional(v.string())]);
 
 export interface SharedReceiptsParts {
-  /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly former: readonly FormerFeed[];
   /** Flushes the written entries to disk. */
-  readonly settle: () => void;
+  readonly flush: () => void;
   readonly onError: (error: unknown, where: string) => void;
 }
 
@@ -87,12 +86,12 @@ export class SharedReceipts implements Receipts {
     const ticket = readTicket(idempotencyKey);
     if (ticket === undefined) return;
     const key = keyOf(senderOf(callerNode), ticket.owner, agent);
-    const { entries, settle } = this.#parts;
+    const { entries, flush } = this.#parts;
     // A message that its sender abandoned may end after a later one. Keep the later receipt.
     if (outcomeIn(entries.own(key), ticket.number, agent) !== undefined) return;
     const error = 'error' in outcome ? [outcome.error.message.slice(0, maxErrorText).toWellFormed()] : [];
     this.#write(key, [...ticket.number, ...error]);
-    settle();
+    flush();
   }
 
   #write(key: string, receipt: Value): void {

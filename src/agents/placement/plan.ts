@@ -6,10 +6,10 @@
  */
 import { printable } from '../../base/reporting/printable.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { choiceInWords, refusalInWords } from './explain.ts';
 import { byId, type Place, placesOf } from './place.ts';
 import type { Placement, PlacementView, Refusal, SupervisedAgent } from './placement.ts';
 import { choose } from './strategies.ts';
-import { choiceInWords, refusalInWords } from './words.ts';
 
 /**
  * Returns where each of the `requests` would run, in their order. Starts and moves nothing.

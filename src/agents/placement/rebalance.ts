@@ -5,11 +5,11 @@
  * So each move evens out the load, and repeated calls converge. When a node leaves, only its own agents move.
  */
 import { printable } from '../../base/reporting/printable.ts';
+import { crowdingInWords, refusalInWords } from './explain.ts';
 import { byId, type Place, placesOf } from './place.ts';
 import type { Crowding, Move, Placement, PlacementView, Rebalancing, SupervisedAgent } from './placement.ts';
 import { placeOne } from './plan.ts';
 import { choose, loadOf, mostOf, ofKindInZone } from './strategies.ts';
-import { crowdingInWords, refusalInWords } from './words.ts';
 
 /**
  * Returns the agents that should move now: at most `share` of all, rounded up (default 0.1).

@@ -18,7 +18,7 @@ import { accuseKey, parseSelf, selfKey } from '../../protocols/membership/entrie
 import type { MemberInfo } from '../../protocols/membership/membership.ts';
 import { isKindKey } from './kind-hosts.ts';
 
-/** The key of a node's `Report` in the store `counters`. */
+/** The key of a node's `Report` in the store `entries`. */
 export const reportKey = 'supervisor';
 /** The most nodes that a report names. It keeps the entry small. */
 export const maxAwaited = 100;
@@ -100,13 +100,13 @@ function membersIn(feeds: readonly FormerFeed[]): readonly (Described & { readon
 /** Describes those of these nodes that can come back, from the feeds on a disk. */
 export function keptIn(feeds: readonly FormerFeed[], nodes: ReadonlySet<NodeId>): readonly Survivor[] {
   const members = nodes.size === 0 ? [] : membersIn(feeds);
-  const isKept = (id: NodeId): boolean => readReport(entriesOf(feeds, id, 'counters').get(reportKey))?.isKept !== false;
+  const isKept = (id: NodeId): boolean => readReport(entriesOf(feeds, id, 'entries').get(reportKey))?.isKept !== false;
   return members.filter(({ id }) => nodes.has(id) && isKept(id)).map((member) => survivorOf(member, members));
 }
 
 /** Reads how the last run of `node` ended, from the feeds on its disk. */
 export function lastRunOf(node: NodeId, feeds: readonly FormerFeed[]): LastRun {
-  const report = readReport(entriesOf(feeds, node, 'counters').get(reportKey));
+  const report = readReport(entriesOf(feeds, node, 'entries').get(reportKey));
   if (report !== undefined) {
     const { phase, awaits, isNew } = report;
     return { awaits, isNew, hasCrashed: phase === 'current' || phase === 'stopping' };
@@ -116,7 +116,7 @@ export function lastRunOf(node: NodeId, feeds: readonly FormerFeed[]): LastRun {
   const own = members.find(({ id }) => id === node);
   const accused = entriesOf(feeds, node, 'members');
   const survivors = members.filter(
-    ({ id, left }) => !left && !accused.has(accuseKey(id)) && entriesOf(feeds, id, 'counters').keys().some(isKindKey),
+    ({ id, left }) => !left && !accused.has(accuseKey(id)) && entriesOf(feeds, id, 'entries').keys().some(isKindKey),
   );
   const awaits = own?.left === true ? keptIn(feeds, new Set(survivors.map(({ id }) => id))) : [];
   return { awaits: joined([], awaits), isNew: own === undefined, hasCrashed: own?.left === false };

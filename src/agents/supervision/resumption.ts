@@ -35,10 +35,10 @@ export interface Resumption {
   /** What the disks of stopped nodes on this machine hold. */
   readonly feedsBeside: readonly FormerFeed[];
   /**
-   * Call it once the specs are restored. It calls `tell` if other nodes may depend on what this disk holds.
-   * `tell` publishes that, and returns the authors of the specs for which it had no room. Those are awaited too.
+   * Call it once the specs are restored. It calls `publish` if other nodes may depend on what this disk holds.
+   * `publish` publishes that, and returns the authors of the specs for which it had no room. Those are awaited too.
    */
-  begin(tell: () => ReadonlySet<NodeId>): void;
+  begin(publish: () => ReadonlySet<NodeId>): void;
   /** Goes on without the missing nodes. Returns their names. */
   force(): readonly string[];
   /** Announces that this node is giving up its agents. */
@@ -142,7 +142,7 @@ export class MeshResumption implements Resumption {
     this.#beside = stopped.map((node) => ({ ...node, ...lastRunOf(node.id, node.feeds) }));
   }
 
-  begin(tell: () => ReadonlySet<NodeId>): void {
+  begin(publish: () => ReadonlySet<NodeId>): void {
     const { clock, entries, former, warn } = this.#parts;
     const hasSource = this.#hasSource();
     // After a crash nobody knows which node was last. A new node has just got all entries from its source.
@@ -150,8 +150,8 @@ export class MeshResumption implements Resumption {
       this.#becomeCurrent();
       return;
     }
-    const untold = hasSource ? [] : keptIn(former, tell());
-    this.#say({ phase: 'waiting', awaits: joined(this.#report.awaits, untold) });
+    const unpublished = hasSource ? [] : keptIn(former, publish());
+    this.#say({ phase: 'waiting', awaits: joined(this.#report.awaits, unpublished) });
     const warnAt = clock.now() + quietMs;
     this.#unsubscribe = [
       entries.onKey(reportKey, () => this.#look()),

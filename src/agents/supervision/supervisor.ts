@@ -56,7 +56,7 @@ const returnMs = 15_000;
 /** After this time, a node that has returned and hosts the kind is treated like any other. Milliseconds. */
 const defineMs = 3_000;
 /** Time for the nodes to hear what the others have on disk, before one of them chooses the next host. Milliseconds. */
-const tellMs = 2_000;
+const publishWaitMs = 2_000;
 
 export class Supervisor {
   readonly specs: WrittenSpecs;
@@ -115,8 +115,8 @@ export class Supervisor {
     };
     const waits = [
       clock.after(defineMs, () => awaitNoMore(true)),
-      clock.after(returnMs, () => this.#tell(restored)),
-      clock.after(returnMs + tellMs, () => awaitNoMore(false)),
+      clock.after(returnMs, () => this.#publishUnhosted(restored)),
+      clock.after(returnMs + publishWaitMs, () => awaitNoMore(false)),
     ];
     this.#unsubscribe = [
       ...waits.map((wait) => () => wait.cancel()),
@@ -135,7 +135,7 @@ export class Supervisor {
   }
 
   /** Publishes what only the disk of this node has of agents without a host. Their keepers may know an older state, or nothing. */
-  #tell(ids: readonly AgentId[]): void {
+  #publishUnhosted(ids: readonly AgentId[]): void {
     for (const id of ids) {
       const spec = this.specs.newest(id)?.spec;
       if (spec === undefined || spec.ending !== undefined || spec.isPinned) continue;
@@ -289,7 +289,7 @@ export class Supervisor {
     if (!isHosted && this.specs.isAwaited(id, newest)) {
       // An earlier host is back, and would go on with an old state.
       const isBack = this.specs.of(id).some(({ author, spec: { host } }) => author === host && host !== this.#self);
-      if (isBack) this.#tell([id]);
+      if (isBack) this.#publishUnhosted([id]);
       return 'none';
     }
     // If every node that could take the agent over is shutting down too, do not wait for them.

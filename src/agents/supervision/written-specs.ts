@@ -203,7 +203,7 @@ export class WrittenSpecs {
   former(feeds: readonly FormerFeed[]): ReadonlyMap<AgentId, readonly WrittenSpec[]> {
     const written = new Map<AgentId, WrittenSpec[]>();
     for (const { author, store, entries } of feeds) {
-      for (const [key, value] of store === 'counters' ? entries : []) {
+      for (const [key, value] of store === 'entries' ? entries : []) {
         const id = this.agentOf(key);
         const spec = id === undefined ? undefined : this.#readOf(id, author, value);
         if (id !== undefined && spec !== undefined) written.set(id, [...(written.get(id) ?? []), { author, spec }]);

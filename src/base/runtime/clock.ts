@@ -16,7 +16,7 @@ export interface Clock {
   wallNow(): number;
   /**
    * Runs `fire` once, at least `delayMs` from now. The timer does not keep the process alive. In a mesh, if `fire`
-   * throws or its promise rejects, the supervisor runs it again (`supervisor.ts`).
+   * throws or its promise rejects, `FaultBoundary` runs it again.
    */
   after(delayMs: number, fire: () => unknown): Timer;
 }

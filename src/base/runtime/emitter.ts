@@ -7,7 +7,7 @@ import { QuorateError } from '../errors.ts';
 export type Listener<T> = (event: T) => void;
 
 /** Calls a function without awaiting it. If it throws or its promise rejects, `onError` receives the error. */
-export function tell<Args extends unknown[]>(
+export function callListener<Args extends unknown[]>(
   listener: (...args: Args) => unknown,
   args: Args,
   onError: (error: unknown) => void,
@@ -72,7 +72,7 @@ export class Emitter<Events extends object> {
     const listeners = this.#listeners.get(type);
     if (listeners === undefined) return;
     const onError = (error: unknown): void => this.#onListenerError(error, String(type));
-    for (const listener of [...listeners]) tell(listener as Listener<Events[K]>, [event], onError);
+    for (const listener of [...listeners]) callListener(listener as Listener<Events[K]>, [event], onError);
   }
 
   listenerCount(type: keyof Events): number {

@@ -54,7 +54,7 @@ async function run(options: Input<typeof input>, { terminal, interrupted, json }
     if (json) terminal.out(`${toJson(summary)}\n`);
     else printSummary(terminal, summary);
     if (!stay) {
-      if (ok && !json) tellHowToBegin(terminal);
+      if (ok && !json) printHowToBegin(terminal);
       return;
     }
     const answer = async (wanted: string): Promise<unknown> => {
@@ -62,7 +62,7 @@ async function run(options: Input<typeof input>, { terminal, interrupted, json }
       return { files, agents, top: top.slice(0, 5) };
     };
     await mesh.registry.register('search', answer, { capabilities: ['search-text'] });
-    if (!json) tellHowToJoin(terminal, mesh.status());
+    if (!json) printHowToJoin(terminal, mesh.status());
     if (!interrupted.aborted) await once(interrupted, 'abort');
   };
   if (!json) printPlan(terminal, folder, indexers + 1, kill);
@@ -77,12 +77,12 @@ async function run(options: Input<typeof input>, { terminal, interrupted, json }
   return ok ? exitCodes.ok : exitCodes.failure;
 }
 
-function tellHowToBegin(terminal: Terminal): void {
+function printHowToBegin(terminal: Terminal): void {
   terminal.out('Try it yourself: run this in two terminals, and the nodes find each other.\n');
   terminal.out(`\n  ${paint.cyan(`${invocation()} up`)}\n\n`);
 }
 
-function tellHowToJoin(terminal: Terminal, { mesh, addresses }: MeshStatus): void {
+function printHowToJoin(terminal: Terminal, { mesh, addresses }: MeshStatus): void {
   // On the same machine the port is enough, and it keeps the line short.
   const port = /\/tcp\/(\d+)/.exec(addresses[0] ?? '')?.[1];
   terminal.out(`${paint.bold('The mesh stays up until Ctrl-C.')} In another terminal:\n\n`);

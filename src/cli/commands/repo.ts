@@ -9,10 +9,10 @@ import { given } from '../../control/operation.ts';
 import { invocation, isLoopback } from '../../control/shell/join-line.ts';
 import type { Shell } from '../../control/shell/terminal.ts';
 import { paint, plural } from '../../control/text.ts';
-import { alone } from '../../integrations/repo/alone.ts';
 import type { Background } from '../../integrations/repo/background.ts';
 import { describeBoard, readBoard } from '../../integrations/repo/board.ts';
 import { Checkouts, type SetUp } from '../../integrations/repo/checkouts.ts';
+import { withProcessLock } from '../../integrations/repo/process-lock.ts';
 import { Checkout, realPath } from '../../integrations/sessions/checkout.ts';
 import { addresses } from '../addresses.ts';
 import { command } from '../command.ts';
@@ -53,15 +53,15 @@ export const repo = command({
     const checkouts = new Checkouts(background.folder);
     const shell = { terminal, interrupted };
     if (action === 'remove') {
-      await alone(shell, () => remove(background, checkouts, here.root, shell));
+      await withProcessLock(shell, () => remove(background, checkouts, here.root, shell));
       return exitCodes.ok;
     }
     const joining = given({ listen, bootstrap, networkKeyFile: networkKeyFile && resolve(networkKeyFile) });
-    const { started, setUp } = await alone(shell, async () => {
+    const { started, setUp } = await withProcessLock(shell, async () => {
       const running = await background.start(interrupted, joining);
       // A new process may listen on a different port, so the other checkouts must be updated too.
       const others = running.isNew ? checkouts.roots() : [];
-      return { started: running, setUp: checkouts.setUp(here.root, running.door, others) };
+      return { started: running, setUp: checkouts.setUp(here.root, running.endpoint, others) };
     });
     const { client, isNew } = started;
     try {
@@ -132,9 +132,9 @@ async function remove(
   const [next, ...others] = checkouts.roots();
   if (next !== undefined) {
     // Set up the remaining checkouts again: worktrees share a settings file with the removed one.
-    const { client, door } = await background.start(interrupted);
+    const { client, endpoint } = await background.start(interrupted);
     client.close();
-    checkouts.setUp(next, door, others);
+    checkouts.setUp(next, endpoint, others);
     terminal.out(`The background process keeps running for ${plural(others.length + 1, 'other checkout')}.\n`);
     return;
   }

@@ -209,7 +209,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
       await control?.stop();
     }
   } finally {
-    tellMoves(mesh, report);
+    reportMoves(mesh, report);
     await mesh.stop();
     // The HTTP servers stop last, so that health checks can see that the node is stopping.
     for (const server of web) await server.stop();
@@ -248,7 +248,7 @@ async function serveTools(port: number, mesh: Mesh, control: Own['control']): Pr
 }
 
 /** Reports the agents that must move to other nodes, because that can delay shutdown by several seconds. */
-function tellMoves(mesh: Mesh, report: Report): void {
+function reportMoves(mesh: Mesh, report: Report): void {
   if (mesh.status().state !== 'running') return;
   const here = mesh.agents.list().filter(({ node, state }) => node === mesh.id && state === 'running');
   if (here.length === 0) return;

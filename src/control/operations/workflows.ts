@@ -25,7 +25,7 @@ function userName(): string {
 }
 
 /** Declares an operation that pauses, resumes or cancels a run, and returns its new status. */
-function tell(word: 'pause' | 'resume' | 'cancel', summary: string): Operation {
+function runCommand(word: 'pause' | 'resume' | 'cancel', summary: string): Operation {
   return operation({
     name: `workflows ${word}`,
     summary,
@@ -95,9 +95,9 @@ export const workflows: readonly Operation[] = [
     text: describeStarted,
     outcome: ({ workflow, defined = [workflow] }) => (defined.includes(workflow) ? undefined : 'noMatch'),
   }),
-  tell('pause', 'keep a run from starting further steps'),
-  tell('resume', 'continue a run that is paused or stuck, or whose node makes no progress'),
-  tell('cancel', 'cancel a run, and undo its finished steps'),
+  runCommand('pause', 'keep a run from starting further steps'),
+  runCommand('resume', 'continue a run that is paused or stuck, or whose node makes no progress'),
+  runCommand('cancel', 'cancel a run, and undo its finished steps'),
   operation({
     name: 'workflows signal',
     summary: 'send an event to a run',

@@ -6,7 +6,7 @@
  *     at   size  field
  *      0      1  version, 1
  *      1      1  kind: 0 delta, 1 snapshot
- *      2      1  store: 1 members, 2 registry, 3 variables, 4 counters
+ *      2      1  store: 1 members, 2 registry, 3 variables, 4 entries
  *      3     16  mesh tag: first 16 bytes of SHA-256("quorate mesh\0" + mesh name)
  *     19     32  author: raw Ed25519 public key
  *     51      8  epoch, 1 to 2^53-1: rises with each start of the author, never used twice
@@ -35,7 +35,7 @@ import type { Identity } from '../../base/identity/identity.ts';
 import type { StoreName } from './feeds.ts';
 
 /** Number on the wire is the index plus one. Append only. */
-export const storeNames: readonly StoreName[] = ['members', 'registry', 'variables', 'counters'];
+export const storeNames: readonly StoreName[] = ['members', 'registry', 'variables', 'entries'];
 
 export type EnvelopeKind = 'delta' | 'snapshot';
 

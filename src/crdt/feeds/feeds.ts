@@ -6,8 +6,14 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 
-/** A feed is one author's map for one purpose. Append only: a second implementation relies on the names. */
-export type StoreName = 'members' | 'registry' | 'variables' | 'counters';
+/**
+ * A feed is one author's map for one purpose. `entries` holds what has no store of its own: supervised agents with
+ * their saved states, delivery receipts, breakers, limits, monitors, and the groups of validators.
+ */
+export type StoreName = 'members' | 'registry' | 'variables' | 'entries';
+
+/** The name in a node's status and in the data of errors. Programs rely on it, and know `entries` as `counters`. */
+export const publicStoreName = (store: StoreName): string => (store === 'entries' ? 'counters' : store);
 
 /** The newest known position of a feed. `epoch` increases with each start of the author, `seq` with each envelope. */
 export interface FeedHead {

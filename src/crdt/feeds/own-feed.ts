@@ -13,7 +13,7 @@ import type { Value } from '../../base/value.ts';
 import { createFeedDoc, type EntryChange, rootOf, writeEntries } from './document.ts';
 import { type EnvelopeKind, envelopeOverheadBytes, sealEnvelope } from './envelope.ts';
 import { FeedLog } from './feed-log.ts';
-import type { StoreName } from './feeds.ts';
+import { publicStoreName, type StoreName } from './feeds.ts';
 import { type FeedLimits, keyMemoryBytes } from './limits.ts';
 import { clientId } from './update-check.ts';
 
@@ -21,6 +21,14 @@ import { clientId } from './update-check.ts';
 const entryOverheadBytes = 40;
 /** The header and trailer of an update. */
 const updateOverheadBytes = 64;
+
+/** What each store holds, for messages. */
+const contents: Readonly<Record<StoreName, string>> = {
+  members: 'membership records',
+  registry: 'registered agents',
+  variables: 'variables',
+  entries: 'shared entries (supervised agents with their saved states, delivery receipts, breakers, limits, monitors)',
+};
 
 /** A key and its new encoded value since the last flush. The value is undefined if the entry was deleted. */
 type PendingEntry = readonly [string, Uint8Array | undefined];
@@ -206,7 +214,7 @@ export class OwnFeed {
     if (all <= limit) return;
     throw new QuorateError(
       'LIMIT_EXCEEDED',
-      `With "${key}" this node's "${this.#options.store}" entries would take ${Math.ceil(all / 2 ** 20)} MiB of memory on every node, and ${Math.floor(limit / 2 ** 20)} MiB is the limit; delete some, store less in them, or spread them over more nodes.`,
+      `With "${key}" this node's ${contents[this.#options.store]} would take ${Math.ceil(all / 2 ** 20)} MiB of memory on every node, and ${Math.floor(limit / 2 ** 20)} MiB is the limit; delete some, store less in them, or spread them over more nodes.`,
       { key, limit, actual: all },
     );
   }
@@ -227,8 +235,8 @@ export class OwnFeed {
     if (keys <= maxKeys && state <= room) return;
     throw new QuorateError(
       'LIMIT_EXCEEDED',
-      `This node's "${this.#options.store}" entries have reached ${keys <= maxKeys ? `${room} bytes` : `${maxKeys} keys`}, the limit of one node; delete some, or spread them over more nodes.`,
-      { store: this.#options.store, keys, bytes: state },
+      `This node's ${contents[this.#options.store]} have reached ${keys <= maxKeys ? `${room} bytes` : `${maxKeys} keys`}, the limit of one node; delete some, or spread them over more nodes.`,
+      { store: publicStoreName(this.#options.store), keys, bytes: state },
     );
   }
 }

@@ -93,14 +93,14 @@ export class RegistryView {
       const slot = claim.record === undefined ? this.#unclaim(claim.author, claim.id) : this.#claim(claim.record);
       if (slot !== undefined) touched.add(slot);
     }
-    this.#settle(touched, 'unregistered');
+    this.#resolveSlots(touched, 'unregistered');
   }
 
   /** Hides all the author's claims, including future ones, until `show` is called. */
   hide(author: NodeId): void {
     if (this.#hidden.has(author)) return;
     this.#hidden.add(author);
-    this.#settle(this.#slotsOf.get(author) ?? [], 'node-down');
+    this.#resolveSlots(this.#slotsOf.get(author) ?? [], 'node-down');
   }
 
   isHidden(author: NodeId): boolean {
@@ -109,7 +109,7 @@ export class RegistryView {
 
   show(author: NodeId): void {
     if (!this.#hidden.delete(author)) return;
-    this.#settle(this.#slotsOf.get(author) ?? [], 'unregistered');
+    this.#resolveSlots(this.#slotsOf.get(author) ?? [], 'unregistered');
   }
 
   /** Removes all the author's claims, and its hidden status. */
@@ -159,7 +159,7 @@ export class RegistryView {
   }
 
   /** Updates each slot to its winner. `goneReason` is reported for a record whose claim was removed or hidden. */
-  #settle(slots: Iterable<ClaimSlot>, goneReason: 'unregistered' | 'node-down'): void {
+  #resolveSlots(slots: Iterable<ClaimSlot>, goneReason: 'unregistered' | 'node-down'): void {
     const changes: ViewChange[] = [];
     for (const slot of slots) {
       const before = slot.record;

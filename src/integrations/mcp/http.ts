@@ -38,7 +38,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
   });
   const calls = new OpenCalls();
   const answerTool = async (request: Request): Promise<Response> => {
-    const { agent, root } = doorOf(request);
+    const { agent, root } = callerOf(request);
     if (agent === undefined) return nameless();
     const text = await request.text();
     const body = parseMessage(text)?.value;
@@ -51,7 +51,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
     return named(await handler.fetch(whole, { authInfo }), body);
   };
   const answerToHook = async (request: Request): Promise<Response> => {
-    const { agent, root, pid } = doorOf(request);
+    const { agent, root, pid } = callerOf(request);
     if (agent === undefined) return nameless();
     const body = parseMessage(await request.text())?.value;
     const answer = root && (await answerHook({ agent, root, ...(pid && { pid }) }, body, sessions));
@@ -84,7 +84,7 @@ export async function serveHttp(served: HttpOptions): Promise<WebServer> {
 }
 
 /** Extracts the agent, the repository and the process id from a URL such as `/mcp/ada?in=/work&pid=4711`. */
-function doorOf({ url }: Request): {
+function callerOf({ url }: Request): {
   readonly agent?: string | undefined;
   readonly root?: string;
   readonly pid?: number;

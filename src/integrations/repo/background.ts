@@ -34,7 +34,7 @@ const logName = 'log';
 const hookName = 'hook';
 
 /** The settings that coding agents need to reach the process. */
-export interface Door {
+export interface Endpoint {
   readonly port: number;
   readonly secret: string;
   /** The script that hooks run. */
@@ -58,7 +58,7 @@ interface Running {
 
 interface Started {
   readonly client: ControlClient;
-  readonly door: Door;
+  readonly endpoint: Endpoint;
   readonly joining: Joining;
   readonly isNew: boolean;
 }
@@ -94,7 +94,7 @@ export class Background {
     if (before !== undefined && running?.client !== undefined) {
       const { client } = running;
       if (isAlike && client.greeting.version === version)
-        return { client, door: this.#door(before), joining, isNew: false };
+        return { client, endpoint: this.#endpoint(before), joining, isNew: false };
       client.close();
     }
     if (running !== undefined) await endProcess(running.pid);
@@ -114,7 +114,7 @@ export class Background {
         return await this.start(interrupted);
       }
       if (!isAlike) this.#keep({ ...kept, joining });
-      return { client, door: this.#door(kept), joining, isNew: true };
+      return { client, endpoint: this.#endpoint(kept), joining, isNew: true };
     } catch (error) {
       if (running !== undefined && !isAlike) await this.#goOn(kept);
       throw error;
@@ -158,7 +158,7 @@ export class Background {
     }
   }
 
-  #door({ port, secret }: Kept): Door {
+  #endpoint({ port, secret }: Kept): Endpoint {
     return { port, secret, hook: join(this.folder, hookName) };
   }
 
@@ -171,7 +171,7 @@ export class Background {
     replace(this.#file, JSON.stringify(kept), 0o600);
     const header = join(this.folder, 'header');
     replace(header, `Authorization: Bearer ${kept.secret}\n`, 0o600);
-    replace(this.#door(kept).hook, hookScript(kept.port, header), 0o600);
+    replace(this.#endpoint(kept).hook, hookScript(kept.port, header), 0o600);
   }
 
   async #running(kept: Kept | undefined): Promise<Running | undefined> {

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../../base/errors.ts';
 import { Checkout, isWithin } from '../sessions/checkout.ts';
 import { excludeFile, isTracked, mainCheckout } from '../sessions/git.ts';
-import type { Door } from './background.ts';
+import type { Endpoint } from './background.ts';
 import { addTo, clean, type Edit, type Entry, has, readOwn, replace, standing, undo } from './files.ts';
 import { type Host, hosts, isInstalled, type Place } from './hosts.ts';
 
@@ -51,17 +51,17 @@ export class Checkouts {
   }
 
   /** Installs the hooks and tools in `here` and in `others`. Leaves checkouts that are up to date unchanged. */
-  setUp(here: string, door: Door, others: readonly string[] = []): SetUp {
+  setUp(here: string, endpoint: Endpoint, others: readonly string[] = []): SetUp {
     const roots = [...new Set([here, ...others])];
     const wrong = roots.filter((root) => {
-      const { entries } = planFor(root, door);
+      const { entries } = planFor(root, endpoint);
       return !isDeepStrictEqual(this.#kept(root)?.entries, entries) || !entries.every(has);
     });
     // Remove all old entries before writing new ones, because worktrees share a settings file.
     for (const root of wrong)
-      if (this.remove(root) === undefined) clean(hosts.flatMap((host) => host.entries(placeOf(root, door))));
-    for (const root of wrong) this.#write(root, planFor(root, door).entries);
-    const { hosts: told, problems } = planFor(here, door);
+      if (this.remove(root) === undefined) clean(hosts.flatMap((host) => host.entries(placeOf(root, endpoint))));
+    for (const root of wrong) this.#write(root, planFor(root, endpoint).entries);
+    const { hosts: told, problems } = planFor(here, endpoint);
     return { hosts: told, problems, isChanged: wrong.includes(here) };
   }
 
@@ -117,10 +117,10 @@ export function isProxied(env: NodeJS.ProcessEnv): boolean {
   return isSet && !/(^|[\s,])(\*|127\.0\.0\.(1|0\/8))($|[\s,])/.test(get('no_proxy'));
 }
 
-const placeOf = (root: string, door: Door): Place => ({ door, root, main: mainCheckout(root) });
+const placeOf = (root: string, endpoint: Endpoint): Place => ({ endpoint, root, main: mainCheckout(root) });
 
 /** Returns the entries that the checkout's and the user's settings files should contain. */
-function planFor(root: string, door: Door): Plan {
+function planFor(root: string, endpoint: Endpoint): Plan {
   if (!isInstalled('curl')) {
     return {
       hosts: [],
@@ -128,7 +128,7 @@ function planFor(root: string, door: Door): Plan {
       entries: [],
     };
   }
-  const place = placeOf(root, door);
+  const place = placeOf(root, endpoint);
   const problems = isProxied(process.env) ? [proxyProblem] : [];
   const told = hosts.filter((host) => {
     if (!host.isHere()) return false;

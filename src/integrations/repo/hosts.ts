@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { quote } from '../../control/shell/join-line.ts';
-import type { Door } from './background.ts';
+import type { Endpoint } from './background.ts';
 import type { Entry } from './files.ts';
 import type { HookMode } from './hook-script.ts';
 
@@ -22,7 +22,7 @@ export interface Host {
 }
 
 export interface Place {
-  readonly door: Door;
+  readonly endpoint: Endpoint;
   /** The root of the checkout. */
   readonly root: string;
   /** The main worktree. Claude Code stores the MCP servers of all worktrees under this path. */
@@ -39,16 +39,16 @@ export function isInstalled(program: string): boolean {
 }
 
 const caller = (agent: string, root: string): string => `${agent}?in=${encodeURIComponent(root)}`;
-const address = (agent: string, { door, root }: Place): string =>
-  `http://127.0.0.1:${door.port}/mcp/${caller(agent, root)}`;
-const headers = ({ door }: Place): object => ({ Authorization: `Bearer ${door.secret}` });
+const address = (agent: string, { endpoint, root }: Place): string =>
+  `http://127.0.0.1:${endpoint.port}/mcp/${caller(agent, root)}`;
+const headers = ({ endpoint }: Place): object => ({ Authorization: `Bearer ${endpoint.secret}` });
 
 /**
  * Returns the hook command. It contains neither the port nor the secret, because Codex asks the user to trust every
  * changed command. `$PPID` is the agent's process id.
  */
-function command(agent: string, { door, root }: Place, mode?: HookMode): string {
-  const words = ['sh', door.hook, caller(agent, root)].map(quote).join(' ');
+function command(agent: string, { endpoint, root }: Place, mode?: HookMode): string {
+  const words = ['sh', endpoint.hook, caller(agent, root)].map(quote).join(' ');
   return `${words} $PPID${mode === undefined ? '' : ` ${mode} ${quote(root)}`}`;
 }
 
@@ -98,7 +98,7 @@ const codex: Host = {
     const hooks = [{ type: 'command', command: command('codex', place), timeout: 10 }];
     const edit = [{ type: 'command', command: command('codex', place, 'edit'), timeout: 10 }];
     const start = [{ type: 'command', command: command('codex', place, 'start'), timeout: 10 }];
-    const server = `[mcp_servers.quorate]\nurl = ${JSON.stringify(address('codex', place))}\nhttp_headers = { Authorization = "Bearer ${place.door.secret}" }\n`;
+    const server = `[mcp_servers.quorate]\nurl = ${JSON.stringify(address('codex', place))}\nhttp_headers = { Authorization = "Bearer ${place.endpoint.secret}" }\n`;
     return [
       { file, at: ['hooks', 'SessionStart', ''], value: { hooks: start } },
       { file, at: ['hooks', 'PreToolUse', ''], value: { matcher: 'apply_patch|mcp__quorate__.*', hooks: edit } },

@@ -9,7 +9,7 @@ import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
-import type { FailingPart } from '../../base/runtime/supervisor.ts';
+import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
 import type { CoordinationStatus, OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import { describeFounding } from '../../protocols/coordination/group/founding.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
@@ -28,7 +28,7 @@ export interface HealthFacts {
   readonly agentsHeld?: string | undefined;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
-  readonly solitude: string | undefined;
+  readonly isolation: string | undefined;
   /** Undefined if the node has no data directory, or the disk has not been checked yet. */
   readonly disk: DiskRoom | undefined;
   readonly nameOf: (node: string) => string;
@@ -58,7 +58,7 @@ export function* symptoms(
   latenessMs: number,
   open: (check: string) => Finding | undefined,
 ): Generator<Finding> {
-  const { state, isDrained, mode, coordination, solitude, disk } = facts;
+  const { state, isDrained, mode, coordination, isolation, disk } = facts;
   if (state !== 'running') {
     yield unready('stopping', `this node is ${state}`, 'Send work to other nodes; start it again if it should run.');
     return;
@@ -82,11 +82,11 @@ export function* symptoms(
     yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
   }
   for (const part of facts.failing) yield ofPart(part);
-  if (solitude !== undefined && mode !== 'hybrid') {
+  if (isolation !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
     // If this node can still decide, it is the working part of the mesh, and the others are the ones cut off.
     const decides = lost === undefined && coordination.quorum > 0;
-    yield (decides ? warn : unready)('link', solitude, advice);
+    yield (decides ? warn : unready)('link', isolation, advice);
   }
 }
 
@@ -250,7 +250,7 @@ export class Findings {
 const unseen = ['disk', 'event loop', 'validator'];
 
 /** Announces to other members why this node is not ready. Findings last for seconds, so announcements are rare. */
-export function tellOthers(events: Emitter<MeshEvents>, announce: (unready: readonly string[]) => void): void {
+export function announceUnready(events: Emitter<MeshEvents>, announce: (unready: readonly string[]) => void): void {
   let said: readonly string[] = [];
   events.on('health', ({ finding: { check, unready: isUnready }, ended }) => {
     if (!unseen.includes(check) || said.includes(check) === (isUnready === true && !ended)) return;

@@ -4,7 +4,8 @@ import { keepNewest } from '../../base/collections/newest.ts';
 import type { ErrorCode } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import type { Feeds, StoreName } from '../../crdt/feeds/feeds.ts';
+import { storeNames } from '../../crdt/feeds/envelope.ts';
+import { type Feeds, publicStoreName } from '../../crdt/feeds/feeds.ts';
 import type { CoordinationStatus } from '../../protocols/coordination/coordination.ts';
 import type { InfrastructureStatus } from '../../protocols/infrastructure/infrastructure.ts';
 import type { Member, MemberState } from '../../protocols/membership/membership.ts';
@@ -23,6 +24,7 @@ export interface PeerStatus {
 
 export interface FeedStatus {
   readonly author: NodeId;
+  /** `members`, `registry`, `variables`, or `counters` for supervised agents, breakers, limits and monitors. */
   readonly store: string;
   readonly epoch: number;
   readonly seq: number;
@@ -87,14 +89,13 @@ export function peerStatus(id: NodeId, member: Member | undefined): PeerStatus {
   return { id, name: member?.name, state: member?.state ?? 'unknown', zone: member?.zone, rttMs: member?.rttMs };
 }
 
-const stores: readonly StoreName[] = ['members', 'registry', 'variables', 'counters'];
-
 export function feedStatus(feeds: Feeds): FeedStatus[] {
-  return stores.flatMap((store) =>
+  return storeNames.flatMap((store) =>
     [...feeds.authors(store)].flatMap((author) => {
       const head = feeds.head(author, store);
       if (head === undefined) return [];
-      return [{ author, store, epoch: head.epoch, seq: head.seq, entries: feeds.entries(author, store).size }];
+      const { epoch, seq } = head;
+      return [{ author, store: publicStoreName(store), epoch, seq, entries: feeds.entries(author, store).size }];
     }),
   );
 }

@@ -28,8 +28,8 @@ import { HeldPart } from '../../protocols/replication/held-part.ts';
 import { Replication } from '../../protocols/replication/replication.ts';
 import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
-import type { Platform, PlatformEntries, PlatformReport } from '../assemble.ts';
-import { Solitude } from '../health/solitude.ts';
+import type { Platform, PlatformReport, SharedStores } from '../assemble.ts';
+import { IsolationMonitor } from '../health/isolation-monitor.ts';
 import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
@@ -42,9 +42,9 @@ import { hybridCoordination } from './hybrid.ts';
 import { join, logRefusals, untilJoinedOrAlone } from './joining.ts';
 import { resumptionOver } from './resumption.ts';
 
-interface MemberEntries extends PlatformEntries {
+interface MemberStores extends SharedStores {
   readonly variables: FeedEntries;
-  readonly counters: FeedEntries;
+  readonly entries: FeedEntries;
 }
 
 export class ClusterPlatform<Custom> implements Platform<Custom> {
@@ -59,11 +59,11 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly #store: FeedStore;
   readonly #replication: Replication;
   readonly #departures: Departures;
-  readonly #solitude: Solitude;
+  readonly #isolation: IsolationMonitor;
   // Created later, by the methods of the same names.
   #registry!: ClusterRegistry<Custom>;
   #finds: Finds | undefined;
-  #entries!: MemberEntries;
+  #stores!: MemberStores;
   #resumption: MeshResumption | undefined;
   #messaging!: ClusterMessaging;
   #coordination!: ClusterCoordination;
@@ -126,13 +126,13 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     });
     this.#departures = new Departures(membership, clock, this.#store);
     lifecycle.add('departures', () => this.#departures.stop());
-    this.#solitude = new Solitude(membership, {
+    this.#isolation = new IsolationMonitor(membership, {
       meshName: options.mesh,
       clock,
       logger: ofMembership.options.logger,
       bootstrap: () => membership.diagnostics().bootstrap,
     });
-    lifecycle.add('solitude', () => this.#solitude.stop());
+    lifecycle.add('isolation', () => this.#isolation.stop());
   }
 
   registry(parts: RegistryDependencies<Custom>): ClusterRegistry<Custom> {
@@ -186,27 +186,27 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return finds;
   }
 
-  entries(): MemberEntries {
+  stores(): MemberStores {
     const { clock, onError } = this.#assembly;
     const onHoldAll = (store: StoreName): void => this.#held?.include(store);
     const parts = { feeds: this.#store, membership: this.membership, clock, onHoldAll, onError };
     const variables = new FeedEntries({ ...parts, store: 'variables' });
-    const counters = new FeedEntries({ ...parts, store: 'counters' });
-    this.#entries = {
+    const entries = new FeedEntries({ ...parts, store: 'entries' });
+    this.#stores = {
       variables,
-      counters,
+      entries,
       stop() {
-        counters.stop();
+        entries.stop();
         variables.stop();
       },
     };
     this.#resumption = resumptionOver(partOf(this.#assembly, 'agents'), this.#host, {
-      entries: counters,
+      entries,
       membership: this.membership,
       exchanged: (peer) => this.#replication.exchanged(peer),
       coordination: () => this.#coordination,
     });
-    return this.#entries;
+    return this.#stores;
   }
 
   get resumption(): MeshResumption | undefined {
@@ -232,7 +232,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       membership: this.membership,
       epochOf: (node) => this.#store.head(node, 'members')?.epoch,
       locate,
-      entries: this.#entries.counters,
+      entries: this.#stores.entries,
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
       onKnown: () => this.#registry.judgeAgain(),
     });
@@ -300,7 +300,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       refused: () => this.#allRefused(),
       lastRefused: () => this.#refusals.last(),
       pendingCalls: () => this.#messaging.status().pending,
-      solitude: () => this.#solitude.found,
+      isolation: () => this.#isolation.warning,
       lookAtDisk: this.#host.lookAtDisk && (() => this.#lookAtDisk()),
     };
   }
@@ -321,8 +321,8 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       ...Object.fromEntries(this.#coordination.refused()),
       'registry: malformed entry': this.#registry.refused.malformed,
       'registry: too many changes, looked at later': this.#registry.deferred,
-      'variables: too many changes, looked at later': this.#entries.variables.deferred,
-      'infrastructure: too many changes, looked at later': this.#entries.counters.deferred,
+      'variables: too many changes, looked at later': this.#stores.variables.deferred,
+      'infrastructure: too many changes, looked at later': this.#stores.entries.deferred,
       'replication: violation': counters.violations,
       'replication: too many exchanges': counters.exchangesRefused,
     };
@@ -348,7 +348,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       events.emit('quarantined', { node: author, reason });
       network.ban(author, store.limits.quarantineMs, `quarantined, ${reason}`);
     });
-    tellWhenFull(this.#assembly, store);
+    warnWhenFull(this.#assembly, store);
     store.on('ownFeedConflict', () => {
       const { message } = sharedIdentity(this.self);
       this.#refusals.add('an entry signed with the key of this node, by another process');
@@ -370,7 +370,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 }
 
 /** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
-const tellFullEveryMs = 60_000;
+const warnFullEveryMs = 60_000;
 /** How long to wait for a reported node to become a known member. Short, because both come from the same source. */
 const strangerMs = 500;
 
@@ -427,10 +427,10 @@ function makeMembership<Custom>(
 }
 
 /** Warns when `maxNodes` is exceeded. The surplus node warns too, because it reaches its own limit. */
-function tellWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
+function warnWhenFull<Custom>({ options, clock, events }: Assembly<Custom>, store: FeedStore): void {
   let toldAt = Number.NEGATIVE_INFINITY;
   store.on('full', ({ author }) => {
-    if (clock.now() - toldAt < tellFullEveryMs) return;
+    if (clock.now() - toldAt < warnFullEveryMs) return;
     toldAt = clock.now();
     const { maxNodes } = options.registry;
     const reason = `The mesh has more nodes than registry.maxNodes (${maxNodes}) allows, so this node does not see ${endOfId(author)} and its agents. Raise registry.maxNodes on all nodes, or stop nodes.`;

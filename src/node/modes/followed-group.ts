@@ -52,7 +52,6 @@ export interface ClusterCoordinationParts {
   /** Returns the epoch of a node's latest known process. */
   readonly epochOf: (node: NodeId) => number | undefined;
   readonly locate: Locate;
-  /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
   /** Called when this node learns the group, or a later set of validators. */

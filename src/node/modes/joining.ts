@@ -59,7 +59,7 @@ export function logRefusals<Custom>({ options }: Assembly<Custom>, membership: M
   /** The last error of each address. It prevents duplicate lines, because addresses are retried forever. */
   const last = new Map<string, string>();
   const log = (address: string, error: QuorateError): void => {
-    // An address that does not answer matters only when none does, and `Solitude` reports that.
+    // An address that does not answer matters only when none does, and `IsolationMonitor` reports that.
     if (error.code !== 'PEER_UNREACHABLE' && last.get(address) !== error.message) {
       options.logger.warn(`Cannot join by ${address}: ${error.message}`, { code: error.code });
     }

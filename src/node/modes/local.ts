@@ -24,12 +24,12 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     startedAt: clock.wallNow(),
   });
   const nameOf = (node: string): string => membership.nameOf(node);
-  const entries = (): LocalEntries => new LocalEntries({ self: id, zone: options.zone, nameOf, onError });
+  const store = (): LocalEntries => new LocalEntries({ self: id, zone: options.zone, nameOf, onError });
   return {
     self: id,
     membership,
     registry: (parts) => new LocalRegistry<Custom>(parts),
-    entries: () => ({ variables: entries(), counters: entries(), stop: () => undefined }),
+    stores: () => ({ variables: store(), entries: store(), stop: () => undefined }),
     messaging: (parts) => new LocalMessaging(parts),
     coordination: (locate) => localCoordination(assembly, identity, nameOf, locate),
     join: async () => undefined,
@@ -48,7 +48,7 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
       refused: () => ({}),
       lastRefused: () => [],
       pendingCalls: () => 0,
-      solitude: () => undefined,
+      isolation: () => undefined,
       lookAtDisk: undefined,
     },
   };

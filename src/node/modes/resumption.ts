@@ -10,7 +10,6 @@ import type { Assembly } from '../parts.ts';
 import type { ClusterCoordination } from './followed-group.ts';
 
 interface MemberParts {
-  /** The store `counters`. */
   readonly entries: FeedEntries;
   readonly membership: MeshMembership;
   /** Resolves when an exchange of feeds with that peer has succeeded. */

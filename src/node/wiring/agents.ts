@@ -12,7 +12,6 @@ import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Assembly } from '../parts.ts';
 
 export interface AgentsParts {
-  /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;

@@ -15,7 +15,6 @@ import type { Assembly } from '../parts.ts';
 import { metricSources } from './metrics.ts';
 
 export interface InfrastructureParts {
-  /** The store `counters`. */
   readonly entries: SharedEntries;
   readonly registry: Pick<Registry, 'lookup' | 'query'>;
   readonly membership: Membership;

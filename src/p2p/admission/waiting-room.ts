@@ -13,7 +13,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 /** Enough for a mesh whose nodes all start at once. */
 const places = 512;
 /** An honest peer sends its hello within milliseconds, but a busy machine may take longer. */
-const patienceMs = 2_000;
+const evictableAfterMs = 2_000;
 
 interface Place {
   readonly address: string;
@@ -66,7 +66,7 @@ export class WaitingRoom {
     for (const [first] of this.#byAddress.values()) {
       if (first !== undefined && (found === undefined || first.since < found.since)) found = first;
     }
-    return found !== undefined && this.#clock.now() - found.since >= patienceMs ? found : undefined;
+    return found !== undefined && this.#clock.now() - found.since >= evictableAfterMs ? found : undefined;
   }
 
   #leave(place: Place): void {

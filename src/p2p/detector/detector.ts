@@ -34,10 +34,10 @@ import {
   clearSilence,
   countFlap,
   describeSilence,
+  extendedTimeoutMs,
   linkSubject,
   newWatch,
   nextTurn,
-  patienceMs,
   redialAt,
   type Subject,
   silenceLimitMs,
@@ -376,7 +376,7 @@ export class FailureDetector {
   /** Returns when to abort the connection to a silent peer. An open socket proves nothing, and a new one may work. */
   #hangUpAt(watch: Watch): number {
     if (!watch.linked || watch.mutedSince === undefined) return Number.POSITIVE_INFINITY;
-    return watch.mutedSince + patienceMs(this.timings.hangUpMs, watch, this.timings, this.health, this.#now);
+    return watch.mutedSince + extendedTimeoutMs(this.timings.hangUpMs, watch, this.timings, this.health, this.#now);
   }
 
   #suspect(watch: Watch): void {

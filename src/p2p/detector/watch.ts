@@ -163,7 +163,7 @@ export function redialAt(watch: Watch, timings: DetectorTimings, now: number): n
 }
 
 /** Returns the timeout `usualMs`, extended for a new connection, poor local health and the peer's reported lag. */
-export function patienceMs(
+export function extendedTimeoutMs(
   usualMs: number,
   watch: Watch,
   timings: DetectorTimings,
@@ -178,7 +178,7 @@ export function patienceMs(
 /** Returns how long the silence may last before an accusation: longer for a peer that was accused wrongly. */
 export function silenceLimitMs(watch: Watch, timings: DetectorTimings, health: number, now: number): number {
   const usualMs = timings.silenceMs * 2 ** Math.min(watch.refutations, maxRefutations);
-  return patienceMs(usualMs, watch, timings, health, now);
+  return extendedTimeoutMs(usualMs, watch, timings, health, now);
 }
 
 /** Counts a recovery from an accusation. The count restarts after `flapMemoryMs` without one. */

@@ -16,7 +16,7 @@ import { FutileDials } from '../limits/futile-dials.ts';
 import type { ConnectOptions, NetworkEvents } from '../network.ts';
 import { ownAddress, unanswered, unreachable } from '../network-errors.ts';
 import { dialError, isOwnKey, resting } from './dial-error.ts';
-import { networkOf } from './door.ts';
+import { networkOf } from './inbound-gate.ts';
 import { SelfMeetings } from './self-meeting.ts';
 import type { Sessions } from './sessions.ts';
 

@@ -93,9 +93,9 @@ export class Libp2pFigures {
   }
 }
 
-function timer(tell: (seconds: number) => void): () => void {
+function timer(record: (seconds: number) => void): () => void {
   const began = performance.now();
-  return () => tell((performance.now() - began) / 1_000);
+  return () => record((performance.now() - began) / 1_000);
 }
 
 /** Strips `_total`. Prometheus expects that suffix only on counters, and the exporter adds it there. */

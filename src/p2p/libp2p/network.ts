@@ -24,8 +24,8 @@ import { reaches } from '../reach.ts';
 import { ConnectionLedger, progressOf, remoteHostOf, type SocketConnection } from './connection.ts';
 import { inboundFailure } from './dial-error.ts';
 import { Dialer } from './dialer.ts';
-import { Door } from './door.ts';
 import { Gossip } from './gossip.ts';
+import { InboundGate } from './inbound-gate.ts';
 import { checkNetworkKey, keyProof, protectorOf } from './network-key.ts';
 import { createNode, type Node } from './node.ts';
 import { isCarrier, Relays, reachOfAddress } from './relays.ts';
@@ -71,7 +71,7 @@ export class Libp2pNetwork implements Network {
   readonly #sessions: Sessions;
   readonly #dialer: Dialer;
   readonly #bans: Bans;
-  readonly #door: Door;
+  readonly #gate: InboundGate;
   readonly #gossip: Gossip;
   readonly #streams: Streams;
   readonly #relays: Relays;
@@ -89,7 +89,7 @@ export class Libp2pNetwork implements Network {
     const reportError = (error: unknown, where: string): void => this.#reportError(error, where);
     this.#events = new Emitter((error, type) => reportError(error, `listener of ${type}`));
     this.#bans = new Bans(clock);
-    this.#door = new Door(clock);
+    this.#gate = new InboundGate(clock);
     this.#sessions = this.#newSessions();
     this.#dialer = new Dialer({
       clock,
@@ -165,7 +165,7 @@ export class Libp2pNetwork implements Network {
         ledger: this.#ledger,
         keyed: networkKey !== undefined,
         relay: (address, signal) => this.#relays.connect(address.toString(), signal),
-        onInbound: (remoteAddr, lose) => this.#door.enter(remoteAddr, lose),
+        onInbound: (remoteAddr, lose) => this.#gate.enter(remoteAddr, lose),
         onInboundFailure: (error, connection) => this.#onInboundFailure(error, connection),
       },
       protector: networkKey === undefined ? undefined : protectorOf(networkKey),
@@ -353,7 +353,7 @@ export class Libp2pNetwork implements Network {
   #onOpen(connection: Connection): void {
     const session = this.#sessions.add(connection);
     if (session.outbound) void this.#openHello(session);
-    else this.#door.greet(session);
+    else this.#gate.greet(session);
   }
 
   #onClose(connection: Connection): void {

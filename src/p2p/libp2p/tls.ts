@@ -74,10 +74,10 @@ function agreed({ connection, isServer, secureContext, muxers, options: { signal
   return new Promise((resolve, reject) => {
     const onAbort = (): void => connection.abort(new Error('The TLS handshake took too long.'));
     const onClose = ({ error }: StreamCloseEvent): void => {
-      settle();
+      removeListeners();
       reject(error ?? new Error('The connection closed within the TLS handshake.'));
     };
-    const settle = (): void => {
+    const removeListeners = (): void => {
       signal?.removeEventListener('abort', onAbort);
       connection.removeEventListener('close', onClose);
     };
@@ -86,7 +86,7 @@ function agreed({ connection, isServer, secureContext, muxers, options: { signal
     connection.useTls((base) => {
       const secured = wrap(base, isServer, secureContext, [...muxers.keys()]);
       return secured.once(isServer ? 'secure' : 'secureConnect', () => {
-        settle();
+        removeListeners();
         resolve(secured);
       });
     });

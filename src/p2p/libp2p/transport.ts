@@ -24,7 +24,7 @@ import { lookupOthers } from '../own-address.ts';
 import { type ByteSocket, type ConnectionLedger, SocketConnection } from './connection.ts';
 import { multistreamHeader, nonceBytes, startsLikeHeader } from './network-key.ts';
 import { judgeEncryption } from './protocol-choice.ts';
-import type { WebSocketDoor } from './web-socket.ts';
+import type { WebSocketAcceptor } from './web-socket.ts';
 
 /** How long a connection may take to close after a network key mismatch. */
 const farewellMs = 1_000;
@@ -120,11 +120,11 @@ export class SocketTransport implements Transport {
   }
 
   createListener(_options: CreateListenerOptions): Listener {
-    const listener = new TcpListener((tcp, door, signal) => {
+    const listener = new TcpListener((tcp, acceptor, signal) => {
       const remoteAddr = remoteAddressOf(tcp);
       if (remoteAddr === undefined)
         tcp.destroy(); // The socket has already closed.
-      else void this.accept(tcp, remoteAddr, signal, door && (() => door.enter(tcp)));
+      else void this.accept(tcp, remoteAddr, signal, acceptor && (() => acceptor.enter(tcp)));
     });
     this.#listeners.push(listener);
     return listener;
@@ -264,20 +264,20 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
   #listed: Multiaddr[] = [];
   #listingError: Error | undefined;
   /** Present when it listens for WebSockets. */
-  #door: WebSocketDoor | undefined;
+  #acceptor: WebSocketAcceptor | undefined;
 
-  constructor(onSocket: (socket: Socket, door: WebSocketDoor | undefined, signal: AbortSignal) => void) {
+  constructor(onSocket: (socket: Socket, acceptor: WebSocketAcceptor | undefined, signal: AbortSignal) => void) {
     super();
     this.#server = createServer({ noDelay: true, keepAlive: true }, (socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
-      onSocket(socket, this.#door, this.#stopped.signal);
+      onSocket(socket, this.#acceptor, this.#stopped.signal);
     });
   }
 
   async listen(address: Multiaddr): Promise<void> {
     const { type, host, port } = getNetConfig(address);
-    if (isWebSocket(address)) this.#door = new (await import('./web-socket.ts')).WebSocketDoor();
+    if (isWebSocket(address)) this.#acceptor = new (await import('./web-socket.ts')).WebSocketAcceptor();
     this.#stopped.signal.throwIfAborted();
     // Workers of `node:cluster` share a port by default, so peers would reach one of them at random.
     this.#server.listen({ host, port: port as number, ipv6Only: type === 'ip6', backlog, exclusive: true });
@@ -304,7 +304,7 @@ class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener 
       // Listing the interfaces needs a free file descriptor and, on Linux, netlink. Keep the last known addresses.
       this.#listingError = asError(error);
     }
-    return this.#listed.map((address) => (this.#door === undefined ? address : address.encapsulate('/ws')));
+    return this.#listed.map((address) => (this.#acceptor === undefined ? address : address.encapsulate('/ws')));
   }
 
   updateAnnounceAddrs(): void {}

@@ -61,7 +61,7 @@ const noPage =
  * The HTTP parser gets only the head of the first request, never the socket. One packet can hold thousands of requests,
  * and the parser would work through all of them.
  */
-export class WebSocketDoor {
+export class WebSocketAcceptor {
   readonly #webSockets = new WebSocketServer({ ...settings, noServer: true });
   readonly #http = createServer({ insecureHTTPParser: false });
   readonly #parsing = new WeakMap<Duplex, (request: IncomingMessage) => void>();

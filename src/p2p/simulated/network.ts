@@ -160,8 +160,8 @@ export class SimulatedNetwork implements Network {
     const denial = known === undefined ? undefined : this.#denial(known);
     if (denial !== undefined) throw refusalError('NOT_ALLOWED', denial, 'us', address);
     const late = () => unanswered(address, `no answer within ${options.timeoutMs} ms`);
-    using patience = new Deadline(this.clock, options.timeoutMs, late);
-    const signal = firstOf(patience.signal, options.signal);
+    using deadline = new Deadline(this.clock, options.timeoutMs, late);
+    const signal = firstOf(deadline.signal, options.signal);
     const dialled = Promise.withResolvers<NodeId>();
     if (!signal.aborted) this.#dial(host, id, address, { ...dialled, signal });
     return await untilAborted(dialled.promise, signal);

@@ -158,7 +158,7 @@ export class SimulatedWorld implements Surroundings<SimulatedNetwork> {
       this.#now = Math.max(this.#now, event.at);
       this.#eventsRun += 1;
       event.fire();
-      await (this.#eventsRun % eventsPerTurn === 0 ? turn() : settle());
+      await (this.#eventsRun % eventsPerTurn === 0 ? turn() : drainMicrotasks());
       if (predicate()) return true;
     }
     this.#now = end;
@@ -296,7 +296,7 @@ function blocks(rule: PartitionRule, from: SimulatedNetwork, to: SimulatedNetwor
 }
 
 /** Resolves when no promise job or tick is pending. A tick runs after all of them, and a second covers follow-ups. */
-function settle(): Promise<void> {
+function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => process.nextTick(tickAgain, resolve));
 }
 

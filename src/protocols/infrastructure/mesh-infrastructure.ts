@@ -2,7 +2,7 @@
 
 import { current } from '../../base/deprecated.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { tell } from '../../base/runtime/emitter.ts';
+import { callListener } from '../../base/runtime/emitter.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds, type CallPolicy } from '../messaging/call-policy.ts';
 import type { BreakerOptions, CircuitBreaker } from './breaker/breaker.ts';
 import type { Breakers } from './breaker/breakers.ts';
@@ -123,7 +123,7 @@ export class MeshInfrastructure implements Infrastructure, CallPolicy {
     const startedAt = clock.now();
     return (error) => {
       const call = { agent, method, durationMs: clock.now() - startedAt, error };
-      for (const listener of this.#onCall) tell(listener, [call], onError);
+      for (const listener of this.#onCall) callListener(listener, [call], onError);
     };
   }
 }

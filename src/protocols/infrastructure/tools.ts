@@ -6,7 +6,7 @@ import type { NotifierTools } from '../sharing/agent-notifier.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 
 export interface InfrastructureTools extends NotifierTools {
-  /** The store `counters`. Keys begin with `breaker/`, `limit/`, `pause/`, `terms/`, `monitor/`. */
+  /** Keys begin with `breaker/`, `limit/`, `pause/`, `terms/`, `monitor/`. */
   readonly entries: SharedEntries;
   /** The number of malicious nodes to tolerate (`membership.liars`). */
   readonly liars: number;

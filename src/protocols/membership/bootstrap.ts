@@ -105,7 +105,7 @@ export class Bootstrap {
   }
 
   /** Resets the backoff and retries soon, because a connection or a member was lost. */
-  hurry(): void {
+  retrySoon(): void {
     if (this.#stop.signal.aborted) return;
     for (const target of this.#targets) {
       target.backoff.reset();

@@ -25,12 +25,12 @@ const burst = 10;
 const maxAddresses = 4;
 const maxProblem = 256;
 const knockMs = 2_500;
-const patienceMs = 5_000;
+const answerTimeoutMs = 5_000;
 /** How many neighbours to ask. A single one may have a wrong clock or a bad network. */
 const maxAsked = 3;
 
 const timeShape = v.pipe(v.number(), v.safeInteger());
-const doorsShape = v.pipe(
+const portsShape = v.pipe(
   v.array(v.tuple([v.pipe(v.string(), v.maxLength(256)), v.nullable(v.pipe(v.string(), v.maxLength(maxProblem)))])),
   v.maxLength(maxAddresses),
 );
@@ -47,8 +47,8 @@ export function answerCheckups({ network, clock, membership }: CheckupParts): vo
   const answer = async (channel: Channel): Promise<void> => {
     channel.send(encodeValue(Math.floor(clock.wallNow())));
     const addresses = directOnes(membership.get(channel.peer)?.addresses ?? []).slice(0, maxAddresses);
-    const looked = await Promise.all(addresses.map((address) => knock(network, address)));
-    channel.send(encodeValue(looked.filter((door) => door !== undefined)));
+    const looked = await Promise.all(addresses.map((address) => checkPort(network, address)));
+    channel.send(encodeValue(looked.filter((check) => check !== undefined)));
     await channel.close();
   };
   network.handle(checkupProtocol, { maxFrameBytes, maxInboundPerPeer: 1 }, (channel) => {
@@ -59,13 +59,13 @@ export function answerCheckups({ network, clock, membership }: CheckupParts): vo
   });
 }
 
-type Door = v.InferOutput<typeof doorsShape>[number];
+type PortCheck = v.InferOutput<typeof portsShape>[number];
 
 /**
  * Probes an address. Returns undefined if the result is meaningless: this node has the same address, or lacks its
  * transport.
  */
-async function knock(network: Network, address: string): Promise<Door | undefined> {
+async function checkPort(network: Network, address: string): Promise<PortCheck | undefined> {
   try {
     await network.knock(address, knockMs);
     return [address, null];
@@ -90,8 +90,8 @@ export async function askForCheckups({
 }
 
 async function ask(network: Network, clock: Clock, peer: NodeId): Promise<Checkup> {
-  using patience = new Deadline(clock, patienceMs, () => new Error('No answer.'));
-  const { signal } = patience;
+  using deadline = new Deadline(clock, answerTimeoutMs, () => new Error('No answer.'));
+  const { signal } = deadline;
   const askedAt = clock.wallNow();
   const channel = await network.open(peer, checkupProtocol, { signal });
   const { promise, resolve, reject } = Promise.withResolvers<Checkup>();
@@ -107,7 +107,7 @@ async function ask(network: Network, clock: Clock, peer: NodeId): Promise<Checku
         clockAheadMs = Math.round(answer - (askedAt + clock.wallNow()) / 2);
         return;
       }
-      if (clockAheadMs === undefined || !v.is(doorsShape, answer)) {
+      if (clockAheadMs === undefined || !v.is(portsShape, answer)) {
         channel.abort(new Error('The answer to a checkup is malformed.'));
         return;
       }

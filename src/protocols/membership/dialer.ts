@@ -35,7 +35,7 @@ const headStartMs = 500;
  * How long a caller waits for a peer that was recently unreachable. A first dial gets the full timeout. But while a
  * link is down, calls should not keep waiting for dials that keep failing.
  */
-const secondPatienceMs = 1_000;
+const redialWaitMs = 1_000;
 /** Maximum number of peers recorded as unreachable. The oldest record is evicted first. */
 const maxLost = 1_024;
 
@@ -87,7 +87,7 @@ export class Dialer {
     const { outcome, startedAt } = this.#dial(peer);
     const error = this.#lost.get(peer);
     if (error === undefined) return outcome;
-    const leftMs = startedAt + secondPatienceMs - this.#clock.now();
+    const leftMs = startedAt + redialWaitMs - this.#clock.now();
     const answer = leftMs <= 0 ? undefined : await within(this.#clock, leftMs, outcome);
     return answer ?? { ok: false, refused: false, error };
   }

@@ -38,7 +38,7 @@ export class Healer {
   }
 
   /** Resets the backoff. Call it when a member is lost, or when one returns and others may follow. */
-  hurry(): void {
+  retrySoon(): void {
     this.#backoff.reset();
     const wait = this.#backoff.next();
     this.#backoff.reset();

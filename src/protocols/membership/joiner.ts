@@ -47,7 +47,7 @@ export interface JoinerHost {
 /** How many former members are dialled concurrently at startup. */
 const firstDials = 8;
 /** How long startup waits for former members, in milliseconds. A machine that is switched off never answers. */
-const formerPatienceMs = 1_000;
+const formerTimeoutMs = 1_000;
 
 export class Joiner {
   readonly bootstrap: Bootstrap;
@@ -113,7 +113,7 @@ export class Joiner {
     const joined =
       bootstrap.length + neighbours.length > 0
         ? this.#joined.promise
-        : within(this.#host.clock, formerPatienceMs, Promise.race([this.#joined.promise, this.#formerDialled]));
+        : within(this.#host.clock, formerTimeoutMs, Promise.race([this.#joined.promise, this.#formerDialled]));
     await untilAborted<unknown>(joined, signal);
   }
 
@@ -168,7 +168,7 @@ export class Joiner {
         const name = this.#host.membership.nameOf(peer);
         logger.debug(`The first exchange of feeds with ${name} failed. This node keeps trying to join.`, { error });
         // The peer may have just ended. A retry drops its address or tries another one.
-        this.bootstrap.hurry();
+        this.bootstrap.retrySoon();
       },
     );
   }

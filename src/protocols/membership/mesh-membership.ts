@@ -122,7 +122,7 @@ export class MeshMembership implements Membership {
           ({ accuser, evidence }) => accuser !== this.self && evidence === 'connection-reset',
         ),
       onFinding: (finding) => this.#onFinding(finding),
-      onFindings: () => this.#keeper.settle(),
+      onFindings: () => this.#keeper.recompute(),
       onHangUp: () => this.#noticeMove(),
       onWake: () => this.#noticeIsolation(),
     });
@@ -154,7 +154,7 @@ export class MeshMembership implements Membership {
         onJoinFailed: (address, error, final) => this.#events.emit('joinFailed', { address, error, final }),
         onFirstSync: () => {
           this.#view.believe();
-          this.#keeper.settle();
+          this.#keeper.recompute();
         },
       },
       options,
@@ -228,9 +228,9 @@ export class MeshMembership implements Membership {
     for (const peer of this.#network.peers()) this.#onConnected(peer);
     this.#keeper.start();
     if (!this.#own.announceAddresses()) this.#own.announce({});
-    this.#keeper.settle();
+    this.#keeper.recompute();
     this.#joiner.start();
-    if (this.#joiner.former.size > 0) this.#healer.hurry();
+    if (this.#joiner.former.size > 0) this.#healer.retrySoon();
     this.#driver.step({ type: 'tick', lateMs: 0 });
     this.#armMaintenance();
   }
@@ -242,8 +242,8 @@ export class MeshMembership implements Membership {
   #noticeMove(): void {
     if (this.#state !== 'started' || !this.#own.announceAddresses()) return;
     this.#driver.step({ type: 'recheck' });
-    this.#healer.hurry();
-    this.#joiner.bootstrap.hurry();
+    this.#healer.retrySoon();
+    this.#joiner.bootstrap.retrySoon();
   }
 
   /** Updates this node's member information. */
@@ -314,15 +314,15 @@ export class MeshMembership implements Membership {
     this.#driver.step({ type: 'connected', peer });
     if (this.#view.isUnanswering(peer)) this.#accuser.retract(peer);
     const state = this.get(peer)?.state;
-    if (state === 'unreachable' || state === 'removed') this.#healer.hurry();
-    this.#keeper.settle();
+    if (state === 'unreachable' || state === 'removed') this.#healer.retrySoon();
+    this.#keeper.recompute();
     this.#joiner.onConnected(peer);
   }
 
   #onDisconnected(peer: NodeId): void {
     this.#links.disconnected(peer);
     this.#driver.step({ type: 'disconnected', peer });
-    if (this.#links.size === 0) this.#joiner.bootstrap.hurry();
+    if (this.#links.size === 0) this.#joiner.bootstrap.retrySoon();
   }
 
   // The detector.
@@ -339,7 +339,7 @@ export class MeshMembership implements Membership {
     const isolated = this.#driver.isCutOff(this.#view.isolated);
     if (isolated === this.#view.isolated) return;
     this.#view.setIsolated(isolated);
-    this.#keeper.settle();
+    this.#keeper.recompute();
   }
 
   // The view.
@@ -353,9 +353,9 @@ export class MeshMembership implements Membership {
     // Callers wait for the full dial timeout again.
     if (isBack) this.#dialer.found(id);
     if (id !== this.self && previous !== state) {
-      if (state === 'unreachable' || previous === 'unreachable' || previous === 'removed') this.#healer.hurry();
+      if (state === 'unreachable' || previous === 'unreachable' || previous === 'removed') this.#healer.retrySoon();
       // The lost member may be one that listens at a bootstrap address.
-      if (state !== 'alive' && state !== 'suspect') this.#joiner.bootstrap.hurry();
+      if (state !== 'alive' && state !== 'suspect') this.#joiner.bootstrap.retrySoon();
     }
     if (renewed && id !== this.self) this.#driver.step({ type: 'refuted', peer: id });
     if (state === 'left' || this.get(id) === undefined) this.#accuser.pardon(id);
@@ -408,7 +408,7 @@ export class MeshMembership implements Membership {
     for (const id of [...observers, ...gossiping]) if (!this.#links.has(id)) void this.#dialer.dial(id);
     this.#accuser.tidy();
     this.#driver.tidy();
-    this.#keeper.settle();
+    this.#keeper.recompute();
     const needed = new Set([
       ...observers,
       ...this.#view.rings.subjectsOf(this.self),

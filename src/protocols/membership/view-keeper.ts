@@ -33,13 +33,13 @@ export class ViewKeeper {
   /** Rings when an unreachable member is due to be removed. */
   readonly #expiry: Alarm;
   #isSettling = false;
-  #mustSettleAgain = false;
+  #mustRecompute = false;
 
   constructor(host: ViewKeeperHost) {
     this.#host = host;
     const look = (author: NodeId, keys: readonly string[]): void => {
       this.#apply(author, keys);
-      this.settle();
+      this.recompute();
     };
     this.#pace = new EntryPace(host.clock, look, entryRates);
     this.#expiry = new Alarm(host.clock, () => this.#expire());
@@ -60,16 +60,16 @@ export class ViewKeeper {
   }
 
   /** Updates the view and reports its changes, repeating until it is stable. */
-  settle(): void {
-    this.#mustSettleAgain = true;
+  recompute(): void {
+    this.#mustRecompute = true;
     if (this.#isSettling) return;
     this.#isSettling = true;
     const { view, beforeSettling, onChange, onRound, onSettled } = this.#host;
     try {
-      while (this.#mustSettleAgain) {
-        this.#mustSettleAgain = false;
+      while (this.#mustRecompute) {
+        this.#mustRecompute = false;
         beforeSettling();
-        for (const change of view.settle(this.#moment())) onChange(change);
+        for (const change of view.recompute(this.#moment())) onChange(change);
         onRound();
       }
     } finally {
@@ -86,7 +86,7 @@ export class ViewKeeper {
       const keys = changed.map(({ key }) => key);
       this.#apply(author, author === this.#host.feeds.self ? keys : this.#pace.admit(author, keys));
     }
-    this.settle();
+    this.recompute();
   }
 
   #apply(author: NodeId, keys: Iterable<string>): void {
@@ -98,7 +98,7 @@ export class ViewKeeper {
   #expire(): void {
     const { view, onChange } = this.#host;
     for (const change of view.expire(this.#moment())) onChange(change);
-    this.settle();
+    this.recompute();
   }
 
   #moment(): Moment {

@@ -193,7 +193,7 @@ export class MembershipView {
   }
 
   /** Updates the states from all inputs, and returns the changes. */
-  settle(moment: Moment): ViewChange[] {
+  recompute(moment: Moment): ViewChange[] {
     const touched = new Set<NodeId>();
     while (this.#dirty.size > 0) {
       const round = [...this.#dirty].sort();
@@ -217,7 +217,7 @@ export class MembershipView {
       if (entry.state !== 'unreachable') continue;
       if (this.#isExpired(entry, moment)) this.#dirty.add(id);
     }
-    return this.settle(moment);
+    return this.recompute(moment);
   }
 
   // Entries.

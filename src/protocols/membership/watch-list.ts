@@ -55,7 +55,7 @@ export class WatchList {
     if (this.#stopped) return;
     if (this.#view.rings.version !== this.#ringsVersion) this.#onRingChange();
     if (!partial) for (const id of this.#wanted) if (this.#watched.size < atOnce) this.#watched.add(id);
-    this.#tell();
+    this.#updateDetector();
   }
 
   #onRingChange(): void {
@@ -81,7 +81,7 @@ export class WatchList {
       this.#unrestSince = undefined;
       const due = [...this.#watched].filter((id) => this.#isDue(id));
       this.#watched = new Set([...this.#view.rings.subjectsOf(this.#self), ...due]);
-      this.#tell();
+      this.#updateDetector();
     });
   }
 
@@ -94,7 +94,7 @@ export class WatchList {
     return this.#view.rings.observersOf(id).includes(this.#self);
   }
 
-  #tell(): void {
+  #updateDetector(): void {
     const ids = new Set(this.#watched);
     for (const id of this.#view.ownAccused()) {
       const state = this.#view.get(id)?.state;

@@ -7,7 +7,7 @@ import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { type Clock, pause, type Rng } from '../../base/runtime/clock.ts';
-import { tell } from '../../base/runtime/emitter.ts';
+import { callListener } from '../../base/runtime/emitter.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import { admit, fallbacksOf, tryFallbacks } from './admission.ts';
@@ -77,7 +77,7 @@ class Answerer {
     if (onAnswered === undefined) return;
     const fallbackFor = this.insteadOf === undefined ? undefined : this.#request.target;
     const onError = (error: unknown): void => this.#host.onError(error, 'onAnswered of a call');
-    tell(onAnswered, [{ agent, fallbackFor, attempts: this.attempts }], onError);
+    callListener(onAnswered, [{ agent, fallbackFor, attempts: this.attempts }], onError);
   }
 }
 

@@ -132,7 +132,7 @@ export class ClusterMessaging extends LocalMessaging {
   /** Also waits for callers to close their channels, which shows that all their calls in flight have been answered. */
   override async drain(signal?: AbortSignal): Promise<{ readonly unfinished: number }> {
     const drained = super.drain(signal);
-    for (const inbound of this.#inbound) inbound.tellDraining();
+    for (const inbound of this.#inbound) inbound.sendDraining();
     const left = await drained;
     if (this.#inbound.size > 0 && signal?.aborted !== true) {
       this.#allClosed = Promise.withResolvers();

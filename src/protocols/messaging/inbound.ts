@@ -58,10 +58,10 @@ export class InboundChannel {
         onClosed();
       },
     });
-    if (host.dispatcher.draining) this.tellDraining();
+    if (host.dispatcher.draining) this.sendDraining();
   }
 
-  tellDraining(): void {
+  sendDraining(): void {
     if (!this.channel.closed) this.channel.send(drainingFrame);
   }
 

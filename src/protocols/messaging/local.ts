@@ -6,7 +6,7 @@
  * caller is free to change its object meanwhile. The same holds for options and criteria.
  */
 
-import { snapshot } from '../../base/collections/snapshot.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -304,7 +304,7 @@ export class LocalMessaging implements Messaging {
       const isCopiedAtOnce = isDirect && this.seek === undefined && this.dispatcher.has(givenTarget);
       if (soughtAt === undefined && !isCopiedAtOnce) {
         message = copyPayload(given);
-        target = snapshot(target);
+        target = defensiveCopy(target);
         options = copyOptions(options);
       }
     } catch (error) {
@@ -345,7 +345,7 @@ export class LocalMessaging implements Messaging {
     soughtAt?: number,
   ): Promise<void> {
     if (givenOptions !== undefined) checkMessageOptions('cast', givenOptions);
-    const target = snapshot(givenTarget);
+    const target = defensiveCopy(givenTarget);
     const options = copyOptions(givenOptions);
     const message = soughtAt === undefined ? copyPayload(given) : given;
     if (this.seek !== undefined && soughtAt === undefined) {
@@ -373,7 +373,7 @@ export class LocalMessaging implements Messaging {
     givenOptions: StreamOptions | undefined,
   ): AsyncIterable<Item> {
     if (givenOptions !== undefined) checkMessageOptions('stream', givenOptions);
-    const target = snapshot(givenTarget);
+    const target = defensiveCopy(givenTarget);
     const options = copyOptions(givenOptions);
     const message = copyPayload(given);
     const telemetry = this.#telemetry;

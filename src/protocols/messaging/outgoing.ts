@@ -1,7 +1,7 @@
 /** An outgoing message with its options, and the validation of those options. */
 import { invalid, type Problems } from '../../base/checks/arguments.ts';
 import { type OptionNames, refuseUnknown } from '../../base/checks/known-names.ts';
-import { snapshot } from '../../base/collections/snapshot.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
 import type { AgentId } from '../../base/value.ts';
@@ -53,7 +53,7 @@ export class Outgoing implements TimedHeader {
       this.callerAgent = options.from ?? scope?.agent;
       this.idempotencyKey = options.idempotencyKey;
       // A plain local call does not copy its options, and its handler may read the trace later.
-      this.trace = snapshot(options.trace) ?? scope?.trace;
+      this.trace = defensiveCopy(options.trace) ?? scope?.trace;
       this.signal = options.signal;
     }
   }
@@ -97,7 +97,7 @@ export function copyOptions<Options extends CastOptions | undefined>(options: Op
   if (options === undefined) return options;
   // `signal` is named because it is inherited if an AbortController is passed as the options.
   const { resolve, trace, signal } = options;
-  return { ...options, resolve: snapshot(resolve), trace: snapshot(trace), signal };
+  return { ...options, resolve: defensiveCopy(resolve), trace: defensiveCopy(trace), signal };
 }
 
 const common = { method: true, resolve: true, trace: true, from: true, signal: true, timeoutMs: true } as const;

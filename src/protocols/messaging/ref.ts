@@ -1,6 +1,6 @@
 /** The types of `ref`, and the small proxy behind it. */
 
-import { snapshot } from '../../base/collections/snapshot.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
 import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts';
@@ -65,7 +65,7 @@ export interface RefTarget {
 }
 
 export function createRef<Api>(messaging: RefTarget, given: AgentId | Criteria): AgentRef<Api> {
-  const target = snapshot(given);
+  const target = defensiveCopy(given);
   const methods = new Map<string, unknown>();
   return new Proxy(Object.freeze({}), {
     get(_target, name) {

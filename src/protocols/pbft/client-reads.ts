@@ -1,7 +1,14 @@
 /** A client's reads. They go to all validators at once, and are ordered if no quorum agrees. The proof is in reads.ts. */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { ClientInput } from './client-contract.ts';
-import { agreed, type ClientTurn, type OutstandingRead, patienceOf, settle, silentSince } from './client-state.ts';
+import {
+  agreed,
+  type ClientTurn,
+  complete,
+  type OutstandingRead,
+  retryTimeoutOf,
+  silentSince,
+} from './client-state.ts';
 import { quorumOf, weakQuorumOf } from './group.ts';
 import { digestOf, type ReadReply } from './messages.ts';
 
@@ -9,7 +16,7 @@ export function startRead(turn: ClientTurn, input: Extract<ClientInput, { type: 
   const { state, now } = turn;
   const { id, query, ordered } = input;
   if (state.reads.size >= state.options.maxQueued) {
-    settle(turn, id, { kind: 'overloaded' });
+    complete(turn, id, { kind: 'overloaded' });
     return;
   }
   const number = state.nextRead++;
@@ -23,7 +30,7 @@ function ask({ state, now, effects }: ClientTurn, read: OutstandingRead): void {
   const { number, query, ordered, since, deadline } = read;
   const { readTimeoutMs, retryMs } = state.options;
   // A read that cannot be ordered is repeated, at intervals that double.
-  const waitMs = patienceOf(state, ordered === undefined ? Math.max(retryMs, now - since) : readTimeoutMs);
+  const waitMs = retryTimeoutOf(state, ordered === undefined ? Math.max(retryMs, now - since) : readTimeoutMs);
   read.dueAt = Math.min(deadline, now + waitMs);
   effects.push({ type: 'send', to: state.group.validators, message: { type: 'read', number, query } });
 }
@@ -45,7 +52,7 @@ export function onReadReply(turn: ClientTurn, from: NodeId, { number, epoch, res
   const needed = read.ordered === undefined ? weakQuorumOf(state.group) : quorumOf(state.group);
   if (!agreed(read.replies, from, needed)) return;
   state.reads.delete(number);
-  settle(turn, read.id, { kind: 'result', result: { ok: true, value: result } });
+  complete(turn, read.id, { kind: 'result', result: { ok: true, value: result } });
 }
 
 /** Fails reads that have timed out. Orders or repeats those that found no quorum. */
@@ -56,7 +63,7 @@ export function expireReads(turn: ClientTurn): void {
     if (now < dueAt) continue;
     if (now >= deadline) {
       state.reads.delete(number);
-      settle(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
+      complete(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
     } else if (ordered !== undefined) {
       state.reads.delete(number);
       state.queue.push({ id, operation: ordered, since, deadline });

@@ -121,7 +121,7 @@ export interface ClientTurn {
   readonly effects: ClientEffect[];
 }
 
-export function settle(turn: ClientTurn, id: number, outcome: CommandOutcome): void {
+export function complete(turn: ClientTurn, id: number, outcome: CommandOutcome): void {
   turn.effects.push({ type: 'settled', id, outcome });
 }
 
@@ -138,7 +138,7 @@ export function agreed(replies: ReadonlyMap<NodeId, Digest>, from: NodeId, neede
  * validator answers each retry.
  */
 export function silentSince({ state, now }: ClientTurn, since: number): NodeId[] {
-  const from = Math.max(since, now - 8 * patienceOf(state, state.options.retryMs));
+  const from = Math.max(since, now - 8 * retryTimeoutOf(state, state.options.retryMs));
   return state.group.validators.filter((id) => (state.heardAt.get(id) ?? Number.NEGATIVE_INFINITY) < from);
 }
 
@@ -155,5 +155,5 @@ export function likelyPrimary({ group, views }: ClientState): NodeId {
 }
 
 /** Returns how long to wait before a retry or fallback. It grows with the usual latency. */
-export const patienceOf = ({ usualMs, options }: ClientState, shortestMs: number): number =>
+export const retryTimeoutOf = ({ usualMs, options }: ClientState, shortestMs: number): number =>
   Math.max(shortestMs, Math.min(2 * usualMs, options.maxRetryMs));

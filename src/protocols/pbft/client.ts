@@ -4,7 +4,7 @@
  * Intuition: commands submitted while others are in flight are bundled into one signed request. A result counts once
  * f + 1 validators report it, since one of them is honest. A request goes to the primary first. If it is unanswered,
  * it goes to all validators, so that they detect a primary that ignores it. Occasionally a request also goes to one
- * backup from the start, so that a primary that is merely slow is detected too (patience.ts).
+ * backup from the start, so that a primary that is merely slow is detected too (adaptive-timeout.ts).
  *
  * Invariants:
  * - A request number is never reused for different content.
@@ -20,12 +20,12 @@ import {
   agreed,
   type ClientState,
   type ClientTurn,
+  complete,
   isQuorumInReach,
   likelyPrimary,
   type Outstanding,
-  patienceOf,
   type Queued,
-  settle,
+  retryTimeoutOf,
   silentSince,
   type Waiting,
 } from './client-state.ts';
@@ -91,7 +91,7 @@ function enqueue(
 ): void {
   const { state, now } = turn;
   if (state.queue.length >= state.options.maxQueued) {
-    settle(turn, id, { kind: 'overloaded' });
+    complete(turn, id, { kind: 'overloaded' });
     return;
   }
   state.queue.push({ id, operation, since: now, deadline: now + (timeoutMs ?? state.options.deadlineMs) });
@@ -161,7 +161,7 @@ function issue(
     deadline: firstDeadline(waiting),
     sentAt: now,
     replies: new Map(),
-    retryAt: now + patienceOf(state, state.options.retryMs),
+    retryAt: now + retryTimeoutOf(state, state.options.retryMs),
     retries: 0,
   };
 }
@@ -251,9 +251,9 @@ function finish(turn: ClientTurn, entry: Outstanding, outcome: Outcome): void {
       const command = operation.kind === 'commands' ? operation.commands[index] : undefined;
       if (result?.ok === false && result.reason === 'postponed' && command !== undefined) {
         postponed.push({ ...waiting, operation: command });
-      } else settle(turn, id, result === undefined ? { kind: 'forgotten' } : { kind: 'result', result });
-    } else if (outcome.kind === 'voted' || outcome.kind === 'refused') settle(turn, id, outcome);
-    else settle(turn, id, { kind: 'forgotten' });
+      } else complete(turn, id, result === undefined ? { kind: 'forgotten' } : { kind: 'result', result });
+    } else if (outcome.kind === 'voted' || outcome.kind === 'refused') complete(turn, id, outcome);
+    else complete(turn, id, { kind: 'forgotten' });
   });
   state.queue.unshift(...postponed);
   if (outcome.kind === 'no-session') loseSession(turn);
@@ -263,7 +263,7 @@ function finish(turn: ClientTurn, entry: Outstanding, outcome: Outcome): void {
 function loseSession(turn: ClientTurn): void {
   const { state } = turn;
   for (const { waiting } of state.outstanding.values()) {
-    for (const one of waiting) if (one !== undefined) settle(turn, one.id, { kind: 'forgotten' });
+    for (const one of waiting) if (one !== undefined) complete(turn, one.id, { kind: 'forgotten' });
   }
   state.outstanding.clear();
   state.session = undefined;
@@ -285,7 +285,7 @@ function expire(turn: ClientTurn): void {
   const late = state.queue.filter(({ deadline }) => now >= deadline);
   if (late.length === 0) return;
   state.queue = state.queue.filter(({ deadline }) => now < deadline);
-  for (const { id, since } of late) settle(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
+  for (const { id, since } of late) complete(turn, id, { kind: 'unsent', silent: silentSince(turn, since) });
 }
 
 /** Returns the request that opens a session, if a command waits for it. Otherwise that request is not repeated. */
@@ -298,7 +298,7 @@ function giveUp(turn: ClientTurn, entry: Outstanding): void {
   entry.waiting.forEach((waiting, index) => {
     if (waiting === undefined || turn.now < waiting.deadline) return;
     entry.waiting[index] = undefined;
-    settle(turn, waiting.id, { kind: 'unknown', silent });
+    complete(turn, waiting.id, { kind: 'unknown', silent });
   });
   entry.deadline = firstDeadline(entry.waiting);
 }
@@ -309,7 +309,7 @@ function retry(turn: ClientTurn, entry: Outstanding): void {
   // The validators may have changed. Any validator answers this query at once.
   askValidators(turn);
   entry.retries = Math.min(entry.retries + 1, 2);
-  entry.retryAt = now + patienceOf(state, state.options.retryMs) * 2 ** entry.retries;
+  entry.retryAt = now + retryTimeoutOf(state, state.options.retryMs) * 2 ** entry.retries;
 }
 
 function setAlarm(turn: ClientTurn): void {

@@ -9,7 +9,7 @@ import { encodeMessage } from './encoding.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
 import { type Batch, type FetchBatch, type Message, nullBatch, type Request } from './messages.ts';
-import { admit, hasFilled, passOnNow, settle } from './pending.ts';
+import { admit, hasFilled, passOnNow, removeExecuted } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
 import { standingOf } from './sessions.ts';
@@ -71,23 +71,23 @@ function run(turn: Turn, batch: Batch): void {
   const { state, now } = turn;
   const seq = executedBy(state) + 1;
   const results = executeBatch(state.replicated, batch, parametersOf(state));
-  settle(state.pending, batch.requests, state.replicated.sessions, parametersOf(state), now.monotonicMs);
+  removeExecuted(state.pending, batch.requests, state.replicated.sessions, parametersOf(state), now.monotonicMs);
   state.progressAt = now.monotonicMs;
-  if (batch.requests.length > 0) easeUp(turn);
+  if (batch.requests.length > 0) decayBackoff(turn);
   for (const { request, result } of results) reply(turn, request, result);
   report(turn, { kind: 'executed', seq, digest: batch.digest, time: state.replicated.time, results });
   if (seq % parametersOf(state).checkpointInterval === 0) makeCheckpoint(turn);
 }
 
 /** A view must work for this many `requestTimeoutMs` before one doubling of the timeout is undone. */
-const easingTurns = 20;
+const timeoutsPerDecay = 20;
 
-function easeUp({ state, now }: Turn): void {
-  const since = Math.max(state.easedAt, state.viewSince);
+function decayBackoff({ state, now }: Turn): void {
+  const since = Math.max(state.decayedAt, state.viewSince);
   if (state.attempt === 0 || !state.active) return;
-  if (now.monotonicMs - since < easingTurns * state.options.requestTimeoutMs) return;
+  if (now.monotonicMs - since < timeoutsPerDecay * state.options.requestTimeoutMs) return;
   state.attempt--;
-  state.easedAt = now.monotonicMs;
+  state.decayedAt = now.monotonicMs;
 }
 
 function reply(turn: Turn, { client, session, number }: Request, result: Uint8Array): void {

@@ -12,6 +12,7 @@
  * - After a new-view message, the sequences that it covers get exactly its proposals. Fresh proposals go above them.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { noteRound, noteService, noteWithheld } from './adaptive-timeout.ts';
 import { isTimely, proposedTime } from './agreed-time.ts';
 import { encodeCertificate, encodeMessage } from './encoding.ts';
 import { accuse } from './evidence.ts';
@@ -30,7 +31,6 @@ import {
   type Proposal,
   proposalBytes,
 } from './messages.ts';
-import { noteRound, noteService, noteWithheld } from './patience.ts';
 import { admit, excuseHeldBack, longestWait, markProposed, takeRequests } from './pending.ts';
 import { standingOf } from './sessions.ts';
 import {
@@ -138,7 +138,7 @@ function withholdsVotes({ log, view, group }: ReplicaState, seq: number): boolea
  * How long a backup waits for others to accept a proposal whose time it doubts, in minimum timeouts. This does not grow
  * with the other timeouts: a proposal that an outage made too old for all backups blocks its view for good.
  */
-const patienceWithDoubt = 4;
+const doubtTimeouts = 4;
 
 /** Returns true if the current view allows this proposal in this slot. */
 function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boolean {
@@ -149,7 +149,7 @@ function mayFill(turn: Turn, slot: Slot, message: PrePrepare, batch: Batch): boo
   // The local clock may be wrong. If f + 1 replicas accept this time, counting the primary, one of them is honest.
   if (matchingPrepares(slot, message).length + 1 >= weakQuorumOf(state.group)) return true;
   if (slot.doubted?.view !== message.view) {
-    slot.doubtEnds = now.monotonicMs + patienceWithDoubt * state.options.requestTimeoutMs;
+    slot.doubtEnds = now.monotonicMs + doubtTimeouts * state.options.requestTimeoutMs;
     state.suspectAt = Math.min(state.suspectAt ?? now.monotonicMs, slot.doubtEnds);
   }
   slot.doubted = message;

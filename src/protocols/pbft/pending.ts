@@ -163,7 +163,7 @@ export function excuseHeldBack(
 }
 
 /** Removes the requests that `executed` settled. Requests with equal session and number count as the same. */
-export function settle(
+export function removeExecuted(
   pending: Pending,
   executed: readonly Request[],
   sessions: SessionTable,
@@ -172,16 +172,21 @@ export function settle(
 ): void {
   for (const request of executed) {
     const queue = pending.clients.get(request.client);
-    if (queue !== undefined) settleClient(pending, queue, request, sessions, parameters, now);
+    if (queue !== undefined) pruneQueue(pending, queue, request, sessions, parameters, now);
   }
 }
 
 /** Removes every settled request. Used after state transfer, which may settle any of them. */
-export function settleAll(pending: Pending, sessions: SessionTable, parameters: GroupParameters, now: number): void {
-  for (const queue of pending.clients.values()) settleClient(pending, queue, undefined, sessions, parameters, now);
+export function removeAllExecuted(
+  pending: Pending,
+  sessions: SessionTable,
+  parameters: GroupParameters,
+  now: number,
+): void {
+  for (const queue of pending.clients.values()) pruneQueue(pending, queue, undefined, sessions, parameters, now);
 }
 
-function settleClient(
+function pruneQueue(
   pending: Pending,
   queue: ClientQueue,
   executed: Request | undefined,

@@ -35,7 +35,7 @@ import { isBusy, onStatus, tick } from './status.ts';
 import { onCatchUp, onFetchState, onStatePart } from './transfer.ts';
 import type { Accepted } from './validate.ts';
 import {
-  checkPatience,
+  checkViewTimeout,
   onCertifiedBatch,
   onNewView,
   onUnreachable,
@@ -51,7 +51,7 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   else if (input.type === 'message') onMessage(turn, input.accepted);
   else if (input.type === 'unreachable') onUnreachable(turn, input.peer);
   advance(turn);
-  checkPatience(turn);
+  checkViewTimeout(turn);
   if (state.statusAt <= now.monotonicMs) tick(turn);
   advance(turn);
   setAlarm(turn);
@@ -155,8 +155,8 @@ function setAlarm(turn: Turn): void {
   const { state, now, effects } = turn;
   const soon = now.monotonicMs + state.options.statusIntervalMs;
   if (state.statusAt > soon && isBusy(state)) state.statusAt = soon;
-  const patience = state.suspecting ? undefined : state.active ? state.suspectAt : state.newViewDue;
-  const atMs = Math.min(state.statusAt, patience ?? Number.POSITIVE_INFINITY);
+  const viewDue = state.suspecting ? undefined : state.active ? state.suspectAt : state.newViewDue;
+  const atMs = Math.min(state.statusAt, viewDue ?? Number.POSITIVE_INFINITY);
   if (atMs === state.wakeAt && atMs > now.monotonicMs) return;
   state.wakeAt = atMs;
   effects.push({ type: 'wake', atMs });

@@ -1,6 +1,7 @@
 /** The state of a replica, its local options, and common queries on it. */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { adaptiveTimeout, createPace, type Pace } from './adaptive-timeout.ts';
 import type { Timekeeping } from './agreed-time.ts';
 import type { Application } from './application.ts';
 import type { Effect, Now, ReplicaEvent } from './effects.ts';
@@ -16,7 +17,6 @@ import {
 } from './group.ts';
 import { createLog, type Log } from './log.ts';
 import type { Checkpoint, CheckpointProof, Digest, Message, NewView, Read, ViewChange } from './messages.ts';
-import { createPace, type Pace, patience } from './patience.ts';
 import { createPending, type Pending } from './pending.ts';
 import { createReplicated, type Replicated, type Snapshot, takeSnapshot } from './replicated.ts';
 import type { ValidationContext } from './validate.ts';
@@ -24,7 +24,7 @@ import type { ValidationContext } from './validate.ts';
 /** Local options. They may differ between replicas. */
 export interface ReplicaOptions {
   /**
-   * This replica suspects the primary if a request waits longer than this. A slow group gets more time (patience.ts).
+   * This replica suspects the primary if a request waits longer than this. A slow group gets more time (adaptive-timeout.ts).
    * A guess: 20 times a slow commit.
    */
   readonly requestTimeoutMs: number;
@@ -132,9 +132,9 @@ export interface ReplicaState extends Timekeeping {
   lostSince: number | undefined;
   /** Since when f + 1 other validators have wanted to leave the view. */
   othersSince: number | undefined;
-  /** Counts recent view changes; each doubles the timeout. It decreases while a view works, last at `easedAt`. */
+  /** Counts recent view changes; each doubles the timeout. It decreases while a view works, last at `decayedAt`. */
   attempt: number;
-  easedAt: number;
+  decayedAt: number;
   readonly pace: Pace;
   viewSince: number;
   /** The deadline for the new view; set once a quorum wants that view or a later one. */
@@ -219,7 +219,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     lostSince: undefined,
     othersSince: undefined,
     attempt: 0,
-    easedAt: 0,
+    decayedAt: 0,
     pace: createPace(),
     viewSince: 0,
     newViewDue: undefined,
@@ -284,7 +284,7 @@ export function timeoutOf(state: ReplicaState, tolerance = toleranceOf(state)): 
   const { requestTimeoutMs, maxTimeoutMs } = state.options;
   // The oldest request goes into the next batch, so at most that batch and those in flight are ahead of it.
   const bytes = Math.min(state.pending.bytes, 3 * parametersOf(state).maxBatchBytes);
-  return Math.min(patience(state.pace, requestTimeoutMs, bytes) * tolerance, maxTimeoutMs);
+  return Math.min(adaptiveTimeout(state.pace, requestTimeoutMs, bytes) * tolerance, maxTimeoutMs);
 }
 
 export const toleranceOf = ({ attempt }: ReplicaState): number => 2 ** Math.min(attempt, 30);

@@ -48,7 +48,7 @@ export function tick(turn: Turn): void {
   expireStrays(state.pending, now.monotonicMs);
   state.statusAt = now.monotonicMs + (isBusy(state) ? statusIntervalMs : idleStatusMs);
   reconsider(turn);
-  tellStatus(turn);
+  broadcastStatus(turn);
   fetchMissing(turn);
   askForCertified(turn);
   askForParts(turn);
@@ -59,7 +59,7 @@ export function tick(turn: Turn): void {
  * Sends the status. Silent validators get it only occasionally: messages queue up on a dead link, and would all arrive
  * together when it recovers.
  */
-function tellStatus(turn: Turn): void {
+function broadcastStatus(turn: Turn): void {
   const { state, now } = turn;
   const to = state.group.validators.filter((id) => {
     if (id === state.self) return false;

@@ -8,7 +8,7 @@ import { makeStable } from './checkpoints.ts';
 import { headDigest } from './encoding.ts';
 import { type CatchUp, type CheckpointProof, digestOf, type FetchState } from './messages.ts';
 import { adoptReProposals } from './normal-case.ts';
-import { settleAll } from './pending.ts';
+import { removeAllExecuted } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
 import { restoreSnapshot, rootOf, type Snapshot } from './replicated.ts';
 import { executedBy, parametersOf, type ReplicaState, report, send, type Transfer, type Turn } from './state.ts';
@@ -16,7 +16,7 @@ import { executedBy, parametersOf, type ReplicaState, report, send, type Transfe
 /** The most parts requested at once. */
 const maxAsked = 8;
 /** A part that has not arrived after this many status intervals is requested from another peer. */
-const patience = 3;
+const partTimeoutIntervals = 3;
 /** How long a snapshot stays pinned after its last request. */
 const pinMs = 2_000;
 
@@ -25,11 +25,11 @@ export function onCatchUp(turn: Turn, message: CatchUp): void {
   const { state, now } = turn;
   const { checkpoint } = message;
   if (checkpoint.head.seq <= state.log.low || checkpoint.head.seq <= (state.transfer?.proof.head.seq ?? 0)) return;
-  if (reachedAlone(turn, checkpoint, message.epochs)) return;
+  if (stabilizeOwnCheckpoint(turn, checkpoint, message.epochs)) return;
   // Do not restart a transfer that is making progress: under load there is always a newer checkpoint.
   const running = state.transfer;
   const idleMs = running === undefined ? 0 : now.monotonicMs - running.progressAt;
-  if (running?.chunks !== undefined && idleMs < patience * state.options.statusIntervalMs) return;
+  if (running?.chunks !== undefined && idleMs < partTimeoutIntervals * state.options.statusIntervalMs) return;
   state.transfer = {
     proof: checkpoint,
     epochs: message.epochs,
@@ -45,7 +45,7 @@ export function onCatchUp(turn: Turn, message: CatchUp): void {
 }
 
 /** Makes the checkpoint stable and returns true if this replica already has its state and lacked only the proof. */
-function reachedAlone(turn: Turn, proof: CheckpointProof, epochs: readonly CheckpointProof[]): boolean {
+function stabilizeOwnCheckpoint(turn: Turn, proof: CheckpointProof, epochs: readonly CheckpointProof[]): boolean {
   const { state } = turn;
   const own = state.snapshots.get(proof.head.seq);
   if (own === undefined || headDigest(own.head) !== headDigest(proof.head)) return false;
@@ -64,8 +64,8 @@ export function askForParts(turn: Turn): void {
     state.transfer = undefined; // This replica reached the checkpoint without the transfer.
     return;
   }
-  if (reachedAlone(turn, transfer.proof, transfer.epochs)) return;
-  const giveUpAt = now.monotonicMs - patience * state.options.statusIntervalMs;
+  if (stabilizeOwnCheckpoint(turn, transfer.proof, transfer.epochs)) return;
+  const giveUpAt = now.monotonicMs - partTimeoutIntervals * state.options.statusIntervalMs;
   for (const [part, { at }] of transfer.asked) if (at < giveUpAt) transfer.asked.delete(part);
   const sources = sourcesOf(state, transfer);
   for (const part of missingParts(transfer)) {
@@ -85,8 +85,8 @@ export function askForParts(turn: Turn): void {
 function sourcesOf(state: ReplicaState, transfer: Transfer): NodeId[] {
   const { votes: signatures, head } = transfer.proof;
   const signed = signatures.map(({ replica }) => replica);
-  const patient = transfer.turn < 4 * (signed.length + (transfer.chunks?.length ?? 0));
-  const all = (patient ? signed : [...new Set([...signed, ...head.group.validators])]).filter(
+  const isSignersOnly = transfer.turn < 4 * (signed.length + (transfer.chunks?.length ?? 0));
+  const all = (isSignersOnly ? signed : [...new Set([...signed, ...head.group.validators])]).filter(
     (id) => id !== state.self,
   );
   const trusted = all.filter((id) => !transfer.refused.has(id));
@@ -145,7 +145,7 @@ function install(turn: Turn, transfer: Transfer): void {
   const { state, now } = turn;
   const { proof, epochs, chunks } = transfer;
   const bytes = new Uint8Array(Buffer.concat([...transfer.parts].sort(([a], [b]) => a - b).map(([, part]) => part)));
-  if (reachedAlone(turn, proof, epochs)) return;
+  if (stabilizeOwnCheckpoint(turn, proof, epochs)) return;
   state.transfer = undefined;
   if (proof.head.seq <= state.log.low) return;
   if (!restoreSnapshot(state.replicated, bytes, parametersOf(state))) {
@@ -158,7 +158,7 @@ function install(turn: Turn, transfer: Transfer): void {
   state.snapshots.clear();
   makeStable(turn, proof, snapshot, epochs);
   state.progressAt = now.monotonicMs;
-  settleAll(state.pending, state.replicated.sessions, parametersOf(state), now.monotonicMs);
+  removeAllExecuted(state.pending, state.replicated.sessions, parametersOf(state), now.monotonicMs);
   report(turn, { kind: 'transfer', seq: executedBy(state), state: 'finished' });
   adoptReProposals(turn);
   answerWaitingReads(turn);

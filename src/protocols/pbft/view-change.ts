@@ -20,6 +20,7 @@
  */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { isTooSlow } from './adaptive-timeout.ts';
 import { encodeMessage, newViewBody, viewChangeBody } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { isValidator, primaryOf, quorumOf, weakQuorumOf } from './group.ts';
@@ -34,7 +35,6 @@ import {
   type ViewChange,
 } from './messages.ts';
 import { adoptReProposals, signProposal } from './normal-case.ts';
-import { isTooSlow } from './patience.ts';
 import { passOn, startOver, waitingSince } from './pending.ts';
 import { planNewView } from './re-proposals.ts';
 import {
@@ -59,12 +59,12 @@ import { onCatchUp } from './transfer.ts';
 /** The most requests that a backup forwards to a new primary at once. */
 const maxRelayed = 64;
 /** The timeout for votes, as a multiple of the timeout for the primary. */
-const patienceWithVotes = 3;
+const voteTimeouts = 3;
 /** The most batches requested from one author of a view change at once. */
 const maxAskedBatches = 16;
 
 /** Suspects the primary if it is too slow, or if a request or the new view has timed out. */
-export function checkPatience(turn: Turn): void {
+export function checkViewTimeout(turn: Turn): void {
   const { state, now } = turn;
   if (state.suspecting || !votes(state)) return;
   if (!state.active) {
@@ -76,7 +76,7 @@ export function checkPatience(turn: Turn): void {
     return;
   }
   if (state.suspectAt === undefined || now.monotonicMs < state.suspectAt) return;
-  const due = patienceEnds(state);
+  const due = viewDeadline(state);
   if (due <= now.monotonicMs) suspect(turn);
   else state.suspectAt = due === Number.POSITIVE_INFINITY ? undefined : due;
 }
@@ -86,14 +86,14 @@ export function checkPatience(turn: Turn): void {
  * A proposal that lacks votes gets more time: the network may have slowed, and another primary would wait too.
  * It still times out, because a malicious primary may have sent it to too few replicas.
  */
-function patienceEnds(state: ReplicaState): number {
+function viewDeadline(state: ReplicaState): number {
   const { proposal, votes: requests } = waitingSince(state.pending);
   const mustEnd = epochEnd(state) !== Number.POSITIVE_INFINITY && executedBy(state) < epochEnd(state);
   const primary = Math.min(proposal, mustEnd ? state.progressAt : Number.POSITIVE_INFINITY);
   const voters = Math.min(requests, votingSince(state));
-  const patienceMs = timeoutOf(state);
-  const votesMs = Math.min(patienceWithVotes * patienceMs, state.options.maxTimeoutMs);
-  const primaryEnds = Math.max(primary, state.viewSince) + patienceMs;
+  const timeoutMs = timeoutOf(state);
+  const votesMs = Math.min(voteTimeouts * timeoutMs, state.options.maxTimeoutMs);
+  const primaryEnds = Math.max(primary, state.viewSince) + timeoutMs;
   return Math.min(primaryEnds, Math.max(voters, state.viewSince) + votesMs, doubtEnds(state), joinsAt(state));
 }
 
@@ -122,7 +122,7 @@ function votingSince(state: ReplicaState): number {
 export function reconsider({ state, now }: Turn): void {
   if (!state.suspecting || !state.active || state.lostSince !== undefined) return;
   const isForGood = isTooSlow(state.pace) || hasAbdicated(state) || resigns(state);
-  if (!isForGood && patienceEnds(state) > now.monotonicMs) state.suspecting = false;
+  if (!isForGood && viewDeadline(state) > now.monotonicMs) state.suspecting = false;
 }
 
 /** Returns true if the primary itself wants to leave the view. */

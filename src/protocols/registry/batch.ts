@@ -1,6 +1,6 @@
 /** Applies several registry operations in order, with one of three ways to handle a failure. */
 
-import { snapshot } from '../../base/collections/snapshot.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { asError, QuorateError } from '../../base/errors.ts';
 import type { BatchOperation, BatchResult } from './registry.ts';
 import type { Applied, Step, Writes } from './writes.ts';
@@ -29,9 +29,9 @@ export async function runBatch<Custom>(
 
 /** Copies an operation, because the caller may change it before its turn. A handler keeps its identity. */
 function copyOf<Custom>(operation: BatchOperation<Custom>): BatchOperation<Custom> {
-  if (operation?.op === 'update') return { ...operation, changes: snapshot(operation.changes) };
+  if (operation?.op === 'update') return { ...operation, changes: defensiveCopy(operation.changes) };
   if (operation?.op !== 'register' || operation.metadata === undefined) return { ...operation };
-  return { ...operation, metadata: snapshot(operation.metadata) };
+  return { ...operation, metadata: defensiveCopy(operation.metadata) };
 }
 
 async function oneByOne<Custom>(

@@ -3,7 +3,7 @@ import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { invalid } from '../../base/checks/arguments.ts';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { pathOf } from '../../base/checks/schema-issues.ts';
-import { snapshot } from '../../base/collections/snapshot.ts';
+import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import { messageOf, type QuorateError } from '../../base/errors.ts';
 import {
   agentIdProblem,
@@ -46,7 +46,7 @@ export async function acceptRegistration(
     problems.set('handler', 'must be a function, an object of functions or an instance of a class that has methods');
   let accepted: Accepted<Partial<RecordFields>> = nothing;
   if (isPlainObject(metadata)) {
-    const copy = snapshot(metadata); // The caller may change it meanwhile.
+    const copy = defensiveCopy(metadata); // The caller may change it meanwhile.
     const given = await withCheckedCustom(copy, schema, copy['custom'] ?? {}, problems);
     accepted = readAll(given, problems.has('handler') ? undefined : (handler as AgentHandler), problems);
   } else problems.set('metadata', 'must be an object');
@@ -67,7 +67,7 @@ export async function acceptChanges(
   const problems: Problems = new Map();
   let accepted: Accepted<Partial<RecordFields>> = nothing;
   if (isPlainObject(changes)) {
-    const copy = snapshot(changes); // The caller may change them meanwhile.
+    const copy = defensiveCopy(changes); // The caller may change them meanwhile.
     const hasCustom = copy['custom'] !== undefined;
     const given = await withCheckedCustom(copy, hasCustom ? schema : undefined, copy['custom'], problems);
     accepted = readAll(given, handler, problems);

@@ -63,7 +63,7 @@ export class WatchCursor extends Cursor<RegistryEvent> {
   }
 
   #push(event: RegistryEvent): void {
-    if (this.hand(event)) this.#tell(event);
+    if (this.hand(event)) this.#noteDelivered(event);
     else if (this.#newest !== undefined) this.#newest.set(event.record.id, event);
     else {
       this.#queue.push(event);
@@ -78,7 +78,7 @@ export class WatchCursor extends Cursor<RegistryEvent> {
     this.#taken = 0;
   }
 
-  #tell(event: RegistryEvent): RegistryEvent {
+  #noteDelivered(event: RegistryEvent): RegistryEvent {
     if (event.type === 'down') this.#known.delete(event.record.id);
     else this.#known.set(event.record.id, event.record);
     return event;
@@ -92,12 +92,12 @@ export class WatchCursor extends Cursor<RegistryEvent> {
         this.#queue = this.#queue.slice(this.#taken);
         this.#taken = 0;
       }
-      return this.#tell(event);
+      return this.#noteDelivered(event);
     }
     for (const [id, newest] of this.#newest ?? []) {
       this.#newest?.delete(id);
       const relative = this.#relativeToKnown(newest);
-      if (relative !== undefined) return this.#tell(relative);
+      if (relative !== undefined) return this.#noteDelivered(relative);
     }
     this.#newest = undefined;
     return undefined;

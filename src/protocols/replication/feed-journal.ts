@@ -19,7 +19,7 @@ import type { LogFile, LogFiles } from '../../storage/log-files.ts';
 import { unusable } from '../../storage/whole-file.ts';
 
 /** The registry is not persisted, because agents end with their process and register again. */
-const keptStores: readonly StoreName[] = ['members', 'variables', 'counters'];
+const keptStores: readonly StoreName[] = ['members', 'variables', 'entries'];
 /** The delay before changes are written. An estimate: four writes per second do not wear out a disk. */
 const delayMs = 250;
 /** The delay between retries after a failed write. */

@@ -109,7 +109,7 @@ export class HeldPart {
   }
 
   #release(author: NodeId): void {
-    for (const store of ['registry', 'variables', 'counters'] as const) {
+    for (const store of ['registry', 'variables', 'entries'] as const) {
       if (!this.holds(author, store)) this.#store?.release(author, store);
     }
   }

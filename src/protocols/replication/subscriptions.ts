@@ -56,13 +56,13 @@ export class Subscriptions {
       this.#subscribers.add(subscriber);
       void subscriber.run().finally(() => this.#subscribers.delete(subscriber));
     });
-    const tell = (author: NodeId, name: StoreName): void => {
+    const notify = (author: NodeId, name: StoreName): void => {
       for (const subscriber of this.#subscribers) subscriber.onHead(author, name);
     };
     this.#unsubscribe = [
-      store.on('head', ({ author, store: name }) => tell(author, name)),
+      store.on('head', ({ author, store: name }) => notify(author, name)),
       // For a quarantined author, the proof is sent instead of the feed.
-      store.on('quarantined', ({ author }) => tell(author, 'members')),
+      store.on('quarantined', ({ author }) => notify(author, 'members')),
     ];
   }
 

@@ -11,7 +11,7 @@ import type { SharedEntries, Standing } from './shared-entries.ts';
 import { ViewedEntries } from './shared-entries.ts';
 
 export interface FeedEntriesOptions {
-  readonly store: Extract<StoreName, 'variables' | 'counters'>;
+  readonly store: Extract<StoreName, 'variables' | 'entries'>;
   readonly feeds: Feeds;
   readonly membership: Membership;
   readonly clock: Clock;

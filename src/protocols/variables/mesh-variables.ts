@@ -1,7 +1,7 @@
 /** The variables of one node, built on shared entries. The same code serves one process and a cluster. */
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { Value } from '../../base/value.ts';
-import { Made } from '../sharing/made.ts';
+import { Instances } from '../sharing/instances.ts';
 import type { SharedEntries } from '../sharing/shared-entries.ts';
 import { Adoption } from './adoption.ts';
 import { Announcements } from './announced.ts';
@@ -17,7 +17,7 @@ import type { AnnouncedVariable, ObservedVariable, Variable, VariableStatus, Var
 
 export class MeshVariables implements Variables {
   readonly #tools: VariablesTools;
-  readonly #variables = new Made<SharedVariable<unknown>>('variable');
+  readonly #variables = new Instances<SharedVariable<unknown>>('variable');
   readonly #adoption: Adoption;
   /** The observed variables, which use read-only entries. */
   #observed: MeshVariables | undefined;

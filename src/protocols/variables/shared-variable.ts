@@ -75,7 +75,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
   }
 
   protected onShown(): void {
-    this.#audience?.tell(this.#news());
+    this.#audience?.notify(this.#news());
   }
 
   async set(value: T, options: SetOptions = {}): Promise<VariableWrite<T>> {
@@ -212,7 +212,7 @@ export class SharedVariable<T> extends ShownValue<T> implements Variable<T> {
     const { version } = await this.#agreement.propose(value, at, ifVersion, { signal, timeoutMs });
     const left = Math.max(1, timeoutMs - (clock.now() - began));
     const news: News = { value: value as Value, agreed: true, at };
-    const told = await this.#audience?.tellAndWait(news, { signal, timeoutMs: left });
+    const told = await this.#audience?.notifyAndWait(news, { signal, timeoutMs: left });
     const { acknowledged, unacknowledged } = told ?? { acknowledged: [], unacknowledged: [] };
     return { value, version, acknowledged, unacknowledged };
   }

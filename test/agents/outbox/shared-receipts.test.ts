@@ -38,8 +38,8 @@ class Seen extends LocalEntries {
 const receiptsOver = (entries: Seen, former: readonly [string, Value][] = []): SharedReceipts =>
   new SharedReceipts({
     entries,
-    former: [{ author: self, store: 'counters', epoch: 1, entries: new Map(former), envelopes: [] }],
-    settle: () => undefined,
+    former: [{ author: self, store: 'entries', epoch: 1, entries: new Map(former), envelopes: [] }],
+    flush: () => undefined,
     onError: rethrow,
   });
 

@@ -24,7 +24,7 @@ function hostOfAda(): Node {
 }
 
 function stateRead(reader: Node, { self, entries }: Node): unknown {
-  const feed = { author: self, store: 'counters', entries: new Map([['agent ada', entries.own('agent ada')]]) };
+  const feed = { author: self, store: 'entries', entries: new Map([['agent ada', entries.own('agent ada')]]) };
   return reader.specs.former([feed as unknown as FormerFeed]).get('ada')?.[0]?.spec.state;
 }
 

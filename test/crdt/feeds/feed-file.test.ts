@@ -7,7 +7,7 @@ import { HostileAuthor, mesh, snapshotPayload, storeOf } from './feed-harness.ts
 function envelopes(): Uint8Array[] {
   const [ada, bo] = [storeOf('ada'), storeOf('bo')];
   return Array.from({ length: 10 }, (_, value) => {
-    for (const store of [ada, bo]) store.set('counters', `key-${value % 3}`, { value });
+    for (const store of [ada, bo]) store.set('entries', `key-${value % 3}`, { value });
     return [...ada.flush(), ...bo.flush()];
   }).flat();
 }
@@ -22,7 +22,7 @@ describe('the file of all feeds', () => {
     expect(damagedAt).toBeUndefined();
     expect(feeds.map(({ store, epoch, entries }) => ({ store, epoch, entries: [...entries] }))).toEqual(
       [1, 2].map(() => ({
-        store: 'counters',
+        store: 'entries',
         epoch: 1,
         entries: [
           ['key-0', { value: 9 }],

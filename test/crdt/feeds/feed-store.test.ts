@@ -529,19 +529,19 @@ describe('FeedStore limits', () => {
     const one = storeOf('bob', { limits: { maxFeedMemoryBytes: 20_000_000 } });
     const all = storeOf('carol', { limits: { maxTotalMemoryBytes: 20_000_000 } });
     for (let i = 0; i < 5; i++) {
-      author.set('counters', `${i}`, heavy);
+      author.set('entries', `${i}`, heavy);
       for (const bytes of author.flush()) for (const store of [one, all]) store.receive(bytes, 0);
     }
     expect(one.counters.get('refused: memory')).toBeGreaterThan(0);
     expect(all.counters.get('refused: total memory')).toBeGreaterThan(0);
-    expect([...one.entries(author.self, 'counters').keys()]).toEqual(['0', '1']);
+    expect([...one.entries(author.self, 'entries').keys()]).toEqual(['0', '1']);
     // An honest author hears of it before anybody else does.
     const honest = storeOf('dora', { limits: { maxFeedMemoryBytes: 20_000_000 } });
-    honest.set('counters', '0', heavy);
-    honest.set('counters', '1', heavy);
-    expect(() => honest.set('counters', '2', heavy)).toThrow(expect.objectContaining({ code: 'LIMIT_EXCEEDED' }));
-    honest.set('counters', '1', 1);
-    honest.set('counters', '2', heavy);
+    honest.set('entries', '0', heavy);
+    honest.set('entries', '1', heavy);
+    expect(() => honest.set('entries', '2', heavy)).toThrow(expect.objectContaining({ code: 'LIMIT_EXCEEDED' }));
+    honest.set('entries', '1', 1);
+    honest.set('entries', '2', heavy);
   });
 
   it('frees what an author wrote before its restart, however often it restarts', () => {

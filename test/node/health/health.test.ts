@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Finding, unready } from '../../../src/base/reporting/finding.ts';
 import { realClock } from '../../../src/base/runtime/clock.ts';
 import { Emitter } from '../../../src/base/runtime/emitter.ts';
-import { Findings, type HealthFacts, HealthWatch, symptoms, tellOthers } from '../../../src/node/health/health.ts';
+import { announceUnready, Findings, type HealthFacts, HealthWatch, symptoms } from '../../../src/node/health/health.ts';
 import type { MeshEvents } from '../../../src/node/parts.ts';
 import { simulateMesh } from '../../../src/testing.ts';
 
@@ -26,7 +26,7 @@ const well: HealthFacts = {
   mode: 'cluster',
   coordination: group as unknown as HealthFacts['coordination'],
   failing: [],
-  solitude: undefined,
+  isolation: undefined,
   disk: { freeBytes: 1e12 },
   nameOf: (node) => `node ${node}`,
 };
@@ -101,11 +101,11 @@ describe('a node', () => {
   });
 
   it('that is alone is ready when it decides, or may work alone', () => {
-    const solitude = 'This node is alone.';
+    const isolation = 'This node is alone.';
     const knowsNobody = deciding({ validators: [], present: [], quorum: 0 });
-    expect(look({ solitude, ...knowsNobody })).toMatchObject([{ check: 'link', unready: true }]);
-    expect(look({ solitude })).toMatchObject([{ check: 'link', level: 'warn' }]);
-    expect(look({ solitude, mode: 'hybrid', ...knowsNobody })).toEqual([]);
+    expect(look({ isolation, ...knowsNobody })).toMatchObject([{ check: 'link', unready: true }]);
+    expect(look({ isolation })).toMatchObject([{ check: 'link', level: 'warn' }]);
+    expect(look({ isolation, mode: 'hybrid', ...knowsNobody })).toEqual([]);
   });
 
   it('that works alone needs the validators of its zone, not those of the mesh', () => {
@@ -178,7 +178,7 @@ describe('a finding', () => {
 it('a node tells others why it is not ready, but not what they see themselves', () => {
   const events = new Emitter<MeshEvents>(() => undefined);
   const said: (readonly string[])[] = [];
-  tellOthers(events, (checks) => said.push(checks));
+  announceUnready(events, (checks) => said.push(checks));
   const full = unready('disk', 'the disk is full', 'Free some room.');
   events.emit('health', { finding: unready('agreement', 'nothing can be decided', 'Start one.'), ended: false });
   events.emit('health', { finding: full, ended: false });

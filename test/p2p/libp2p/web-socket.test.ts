@@ -19,7 +19,7 @@ import { encrypterOf } from '../../../src/p2p/libp2p/encrypters.ts';
 import { maxHeaderBytes, writeHeader } from '../../../src/p2p/libp2p/frames.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import { keyProof } from '../../../src/p2p/libp2p/network-key.ts';
-import { connectWebSocket, WebSocketDoor } from '../../../src/p2p/libp2p/web-socket.ts';
+import { connectWebSocket, WebSocketAcceptor } from '../../../src/p2p/libp2p/web-socket.ts';
 import type { NetworkEvents } from '../../../src/p2p/network.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
@@ -166,7 +166,7 @@ describe('a node that listens for WebSockets', () => {
 
   it('reads a head that arrives in pieces, and the frames right behind it', async () => {
     const tcp = new Duplex({ read: () => undefined, write: (_data, _encoding, done) => done() });
-    const entering = new WebSocketDoor().enter(tcp as Socket);
+    const entering = new WebSocketAcceptor().enter(tcp as Socket);
     const key = `Sec-WebSocket-Key: ${'A'.repeat(22)}==\r\nSec-WebSocket-Version: 13`;
     for (const one of `GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${key}\r\n\r`) {
       tcp.push(one);

@@ -64,11 +64,11 @@ class Bench {
 
   give(...entries: Entry[]): ViewChange[] {
     for (const { author, key, value } of entries) this.view.apply(author, key, value);
-    return this.settle();
+    return this.recompute();
   }
 
-  settle(): ViewChange[] {
-    this.changes = this.view.settle({ now: this.now, wall: 1e12 + this.now });
+  recompute(): ViewChange[] {
+    this.changes = this.view.recompute({ now: this.now, wall: 1e12 + this.now });
     return this.changes;
   }
 
@@ -228,10 +228,10 @@ describe("this node's own evidence", () => {
   test('local suspicion is no vote', () => {
     const bench = new Bench(12);
     bench.view.setSuspected(target, true);
-    bench.settle();
+    bench.recompute();
     expect(bench.state(target)).toBe('suspect');
     bench.view.setSuspected(target, false);
-    bench.settle();
+    bench.recompute();
     expect(bench.state(target)).toBe('alive');
   });
 
@@ -260,10 +260,10 @@ describe("this node's own evidence", () => {
     expect(bench.state(target)).toBe('suspect');
     expect(bench.view.undecided()).toEqual([{ id: target, waitingFor: [], needsOwnEvidence: true }]);
     bench.view.setUnanswering(target, true);
-    bench.settle();
+    bench.recompute();
     expect(bench.state(target)).toBe('unreachable');
     bench.view.setUnanswering(target, false);
-    bench.settle();
+    bench.recompute();
     expect(bench.state(target)).toBe('suspect');
   });
 
@@ -273,16 +273,16 @@ describe("this node's own evidence", () => {
     bench.give(accuses(accuser, target));
     expect(bench.state(target)).toBe('suspect');
     bench.view.believe();
-    bench.settle();
+    bench.recompute();
     expect(bench.state(target)).toBe('unreachable');
     bench.give(alive(target, 2));
     expect(bench.state(target)).toBe('alive');
     bench.give(accuses(accuser, target, 2));
     expect(bench.state(target)).toBe('suspect');
     bench.view.believe();
-    bench.settle();
+    bench.recompute();
     bench.view.met(target);
-    bench.settle();
+    bench.recompute();
     expect(bench.state(target)).toBe('suspect');
   });
 
@@ -290,11 +290,11 @@ describe("this node's own evidence", () => {
     const bench = new Bench(12);
     bench.give(...bench.observers(target).map((observer) => accuses(observer, target)));
     bench.view.setIsolated(true);
-    bench.settle();
+    bench.recompute();
     expect(new Set(Object.values(bench.states()))).toEqual(new Set(['alive', 'unreachable']));
     expect(bench.state(self)).toBe('alive');
     bench.view.setIsolated(false);
-    bench.settle();
+    bench.recompute();
     const down = bench.view.members().filter(({ state }) => state !== 'alive');
     expect(down.map(({ id }) => id)).toEqual([target]);
   });

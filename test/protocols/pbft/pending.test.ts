@@ -7,7 +7,7 @@ import {
   longestWait,
   passOn,
   passOnNow,
-  settle,
+  removeExecuted,
   startOver,
   takeRequests,
   waitingSince,
@@ -95,9 +95,9 @@ describe('pending requests', () => {
     takeRequests(pending, limits);
     put(pending, request(2, 2, 3), 30);
     expect(waitingSince(pending)).toEqual({ proposal: 30, votes: 10 });
-    settle(pending, [request(2, 2, 1)], sessions, limits, 50);
+    removeExecuted(pending, [request(2, 2, 1)], sessions, limits, 50);
     expect(waitingSince(pending)).toEqual({ proposal: 50, votes: 50 });
-    settle(pending, [request(2, 2, 2), request(2, 2, 3)], sessions, limits, 60);
+    removeExecuted(pending, [request(2, 2, 2), request(2, 2, 3)], sessions, limits, 60);
     expect(waitingSince(pending)).toEqual({ proposal: never, votes: never });
   });
 
@@ -158,10 +158,10 @@ describe('the room for pending requests', () => {
     const open = request(1, 0, 6);
     sessions.counter = 1;
     executeOnce(sessions, open, limits, () => ({ kind: 'refused' }));
-    settle(pending, [open], sessions, limits, 0);
+    removeExecuted(pending, [open], sessions, limits, 0);
     const taken = takeRequests(pending, limits);
     expect(taken).toMatchObject([{ session: 2, number: 1 }]);
-    settle(pending, taken, sessions, limits, 0);
+    removeExecuted(pending, taken, sessions, limits, 0);
     expect(pending).toEqual(createPending());
   });
 });

@@ -3,11 +3,11 @@
  * What a replica does is written in short lines such as `prepare 0/1 → r0 r2 r3` (view/sequence → to whom).
  */
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
+import { noteRound } from '../../../src/protocols/pbft/adaptive-timeout.ts';
 import type { Effect, LogRecord, ReplicaEvent } from '../../../src/protocols/pbft/effects.ts';
 import { encodeMessage, requestBody, requestBytes } from '../../../src/protocols/pbft/encoding.ts';
 import { foundingGroup, type GroupParameters } from '../../../src/protocols/pbft/group.ts';
 import { bodyBytes, type Message, type Operation, type Request } from '../../../src/protocols/pbft/messages.ts';
-import { noteRound } from '../../../src/protocols/pbft/patience.ts';
 import { restore } from '../../../src/protocols/pbft/recovery.ts';
 import { step } from '../../../src/protocols/pbft/replica.ts';
 import type { ReplicaOptions, ReplicaSetup, ReplicaState } from '../../../src/protocols/pbft/state.ts';

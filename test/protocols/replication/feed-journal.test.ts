@@ -25,7 +25,7 @@ async function started(files: MemoryFiles, name = 'ada'): Promise<{ journal: Fee
 }
 
 function write(store: FeedStore, value: number): void {
-  store.set('counters', 'key', value);
+  store.set('entries', 'key', value);
   store.flush();
 }
 
@@ -57,7 +57,7 @@ describe('the feeds on disk', () => {
     write(store, 1);
     await journal.synced();
     // The last write makes the file so long that the next one would rewrite it.
-    for (let key = 0; key < 40; key++) store.set('counters', `key-${key}`, 'x'.repeat(30_000));
+    for (let key = 0; key < 40; key++) store.set('entries', `key-${key}`, 'x'.repeat(30_000));
     store.flush();
     await journal.close();
     const { written } = files;
@@ -69,7 +69,7 @@ describe('the feeds on disk', () => {
     const files = new SmallDisk();
     const { journal, store } = await started(files);
     for (let value = 0; value < 20_000; value++) {
-      store.set('counters', `key-${value % 10}`, { value, text: 'x'.repeat(200) });
+      store.set('entries', `key-${value % 10}`, { value, text: 'x'.repeat(200) });
       store.flush();
       if (value % 10 === 0) await journal.synced();
     }
@@ -168,7 +168,7 @@ describe('the feeds on disk', () => {
         const found = former.map(({ entries }) => entries.get('key') as number);
         expect(Math.max(0, ...found)).toBeGreaterThanOrEqual(acknowledged);
         const store = storeOf('ada', { epoch: life });
-        store.set('counters', 'key', Math.max(written, acknowledged));
+        store.set('entries', 'key', Math.max(written, acknowledged));
         store.flush();
         (await opening).start(store);
         for (let steps = rng.below(30); steps > 0; steps--) {

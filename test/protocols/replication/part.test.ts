@@ -13,11 +13,11 @@ const maxMs = 60_000;
 /** Says where a node is, and writes something into each of its feeds. */
 function write({ store }: SimNode, zone: string): void {
   store.set('members', 'self', { zone });
-  for (const name of ['registry', 'variables', 'counters'] as const) store.set(name, 'x', zone);
+  for (const name of ['registry', 'variables', 'entries'] as const) store.set(name, 'x', zone);
 }
 
 const held = (reader: SimNode, author: SimNode): string =>
-  (['members', 'registry', 'variables', 'counters'] as const)
+  (['members', 'registry', 'variables', 'entries'] as const)
     .filter((name) => reader.store.head(author.store.self, name) !== undefined)
     .join(' ');
 
@@ -49,7 +49,7 @@ describe('A node that holds only its zone', () => {
     for (const neighbour of nodes.slice(5, 8)) await sim.connect(edge, neighbour);
     const near = nodes[1] as SimNode;
     await sim.world.until(() => nodes.every((node) => held(edge, node).startsWith('members')), maxMs);
-    await sim.world.until(() => held(edge, near) === 'members registry variables counters', maxMs);
+    await sim.world.until(() => held(edge, near) === 'members registry variables entries', maxMs);
     await sim.world.until(() => nodes.every((node) => held(node, edge) === held(edge, near)), maxMs);
     expect(edge.store.counters.get('not held')).toBeUndefined();
     const far = nodes.slice(2);
@@ -101,7 +101,7 @@ describe('A node that holds only its zone', () => {
       const [good] = (await sim.ring(2)) as [SimNode, SimNode];
       write(good, 'here');
       await sim.connect(edge, good);
-      await sim.world.until(() => held(edge, good).endsWith('counters'), maxMs);
+      await sim.world.until(() => held(edge, good).endsWith('entries'), maxMs);
       edge.store.set('registry', 'mine', 1);
       await sim.world.until(() => good.store.get(edge.store.self, 'registry', 'mine') === 1, maxMs);
     },

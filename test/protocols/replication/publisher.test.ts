@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Supervisor } from '../../../src/base/runtime/supervisor.ts';
+import { FaultBoundary } from '../../../src/base/runtime/fault-boundary.ts';
 import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import { Publisher } from '../../../src/protocols/replication/publisher.ts';
 import { storeOf } from '../../crdt/feeds/feed-harness.ts';
@@ -7,7 +7,7 @@ import { HandClock } from '../../node/hand-clock.ts';
 
 it('sends what could not be sent at once, and the process goes on', async () => {
   const clock = new HandClock();
-  const supervisor = new Supervisor(clock, () => undefined);
+  const faultBoundary = new FaultBoundary(clock, () => undefined);
   const envelope = new Uint8Array(1);
   let failures = 2;
   const store = {
@@ -22,7 +22,7 @@ it('sends what could not be sent at once, and the process goes on', async () => 
   const sent: Uint8Array[] = [];
   const publisher = new Publisher({
     store: store as unknown as FeedStore,
-    clock: supervisor.clockOf('replication'),
+    clock: faultBoundary.clockOf('replication'),
     send: async (bytes) => void sent.push(bytes),
   });
   publisher.start();
@@ -30,7 +30,7 @@ it('sends what could not be sent at once, and the process goes on', async () => 
   expect(sent).toEqual([]);
   for (let turn = 0; turn < 10; turn++) clock.turn(50);
   expect(sent).toEqual([envelope]);
-  expect(supervisor.failing()).toMatchObject([{ part: 'replication', failures: 1 }]);
+  expect(faultBoundary.failing()).toMatchObject([{ part: 'replication', failures: 1 }]);
 });
 
 it('settles when the only pending writes were sent by `flushStore`', async () => {

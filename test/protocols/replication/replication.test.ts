@@ -44,7 +44,7 @@ describe('Replication by broadcast', () => {
     for (let ms = 0; ms < 1_000; ms++) {
       for (const [at, { store, replication }] of nodes.entries()) {
         if (ms % 10 !== at) continue;
-        store.set('counters', 'saved', ms);
+        store.set('entries', 'saved', ms);
         waits.push(replication.settled());
       }
       await sim.world.run(1);
@@ -56,20 +56,20 @@ describe('Replication by broadcast', () => {
     // A node gets its turn also while others send without end.
     const [one, other] = nodes as [SimNode, SimNode];
     const flood = async (): Promise<void> => {
-      other.store.set('counters', 'flood', sim.world.now);
+      other.store.set('entries', 'flood', sim.world.now);
       await other.replication.flush();
       await sim.world.run(1);
     };
     for (let ms = 0; ms < 500; ms++) await flood();
-    one.store.set('counters', 'kept back', true);
+    one.store.set('entries', 'kept back', true);
     for (let ms = 0; ms < 150; ms++) await flood();
-    expect(other.store.get(one.store.self, 'counters', 'kept back')).toBe(true);
+    expect(other.store.get(one.store.self, 'entries', 'kept back')).toBe(true);
     await sim.world.run(1_000);
     // A single writer goes on as fast as before.
     const start = sim.world.now;
     for (let value = 0; value < 10; value++) {
-      one.store.set('counters', 'alone', value);
-      await sim.world.until(() => other.store.get(one.store.self, 'counters', 'alone') === value, maxMs);
+      one.store.set('entries', 'alone', value);
+      await sim.world.until(() => other.store.get(one.store.self, 'entries', 'alone') === value, maxMs);
     }
     expect(sim.world.now - start).toBeLessThan(100);
   });

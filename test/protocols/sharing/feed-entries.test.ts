@@ -34,7 +34,7 @@ describe('FeedEntries', () => {
     const { entries, there, here, told } = both;
     entries.set('x', 1);
     there.set('variables', 'x', 2);
-    there.set('counters', 'x', 3);
+    there.set('entries', 'x', 3);
     meet(both);
     expect(new Map(entries.of('x'))).toEqual(
       new Map([

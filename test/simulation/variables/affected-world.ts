@@ -175,7 +175,7 @@ export class DefiningNode {
   async ask(timeoutMs: number): Promise<Acknowledgements | undefined> {
     const news = this.#news();
     if (this.audience === undefined || news === undefined) return undefined;
-    const asked = this.audience.tellAndWait(news, { timeoutMs });
+    const asked = this.audience.notifyAndWait(news, { timeoutMs });
     return Promise.race([asked, this.#killed.promise]);
   }
 
@@ -201,7 +201,7 @@ export class DefiningNode {
     const news = this.#news();
     const changed = news !== undefined && news.value !== this.shown?.value;
     this.shown = news as typeof this.shown;
-    if (changed) this.audience?.tell(news);
+    if (changed) this.audience?.notify(news);
     this.audience?.definersChanged();
   }
 

@@ -1,6 +1,6 @@
 /**
  * Who is told of a variable, held against deaths, partitions, lost calls and failing handlers: in the end each agent has been told the value that is shown, by a
- * single teller, and nothing waits; what one teller says comes in order; and without faults every change is told.
+ * single sender, and nothing waits; what one sender says comes in order; and without faults every change is told.
  */
 import { describe, expect, test } from 'vitest';
 import type { Acknowledgements } from '../../../src/protocols/variables/affected/audience.ts';
@@ -9,7 +9,7 @@ import { AffectedWorld, type DefiningNode, type Life } from './affected-world.ts
 
 const pick = <T>(world: AffectedWorld, list: readonly T[]): T => list[world.rng.below(list.length)] as T;
 
-/** Of each teller: versions never fall, and equal ones are the same notice come again. */
+/** Of each sender: versions never fall, and equal ones are the same notice come again. */
 function expectOrder({ told, agent }: Life, seed: number): void {
   const last = new Map<string, { version: number; value: unknown }>();
   for (const { by, notice } of told) {
@@ -72,7 +72,7 @@ async function chaos(seed: number): Promise<void> {
   }
   for (const node of world.live) expect(node.errors, `seed ${seed}`).toEqual([]);
 
-  // From here on each agent has one teller, and hears every change.
+  // From here on each agent has one sender, and hears every change.
   const before = new Map([...world.lives.values()].map((life) => [life, life.told.length]));
   for (let change = 0; change < 5; change++) {
     definer.set(++value);
@@ -111,7 +111,7 @@ describe('agents that a variable affects', () => {
     expect(new Set(beside.told.map(({ by }) => by))).toEqual(new Set([three.id]));
   });
 
-  test('when the teller dies, the next one tells the present value and goes on', async () => {
+  test('when the sender dies, the next one tells the present value and goes on', async () => {
     const world = new AffectedWorld({ seed: 8 });
     const [one, two, three] = [world.join(), world.join(), world.join()];
     one.define();

@@ -47,7 +47,7 @@ export class Certifier {
       const spent = clock.now() - began;
       const { result, answers } = await this.#questions.put(
         group.validators,
-        (id) => traffic.tellAll(group, { type: 'certify', id, query }),
+        (id) => traffic.broadcastFrame(group, { type: 'certify', id, query }),
         (given) => assemble(definition, query, given, needed, verifier),
         // A validator that has only just been named may not run a replica yet, and drops the question.
         { timeoutMs: Math.max(1, Math.min(timeoutMs - spent, Math.max(repeatMs, spent))), signal },

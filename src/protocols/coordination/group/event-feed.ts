@@ -103,10 +103,10 @@ export class EventFeed {
       topic.established &&= this.#enough(topic);
       for (const validator of this.#missing(topic)) this.#ask(validator, name);
     }
-    this.#tellGap();
+    this.#emitGap();
   }
 
-  #tellGap(): void {
+  #emitGap(): void {
     for (const name of [...this.#topics.keys()]) this.#subscribers.emit(name, undefined);
   }
 
@@ -161,7 +161,7 @@ export class EventFeed {
       if (again) this.#onGap(from);
     });
     this.#gaps.set(from, { timer, again: false });
-    this.#tellGap();
+    this.#emitGap();
   }
 
   stop(): void {

@@ -37,7 +37,7 @@ export class EventServer {
     this.#byPeer.delete(peer);
   }
 
-  tell({ topic, revision, payload }: MachineEvent): void {
+  publish({ topic, revision, payload }: MachineEvent): void {
     for (const peer of this.#byTopic.get(topic) ?? []) this.#send(peer, { type: 'event', topic, revision, payload });
   }
 

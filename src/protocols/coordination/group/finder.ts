@@ -196,7 +196,7 @@ export class GroupFinder {
   /** Asks these peers which group they follow. */
   ask(peers: readonly NodeId[]): void {
     const { traffic, identity } = this.#parts.tools;
-    for (const peer of peers) if (peer !== identity.id) traffic.tell(peer, { type: 'which' });
+    for (const peer of peers) if (peer !== identity.id) traffic.sendFrame(peer, { type: 'which' });
   }
 
   onWhich(peer: NodeId): void {
@@ -208,7 +208,7 @@ export class GroupFinder {
         ? succession
         : undefined;
     const definition = this.#definition && encodeDefinition(this.#definition);
-    this.#parts.tools.traffic.tell(peer, {
+    this.#parts.tools.traffic.sendFrame(peer, {
       type: 'group',
       ...(definition === undefined ? {} : { definition }),
       ...(catchUp === undefined ? {} : { catchUp }),
@@ -242,10 +242,10 @@ export class GroupFinder {
     const isSettled = standing === undefined ? this.#supporters(definition).length >= 2 : standing === idOf(definition);
     if (isSettled) this.#learn(definition);
     else if (this.#named === undefined)
-      this.#settling ??= this.#parts.tools.clock.after(settleMs, () => this.#settle());
+      this.#settling ??= this.#parts.tools.clock.after(settleMs, () => this.#decide());
   }
 
-  #settle(): void {
+  #decide(): void {
     this.#settling = undefined;
     const groups = new Set([...this.#said.values()].map(idOf)).size;
     const [definition] = this.#said.values();
@@ -313,6 +313,6 @@ export class GroupFinder {
   #ask(peer: NodeId): void {
     if (this.#asked.has(peer) || (this.#asked.size >= fewPeers && !this.#askEverybody)) return;
     this.#asked.add(peer);
-    this.#parts.tools.traffic.tell(peer, { type: 'which' });
+    this.#parts.tools.traffic.sendFrame(peer, { type: 'which' });
   }
 }

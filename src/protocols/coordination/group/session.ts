@@ -56,7 +56,7 @@ export class GroupSession {
       onGroup: (group, proof) => this.#onGroup(group, proof, parts.onGroup),
       ...(defer === undefined ? {} : { defer }),
     });
-    this.events = new EventFeed(founders, clock, (to, frame) => traffic.tell(to, frame), tools.onError);
+    this.events = new EventFeed(founders, clock, (to, frame) => traffic.sendFrame(to, frame), tools.onError);
     this.#certifier = new Certifier(tools);
     this.#health = new Questions(clock);
   }
@@ -79,7 +79,7 @@ export class GroupSession {
     const { group } = this.client;
     const { answers } = await this.#health.put(
       group.validators,
-      (id) => this.#tools.traffic.tellAll(group, { type: 'health', id }),
+      (id) => this.#tools.traffic.broadcastFrame(group, { type: 'health', id }),
       () => undefined,
       options,
     );
@@ -102,7 +102,7 @@ export class GroupSession {
     this.events.stop();
   }
 
-  #onGroup(group: Group, { epochs, checkpoint }: CatchUp, tell: (group: Group) => void): void {
+  #onGroup(group: Group, { epochs, checkpoint }: CatchUp, onAdopted: (group: Group) => void): void {
     // Keep only one proof per change, so that no peer can inflate the succession that this node passes on.
     for (const proof of [...epochs, checkpoint]) {
       const { epoch } = proof.head.group;
@@ -111,6 +111,6 @@ export class GroupSession {
     const changes = [...this.#changes.values()].sort((a, b) => a.epoch - b.epoch);
     this.#succession = encodeMessage({ type: 'catchUp', epochs: changes, checkpoint });
     this.events.useGroup(group);
-    tell(group);
+    onAdopted(group);
   }
 }

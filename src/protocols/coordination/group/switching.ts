@@ -106,7 +106,7 @@ export class Switching {
       this.#stopLooks = undefined;
       this.#absentSince = undefined;
     }
-    this.#tell();
+    this.#wakeWaiters();
   }
 
   /** Makes this node follow a present group, and asks the other members to do the same. */
@@ -188,10 +188,10 @@ export class Switching {
     this.#absentSince = undefined;
     this.#parts.onSwitched(former, definition, reason);
     this.#parts.finder.switchTo(definition);
-    this.#tell();
+    this.#wakeWaiters();
   }
 
-  #tell(): void {
+  #wakeWaiters(): void {
     this.#changed.resolve();
     this.#changed = Promise.withResolvers();
   }

@@ -134,7 +134,7 @@ export class GroupTraffic {
   }
 
   /** Sends a frame. Drops one that is too large, such as a very long succession. */
-  tell(to: NodeId, frame: GroupFrame): void {
+  sendFrame(to: NodeId, frame: GroupFrame): void {
     let bytes: Uint8Array;
     try {
       bytes = encodeGroupFrame(frame);
@@ -147,8 +147,8 @@ export class GroupTraffic {
     this.#frames.send(to, bytes);
   }
 
-  tellAll({ validators }: Group, frame: GroupFrame): void {
-    for (const validator of validators) this.tell(validator, frame);
+  broadcastFrame({ validators }: Group, frame: GroupFrame): void {
+    for (const validator of validators) this.sendFrame(validator, frame);
   }
 
   refuse(from: NodeId, verdict: string): void {

@@ -52,7 +52,7 @@ export class Validator {
     const { definition, log, onFailed } = parts;
     const { identity, sign, clock, verifier, traffic } = parts.tools;
     this.#application = new EventfulApplication(parts.machine, traffic.budget, identity.id);
-    this.#events = new EventServer((to, frame) => traffic.tell(to, frame));
+    this.#events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
     const { name, founders, parameters } = definition;
     this.replica = new ReplicaDriver({
       setup: { self: identity.id, sign, name, founders, parameters, application: this.#application },
@@ -83,7 +83,7 @@ export class Validator {
       const health = { epoch, view, active, executed, stable, logBytes };
       // A departing validator exits on this answer, so the state must be on disk here.
       this.replica.whenDurable(() =>
-        this.#parts.tools.traffic.tell(from, { type: 'healthy', id: frame.id, ...health }),
+        this.#parts.tools.traffic.sendFrame(from, { type: 'healthy', id: frame.id, ...health }),
       );
     }
   }
@@ -126,7 +126,7 @@ export class Validator {
 
   #onEvent(event: ReplicaEvent): void {
     if (event.kind === 'executed') {
-      for (const happened of this.#application.take(event.seq)) this.#events.tell(happened);
+      for (const happened of this.#application.take(event.seq)) this.#events.publish(happened);
       this.#planTick();
     } else if (event.kind === 'epoch') {
       this.#tickFor = undefined;
@@ -149,10 +149,10 @@ export class Validator {
     // Sign only once everything that this replica has executed is on disk.
     this.replica.whenDurable(() => {
       const answer = { type: 'certified', id, epoch: group.epoch, succession } as const;
-      if (statement === undefined) traffic.tell(from, answer);
+      if (statement === undefined) traffic.sendFrame(from, answer);
       else {
         const signature = identity.sign(statementBytes(definition.id, group.epoch, query, statement));
-        traffic.tell(from, { ...answer, statement, signature });
+        traffic.sendFrame(from, { ...answer, statement, signature });
       }
     });
   }

@@ -2,7 +2,7 @@
 import { QuorateError } from '../../../base/errors.ts';
 import type { AgentId } from '../../../base/value.ts';
 import { type AttemptEnd, type AttemptInfo, bothEnds } from '../../messaging/call-policy.ts';
-import { Made } from '../../sharing/made.ts';
+import { Instances } from '../../sharing/instances.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import type { BreakerChange, BreakerOptions, BreakerStatus, CircuitBreaker } from './breaker.ts';
 import { MeshBreaker } from './mesh-breaker.ts';
@@ -11,7 +11,7 @@ import { breakerTerms } from './options.ts';
 export class Breakers {
   readonly #tools: InfrastructureTools;
   readonly #onChange: (change: BreakerChange) => void;
-  readonly #breakers = new Made<MeshBreaker>('breaker');
+  readonly #breakers = new Instances<MeshBreaker>('breaker');
   readonly #byAgent = new Map<AgentId, readonly MeshBreaker[]>();
   #byCriteria: readonly MeshBreaker[] = [];
 

@@ -4,7 +4,7 @@ import { within } from '../../../base/runtime/waiting.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
 import type { AttemptInfo } from '../../messaging/call-policy.ts';
 import { rejected } from '../../messaging/outcome.ts';
-import { Made } from '../../sharing/made.ts';
+import { Instances } from '../../sharing/instances.ts';
 import type { LimitersTools } from '../tools.ts';
 import { limitKey, parseTerms, type SharedTerms, termsKey, termsPrefix } from './limit-entries.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, SharedLimit } from './limiter.ts';
@@ -24,7 +24,7 @@ interface Token {
 
 export class Limiters {
   readonly #tools: LimitersTools;
-  readonly #limiters = new Made<MeshLimiter>('rate limiter');
+  readonly #limiters = new Instances<MeshLimiter>('rate limiter');
   /** In-flight queries to the validators, for totals that only other nodes use. */
   readonly #asked = new Map<string, Promise<TotalState | undefined>>();
   /** The limiters that apply to calls. Rejecting ones come first, so that no call waits only to be rejected. */

@@ -1,5 +1,5 @@
 /**
- * The entries that monitors write to the `counters` store, and their validation.
+ * The entries that monitors write to the store `entries`, and their validation.
  * - `monitor/<id>`: shows that the node has the monitor, and holds its measurements.
  * - `alert/<id>`: the latest alert state known to the owner.
  *

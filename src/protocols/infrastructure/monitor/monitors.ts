@@ -7,7 +7,7 @@ import { isQuorateError } from '../../../base/errors.ts';
 import { every } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AttemptEnd, AttemptInfo } from '../../messaging/call-policy.ts';
-import { Made } from '../../sharing/made.ts';
+import { Instances } from '../../sharing/instances.ts';
 import type { InfrastructureTools } from '../tools.ts';
 import { MeshMonitor } from './mesh-monitor.ts';
 import type { MetricSource, MetricSources, SourcedMetric } from './metric-sources.ts';
@@ -28,7 +28,7 @@ const longestSampleMs = 1_000;
 
 export class Monitors {
   readonly #options: MonitorsOptions;
-  readonly #monitors = new Made<MeshMonitor>('monitor');
+  readonly #monitors = new Instances<MeshMonitor>('monitor');
   /** Monitors of `callLatency` by agent; those of all agents under ''. */
   readonly #callMeters = new Map<AgentId | '', Set<Recorder>>();
 
@@ -57,7 +57,7 @@ export class Monitors {
     const { clock } = this.#options;
     const startedAt = clock.now();
     return (error) => {
-      if (!tellsLatency(error)) return;
+      if (!countsForLatency(error)) return;
       const ms = clock.now() - startedAt;
       for (const record of ofAgent ?? []) record(ms);
       for (const record of ofAll ?? []) record(ms);
@@ -109,7 +109,7 @@ export class Monitors {
  * Reports whether an outcome shows the agent's latency: a reply, a handler failure or a timeout. Rejected and
  * undelivered calls end immediately, and would make an overloaded agent look fast.
  */
-function tellsLatency(error: unknown): boolean {
+function countsForLatency(error: unknown): boolean {
   if (error === undefined || isQuorateError(error, 'HANDLER_FAILED')) return true;
   return isQuorateError(error, 'UNKNOWN_OUTCOME') && error.data['reason'] === 'deadline';
 }

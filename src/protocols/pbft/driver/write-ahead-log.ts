@@ -235,7 +235,7 @@ class FileLog implements WriteAheadLog {
   listen(listener: LogListener): void {
     this.#listeners.push(listener);
     const error = this.#failure;
-    if (error !== undefined) queueMicrotask(() => tell(() => listener.onFailed(error)));
+    if (error !== undefined) queueMicrotask(() => notify(() => listener.onFailed(error)));
   }
 
   #drain(): void {
@@ -253,11 +253,11 @@ class FileLog implements WriteAheadLog {
     while (writing !== undefined) {
       const batch = await writing;
       if (this.#failure !== undefined) break;
-      this.#settle(batch);
+      this.#markDurable(batch);
       const position = this.durable;
       // Start the next write before the listeners handle this one.
       writing = this.#writeNext();
-      if (batch.length > 0) for (const listener of this.#listeners) tell(() => listener.onDurable(position));
+      if (batch.length > 0) for (const listener of this.#listeners) notify(() => listener.onDurable(position));
       writing ??= this.#writeNext();
     }
     this.#draining = undefined;
@@ -273,7 +273,7 @@ class FileLog implements WriteAheadLog {
     return this.#writer.append(batch).then(() => batch);
   }
 
-  #settle(batch: readonly LogRecord[]): void {
+  #markDurable(batch: readonly LogRecord[]): void {
     this.durable += batch.length;
     for (const record of batch) {
       this.#compaction?.missing.push(record);
@@ -329,7 +329,7 @@ class FileLog implements WriteAheadLog {
     this.#failure = error;
     this.#queue = [];
     void this.#parts.discard();
-    for (const listener of this.#listeners) tell(() => listener.onFailed(error));
+    for (const listener of this.#listeners) notify(() => listener.onFailed(error));
   }
 
   close(): Promise<void> {
@@ -358,7 +358,7 @@ class FileLog implements WriteAheadLog {
 
 const sizeOf = (records: readonly LogRecord[]): number => records.reduce((sum, record) => sum + frameBytes(record), 0);
 
-function tell(call: () => void): void {
+function notify(call: () => void): void {
   try {
     call();
   } catch (error) {
@@ -388,7 +388,7 @@ export function createMemoryLog(): WriteAheadLog {
       appended++;
       if (closed) return appended;
       durable = appended;
-      for (const listener of listeners) tell(() => listener.onDurable(durable));
+      for (const listener of listeners) notify(() => listener.onDurable(durable));
       return appended;
     },
     listen(listener) {

@@ -1,5 +1,5 @@
 /**
- * Notifies the agents that a variable affects. It watches the matching agents, and keeps an `AgentTeller` for each.
+ * Notifies the agents that a variable affects. It watches the matching agents, and keeps an `NoticeSender` for each.
  *
  * Every node that defines the variable has an audience, which receives each change. One node notifies each agent.
  */
@@ -16,10 +16,10 @@ import type { Registry, RegistryEvent } from '../../registry/registry.ts';
 import { ownerOf } from '../../sharing/owner.ts';
 import { type AffectedAgents, areIds, hasMethod } from '../variable-options.ts';
 import type { VariableWrite } from '../variables.ts';
-import { AgentTeller, type TellerTools } from './agent-teller.ts';
 import type { News } from './notice-queue.ts';
+import { NoticeSender, type SenderTools } from './notice-sender.ts';
 
-export interface AudienceTools extends TellerTools {
+export interface AudienceTools extends SenderTools {
   readonly self: NodeId;
   readonly registry: Pick<Registry<unknown>, 'query' | 'watch'>;
 }
@@ -45,7 +45,7 @@ const stopped = 'this node has stopped, or disposed of the variable';
 interface Listener {
   readonly node: NodeId;
   readonly claimedAt: number;
-  readonly teller: AgentTeller;
+  readonly sender: NoticeSender;
 }
 
 /** The delay before a failed registry watch is restarted, in milliseconds. */
@@ -75,8 +75,8 @@ export class Audience {
   }
 
   /** Sends a change to the agents assigned to this node: in the background, in order, at least once. Never throws. */
-  tell(news: News): void {
-    for (const { teller } of this.#agents.values()) if (teller.mine) teller.tell(news);
+  notify(news: News): void {
+    for (const { sender } of this.#agents.values()) if (sender.mine) sender.send(news);
   }
 
   /**
@@ -85,7 +85,7 @@ export class Audience {
    * An agent that starts matching later is notified in the background and is not listed.
    * An agent that is named by id but not registered is listed as unacknowledged.
    */
-  tellAndWait(
+  notifyAndWait(
     news: News,
     { signal, timeoutMs }: { readonly signal?: AbortSignal | undefined; readonly timeoutMs: number },
   ): Promise<Acknowledgements> {
@@ -103,7 +103,7 @@ export class Audience {
         settled.abort();
         timer.cancel();
         for (const [agent, cancel] of open) {
-          const trouble = this.#agents.get(agent)?.teller.trouble;
+          const trouble = this.#agents.get(agent)?.sender.trouble;
           unacknowledged.set(agent, trouble === undefined ? why : `${why}; ${trouble}`);
           cancel();
         }
@@ -115,8 +115,8 @@ export class Audience {
       this.#over.signal.addEventListener('abort', () => end(stopped), { signal: settled.signal });
       const agents = signal?.aborted === true || this.#over.signal.aborted ? [] : [...this.#agents];
       const pending = new Set(agents.map(([agent]) => agent));
-      for (const [agent, { teller }] of agents) {
-        const cancel = teller.wait(news, (reason) => {
+      for (const [agent, { sender }] of agents) {
+        const cancel = sender.wait(news, (reason) => {
           pending.delete(agent);
           open.delete(agent);
           if (reason === undefined) acknowledged.push(agent);
@@ -139,14 +139,14 @@ export class Audience {
   /** Returns the number of matching agents (`affected`), and of this node's unacknowledged notices (`untold`). */
   status(): { readonly affected: number; readonly untold: number } {
     let untold = 0;
-    for (const { teller } of this.#agents.values()) untold += teller.waiting;
+    for (const { sender } of this.#agents.values()) untold += sender.waiting;
     return { affected: this.#agents.size, untold };
   }
 
   /** Stops notifying, and drops all pending notices. */
   stop(): void {
     this.#over.abort();
-    for (const { teller } of this.#agents.values()) teller.stop(stopped);
+    for (const { sender } of this.#agents.values()) sender.stop(stopped);
     this.#agents.clear();
     this.#remembered.clear();
   }
@@ -190,12 +190,12 @@ export class Audience {
     if (known !== undefined) this.#end(id, known, 'it was registered again');
     const { name, present } = this.#options;
     const target = { variable: name, agent: id, method: this.#affected.method, present };
-    const agent: Listener = { node, claimedAt, teller: new AgentTeller(this.#tools, target) };
+    const agent: Listener = { node, claimedAt, sender: new NoticeSender(this.#tools, target) };
     this.#agents.set(id, agent);
     this.#assign(id, agent, definers, 'nobody');
     const sent = this.#remembered.get(id);
     this.#remembered.delete(id);
-    if (sent !== undefined) agent.teller.remember(sent);
+    if (sent !== undefined) agent.sender.remember(sent);
   }
 
   #remove({ id, node, claimedAt }: AgentRecord<unknown>, reason: string): void {
@@ -205,18 +205,18 @@ export class Audience {
     this.#end(id, known, `it is gone (${reason})`);
   }
 
-  #end(id: AgentId, { teller }: Listener, reason: string): void {
+  #end(id: AgentId, { sender }: Listener, reason: string): void {
     this.#agents.delete(id);
-    const { sent } = teller;
+    const { sent } = sender;
     if (sent !== undefined) keepNewest(this.#remembered, id, sent, maxRemembered);
-    teller.stop(reason);
+    sender.stop(reason);
   }
 
   #assign(id: AgentId, agent: Listener, definers: readonly NodeId[], before: 'another' | 'nobody'): void {
-    const mine = tellerOf(id, agent.node, definers) === this.#tools.self;
-    if (mine === agent.teller.mine) return;
-    if (mine) agent.teller.takeOver(before);
-    else agent.teller.release();
+    const mine = notifyingNodeOf(id, agent.node, definers) === this.#tools.self;
+    if (mine === agent.sender.mine) return;
+    if (mine) agent.sender.takeOver(before);
+    else agent.sender.release();
   }
 }
 
@@ -258,6 +258,6 @@ function asked(agents: readonly string[] | Criteria): Pick<Affected, 'criteria' 
  * and otherwise the agent's owner among the definers. While views of the definers differ, two nodes may notify the
  * agent. The one that remains responsible then notifies it again.
  */
-export function tellerOf(agent: AgentId, home: NodeId, definers: readonly NodeId[]): NodeId | undefined {
+export function notifyingNodeOf(agent: AgentId, home: NodeId, definers: readonly NodeId[]): NodeId | undefined {
   return definers.includes(home) ? home : ownerOf(agent, definers);
 }

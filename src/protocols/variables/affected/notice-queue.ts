@@ -54,7 +54,7 @@ export class NoticeQueue {
   }
 
   /** Queues a notice that this node owes, unless it repeats the last queued agreement. */
-  tell(news: News, stamp: number): void {
+  enqueue(news: News, stamp: number): void {
     const same = this.#sameAgreement(news);
     if (same === undefined) this.#push(news, stamp, true);
     else if (same.state === 'waiting') same.owed = true;

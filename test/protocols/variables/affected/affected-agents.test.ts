@@ -2,7 +2,11 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { ownerOf } from '../../../../src/protocols/sharing/owner.ts';
-import { affectedAgents, defaultMethod, tellerOf } from '../../../../src/protocols/variables/affected/audience.ts';
+import {
+  affectedAgents,
+  defaultMethod,
+  notifyingNodeOf,
+} from '../../../../src/protocols/variables/affected/audience.ts';
 import type { AffectedAgents } from '../../../../src/protocols/variables/variable-options.ts';
 
 test('ids, criteria in both styles, and either with a method', () => {
@@ -30,9 +34,9 @@ test('the own node of an agent tells it, or its owner among those that can, what
   const definers = fc.uniqueArray(fc.constantFrom(...ids));
   fc.assert(
     fc.property(definers, fc.constantFrom(...ids), (some, home) => {
-      const teller = tellerOf('agent', home, some);
-      expect(teller).toBe(some.includes(home) ? home : ownerOf('agent', some));
-      expect(tellerOf('agent', home, [...some].reverse())).toBe(teller);
+      const sender = notifyingNodeOf('agent', home, some);
+      expect(sender).toBe(some.includes(home) ? home : ownerOf('agent', some));
+      expect(notifyingNodeOf('agent', home, [...some].reverse())).toBe(sender);
     }),
   );
 });

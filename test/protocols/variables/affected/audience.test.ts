@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import { rejected } from '../../../../src/protocols/messaging/outcome.ts';
-import { maxWaiting } from '../../../../src/protocols/variables/affected/agent-teller.ts';
+import { maxWaiting } from '../../../../src/protocols/variables/affected/notice-sender.ts';
 import { OneProcess, values } from './one-process.ts';
 
 const news = (value: number) => ({ value, agreed: false });
@@ -16,12 +16,12 @@ describe('telling', () => {
     await process.world.run(1);
     for (const value of [1, 2, 3]) {
       process.present = news(value);
-      audience.tell(process.present);
+      audience.notify(process.present);
     }
     await process.world.run(1);
     const late = await process.agent('late');
     await process.world.run(1);
-    audience.tell(news(4));
+    audience.notify(news(4));
     await process.world.run(1);
     expect(values(early.told)).toEqual([0, 1, 2, 3, 4]);
     expect(values(late.told)).toEqual([3, 4]);
@@ -50,7 +50,7 @@ describe('telling', () => {
     Object.defineProperty(process, 'definers', { value: definers });
     await gone.registration.unregister();
     await process.world.run(2_000);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(1);
     expect(values(late.told)).toEqual([0, 1]);
     expect(audience.status()).toEqual({ affected: 1, untold: 0 });
@@ -61,11 +61,11 @@ describe('telling', () => {
     const log: string[] = [];
     const { told } = await process.agent('a', ({ value }) => {
       log.push(`told ${value}`);
-      if (value === 1) audience.tell(news(2));
+      if (value === 1) audience.notify(news(2));
     });
     const audience = process.open(['a']);
     await process.world.run(1);
-    audience.tell(news(1));
+    audience.notify(news(1));
     log.push('returned');
     await process.world.run(1);
     expect(log).toEqual(['told 0', 'returned', 'told 1', 'told 2']);
@@ -91,7 +91,7 @@ describe('telling', () => {
     const audience = process.open(['a']);
     await process.world.run(10);
     expect(told).toEqual([]);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(10);
     expect(values(told)).toEqual([1]);
   });
@@ -111,7 +111,7 @@ describe('telling', () => {
       if (times.length < 5) throw new Error('not yet');
     });
     const audience = process.open(['a']);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(60_000);
     expect(values(told)).toEqual([0, 0, 0, 0, 0, 1]);
     expect(new Set(told.slice(0, 5).map(({ version }) => version)).size).toBe(1);
@@ -129,7 +129,7 @@ describe('telling', () => {
       if (value === 0) throw new Error('never zero');
     });
     const audience = process.open(['a']);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(600_000);
     expect(told.filter(({ value }) => value === 0)).toHaveLength(10);
     expect(told.at(-1)).toMatchObject({ value: 1, skipped: 1 });
@@ -194,12 +194,12 @@ describe('telling', () => {
     const wrong = await process.agent('a', undefined, 'other');
     const audience = process.open(['a']);
     await process.world.run(1_000);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(1_000);
     expect(process.errors).toHaveLength(1);
     expect(process.errors[0]).toContain("affects agent 'a'");
     expect(audience.status()).toEqual({ affected: 1, untold: 0 });
-    const asked = await audience.tellAndWait(news(2), { timeoutMs: 1_000 });
+    const asked = await audience.notifyAndWait(news(2), { timeoutMs: 1_000 });
     expect(asked.unacknowledged).toEqual([{ agent: 'a', reason: "it has no method 'variableChanged'" }]);
     await wrong.registration.unregister();
     process.present = news(2);
@@ -214,7 +214,7 @@ describe('telling', () => {
     const { told } = await process.agent('a', () => new Promise<void>((resolve) => (answer = resolve)));
     const audience = process.open(['a']);
     await process.world.run(1);
-    for (let value = 1; value <= maxWaiting + 50; value++) audience.tell(news(value));
+    for (let value = 1; value <= maxWaiting + 50; value++) audience.notify(news(value));
     expect(audience.status().untold).toBe(maxWaiting);
     answer();
     await process.world.run(1);
@@ -225,7 +225,7 @@ describe('telling', () => {
     const process = new OneProcess();
     const { registration } = await process.agent('a', never);
     const audience = process.open(['a']);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(10);
     expect(audience.status()).toEqual({ affected: 1, untold: 2 });
     await registration.unregister();
@@ -242,7 +242,7 @@ describe('who tells', () => {
     process.definers = ['another' as NodeId];
     const { told } = await process.agent('a');
     const audience = process.open(['a']);
-    audience.tell(news(1));
+    audience.notify(news(1));
     await process.world.run(10);
     expect(told).toEqual([]);
     expect(audience.status()).toEqual({ affected: 1, untold: 0 });
@@ -257,7 +257,7 @@ describe('who tells', () => {
     expect(values(told)).toEqual([1, 1]);
     process.definers = [];
     audience.definersChanged();
-    audience.tell(news(2));
+    audience.notify(news(2));
     await process.world.run(10);
     expect(values(told)).toEqual([1, 1]);
   });
@@ -271,7 +271,7 @@ describe('who tells', () => {
     audience.definersChanged();
     await process.world.run(500);
     process.present = news(1);
-    audience.tell(process.present);
+    audience.notify(process.present);
     await process.world.run(100);
     expect(values(told)).toEqual([0]);
     await process.world.run(500);
@@ -290,7 +290,7 @@ describe('who tells', () => {
     process.definers = ['another' as NodeId];
     const { told } = await process.agent('a');
     const audience = process.open(['a']);
-    await process.world.settled(audience.tellAndWait(agreement(5, 7), { timeoutMs: 1_000 }));
+    await process.world.settled(audience.notifyAndWait(agreement(5, 7), { timeoutMs: 1_000 }));
     process.present = news(6);
     await process.world.run(5_000);
     expect(values(told)).toEqual([5, 6]);
@@ -302,7 +302,7 @@ describe('who tells', () => {
     const { told } = await process.agent('a', () => new Promise<void>((resolve) => (answer = resolve)));
     const audience = process.open(['a']);
     await process.world.run(1);
-    audience.tell(news(1));
+    audience.notify(news(1));
     process.definers = [];
     audience.definersChanged();
     answer();
@@ -312,7 +312,7 @@ describe('who tells', () => {
   });
 });
 
-describe('tellAndWait', () => {
+describe('notifyAndWait', () => {
   test('names who acknowledged and who did not, with why', async () => {
     const process = new OneProcess();
     await process.agent('good');
@@ -322,7 +322,7 @@ describe('tellAndWait', () => {
     await process.agent('slow', never);
     process.present = undefined;
     const audience = process.open({ capabilities: 'llm' });
-    const result = await process.world.settled(audience.tellAndWait(agreement(1, 7), { timeoutMs: 2_000 }));
+    const result = await process.world.settled(audience.notifyAndWait(agreement(1, 7), { timeoutMs: 2_000 }));
     expect(result.acknowledged).toEqual(['good']);
     expect(result.unacknowledged.map(({ agent }) => agent)).toEqual(['bad', 'slow']);
     expect(result.unacknowledged[0]?.reason).toContain('no thanks');
@@ -334,13 +334,13 @@ describe('tellAndWait', () => {
     process.present = undefined;
     const { told } = await process.agent('a');
     const audience = process.open(['a']);
-    const wait = audience.tellAndWait(agreement(1, 7), { timeoutMs: 1_000 });
-    audience.tell(agreement(1, 7));
+    const wait = audience.notifyAndWait(agreement(1, 7), { timeoutMs: 1_000 });
+    audience.notify(agreement(1, 7));
     expect(await process.world.settled(wait)).toEqual({ acknowledged: ['a'], unacknowledged: [] });
     expect(told).toEqual([{ variable: 'temperature', value: 1, version: 7, agreed: true, skipped: 0 }]);
     process.definers = ['another' as NodeId];
     audience.definersChanged();
-    await process.world.settled(audience.tellAndWait(agreement(2, 8), { timeoutMs: 1_000 }));
+    await process.world.settled(audience.notifyAndWait(agreement(2, 8), { timeoutMs: 1_000 }));
     expect(values(told)).toEqual([1, 2]);
   });
 
@@ -360,7 +360,7 @@ describe('tellAndWait', () => {
     expect((tries.at(-1) as number) - (tries.at(-2) as number)).toBeGreaterThanOrEqual(5_000);
     up = true;
     const before = process.world.now;
-    const result = await process.world.settled(audience.tellAndWait(news(1), { timeoutMs: 1_000 }));
+    const result = await process.world.settled(audience.notifyAndWait(news(1), { timeoutMs: 1_000 }));
     expect(result.acknowledged).toEqual(['a']);
     expect(process.world.now - before).toBeLessThan(10);
   });
@@ -371,28 +371,28 @@ describe('tellAndWait', () => {
     const { registration } = await process.agent('a', never);
     const audience = process.open(['a']);
     const cancel = new AbortController();
-    const cancelled = audience.tellAndWait(news(1), { timeoutMs: 60_000, signal: cancel.signal });
+    const cancelled = audience.notifyAndWait(news(1), { timeoutMs: 60_000, signal: cancel.signal });
     cancel.abort();
-    const late = audience.tellAndWait(news(1), { timeoutMs: 60_000, signal: cancel.signal });
+    const late = audience.notifyAndWait(news(1), { timeoutMs: 60_000, signal: cancel.signal });
     for (const { unacknowledged } of await Promise.all([cancelled, late])) {
       expect(unacknowledged).toEqual([{ agent: 'a', reason: 'the wait was cancelled' }]);
     }
-    const left = audience.tellAndWait(news(1), { timeoutMs: 60_000 });
+    const left = audience.notifyAndWait(news(1), { timeoutMs: 60_000 });
     await registration.unregister();
     expect((await left).unacknowledged).toEqual([{ agent: 'a', reason: 'it is gone (unregistered)' }]);
     const nobody = process.open({ capabilities: 'nobody has' });
-    expect(await nobody.tellAndWait(news(1), { timeoutMs: 60_000 })).toEqual({
+    expect(await nobody.notifyAndWait(news(1), { timeoutMs: 60_000 })).toEqual({
       acknowledged: [],
       unacknowledged: [],
     });
     // Who was named and is not there has not acknowledged it.
-    expect(await audience.tellAndWait(news(1), { timeoutMs: 60_000 })).toEqual({
+    expect(await audience.notifyAndWait(news(1), { timeoutMs: 60_000 })).toEqual({
       acknowledged: [],
       unacknowledged: [{ agent: 'a', reason: 'no agent has this id' }],
     });
     nobody.stop();
     await process.agent('a', never);
-    const stopped = audience.tellAndWait(news(1), { timeoutMs: 60_000 });
+    const stopped = audience.notifyAndWait(news(1), { timeoutMs: 60_000 });
     audience.stop();
     expect((await stopped).unacknowledged).toHaveLength(1);
     expect(audience.status()).toEqual({ affected: 0, untold: 0 });

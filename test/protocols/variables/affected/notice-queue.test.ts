@@ -19,8 +19,8 @@ const values = (notices: readonly VariableNotice[]) => notices.map(({ value }) =
 
 test('in order, one at a time, until acknowledged', () => {
   const queue = new NoticeQueue('v', 10);
-  queue.tell(news(1), 100);
-  queue.tell(news(2), 50);
+  queue.enqueue(news(1), 100);
+  queue.enqueue(news(2), 50);
   const first = queue.begin();
   expect(first?.notice).toEqual({ variable: 'v', value: 1, version: 100, agreed: false, skipped: 0 });
   expect(queue.begin()).toBeUndefined();
@@ -32,9 +32,9 @@ test('in order, one at a time, until acknowledged', () => {
 
 test('what is pushed out is counted in the next, and never what is on its way', () => {
   const queue = new NoticeQueue('v', 3);
-  queue.tell(news(0), 1);
+  queue.enqueue(news(0), 1);
   queue.begin();
-  for (let value = 1; value <= 6; value++) queue.tell(news(value), 1);
+  for (let value = 1; value <= 6; value++) queue.enqueue(news(value), 1);
   expect(queue.length).toBe(3);
   queue.acknowledged();
   expect(drain(queue).map(({ value, skipped }) => [value, skipped])).toEqual([
@@ -45,10 +45,10 @@ test('what is pushed out is counted in the next, and never what is on its way', 
 
 test('what was given up last is counted in whatever comes', () => {
   const queue = new NoticeQueue('v', 3);
-  queue.tell(news(1), 1);
+  queue.enqueue(news(1), 1);
   queue.begin();
   queue.skip('hopeless');
-  queue.tell(news(2), 1);
+  queue.enqueue(news(2), 1);
   expect(queue.begin()?.notice).toMatchObject({ value: 2, skipped: 1 });
 });
 
@@ -56,7 +56,7 @@ describe('waiters', () => {
   test('are told by the acknowledgement, once, and after what came before', () => {
     const queue = new NoticeQueue('v', 10);
     const settled: (string | undefined)[] = [];
-    queue.tell(news(1), 1);
+    queue.enqueue(news(1), 1);
     queue.wait(news(2), 1, (reason) => settled.push(reason));
     queue.begin();
     queue.acknowledged();
@@ -71,26 +71,26 @@ describe('waiters', () => {
     const queue = new NoticeQueue('v', 10);
     const settled: (string | undefined)[] = [];
     const settle = (reason: string | undefined): void => void settled.push(reason);
-    queue.tell(agreement(1, 7), 9);
+    queue.enqueue(agreement(1, 7), 9);
     const cancel = queue.wait(agreement(1, 7), 9, settle);
     cancel();
     expect(queue.length).toBe(1);
     queue.wait(agreement(1, 7), 9, settle);
     expect(values(drain(queue))).toEqual([1]);
     queue.wait(agreement(1, 7), 9, settle);
-    queue.tell(agreement(1, 7), 9);
+    queue.enqueue(agreement(1, 7), 9);
     expect(queue.length).toBe(0);
     expect(settled).toEqual([undefined, undefined]);
   });
 
   test('an agreement that shows again after something else is told again', () => {
     const queue = new NoticeQueue('v', 10);
-    queue.tell(agreement(1, 7), 9);
-    queue.tell(news(2), 9);
-    queue.tell(agreement(1, 7), 9);
+    queue.enqueue(agreement(1, 7), 9);
+    queue.enqueue(news(2), 9);
+    queue.enqueue(agreement(1, 7), 9);
     expect(values(drain(queue))).toEqual([1, 2, 1]);
     queue.release();
-    queue.tell(agreement(1, 7), 9);
+    queue.enqueue(agreement(1, 7), 9);
     expect(values(drain(queue))).toEqual([1]);
   });
 
@@ -109,9 +109,9 @@ describe('waiters', () => {
 
   test('another node owes from now on: only what is waited for stays', () => {
     const queue = new NoticeQueue('v', 10);
-    queue.tell(news(1), 1);
+    queue.enqueue(news(1), 1);
     const cancel = queue.wait(news(2), 1, () => undefined);
-    queue.tell(news(3), 1);
+    queue.enqueue(news(3), 1);
     queue.release();
     expect(queue.length).toBe(1);
     cancel();
@@ -154,7 +154,7 @@ test('whatever happens: versions rise, the order holds, each notice is told or c
           const said = one.agreed ? agreement(value, value) : news(value);
           if (one.kind === 'tell') {
             owed.add(value);
-            queue.tell(said, one.stamp);
+            queue.enqueue(said, one.stamp);
           } else {
             const number = waits++;
             const cancel = queue.wait(said, one.stamp, () => settled.set(number, (settled.get(number) ?? 0) + 1));
@@ -178,7 +178,7 @@ test('whatever happens: versions rise, the order holds, each notice is told or c
       end();
       // Whatever was left out last is counted in what comes next.
       owed.add(steps.length);
-      queue.tell(news(steps.length), 0);
+      queue.enqueue(news(steps.length), 0);
       acknowledged.push(...drain(queue));
       for (const [index, notice] of acknowledged.entries()) {
         const before = acknowledged[index - 1];

@@ -1,6 +1,12 @@
 /** How long the others wait for a primary, and which primary they keep. */
 import { describe, expect, it } from 'vitest';
-import { createPace, isTooSlow, noteRound, noteService, patience } from '../../../src/protocols/pbft/patience.ts';
+import {
+  adaptiveTimeout,
+  createPace,
+  isTooSlow,
+  noteRound,
+  noteService,
+} from '../../../src/protocols/pbft/adaptive-timeout.ts';
 import { clientNode, Table } from './table.ts';
 
 const shortest = 500;
@@ -14,17 +20,17 @@ const learnt = (...rounds: number[]): ReturnType<typeof createPace> => {
 
 describe('patience', () => {
   it('is the shortest in a quick group, and seconds where a round of votes takes as long as a far link', () => {
-    expect(patience(learnt(2, 2, 2, 2, 2), shortest, 0)).toBe(shortest);
-    expect(patience(learnt(300, 300, 300, 300, 300), shortest, 0)).toBe(4_800);
+    expect(adaptiveTimeout(learnt(2, 2, 2, 2, 2), shortest, 0)).toBe(shortest);
+    expect(adaptiveTimeout(learnt(300, 300, 300, 300, 300), shortest, 0)).toBe(4_800);
   });
 
   it('bears links of half a second before anything is known of them', () => {
-    expect(patience(createPace(), shortest, 0)).toBe(2_000);
+    expect(adaptiveTimeout(createPace(), shortest, 0)).toBe(2_000);
   });
 
   it('grows with what is to be ordered', () => {
     const pace = learnt(2, 2, 2, 2, 2);
-    expect(patience(pace, shortest, 1 << 20)).toBe(shortest + 1_024);
+    expect(adaptiveTimeout(pace, shortest, 1 << 20)).toBe(shortest + 1_024);
   });
 
   it('is not forgotten in a quiet hour, nor at the first quick round; a minute halves it', () => {
@@ -39,7 +45,7 @@ describe('patience', () => {
 
   it('is not stretched by single slow rounds, which a primary can bring about', () => {
     const pace = learnt(2, 2, 2, 400, 2, 2, 400, 2, 400);
-    expect(patience(pace, shortest, 0)).toBe(shortest);
+    expect(adaptiveTimeout(pace, shortest, 0)).toBe(shortest);
   });
 });
 

@@ -15,7 +15,7 @@ import type { Session } from './session.ts';
 const arrivalsPerSecond = 50;
 const arrivalBurst = 250;
 
-export class Door {
+export class InboundGate {
   readonly #arrivals: Allowances<string>;
   readonly #waitingRoom: WaitingRoom;
 

@@ -33,23 +33,23 @@ const lookAgainMs = 1_000;
 /** Longer names are hashed, to keep the idempotency key within 256 bytes. */
 const maxNameInKey = 160;
 
-export interface TellerTools extends NotifierTools {
+export interface SenderTools extends NotifierTools {
   /** Returns a hybrid logical timestamp greater than any issued or received before. */
   readonly stamp: () => number;
   /** Receives errors that have no caller to be thrown to. */
   readonly onError: (error: unknown, where: string) => void;
 }
 
-export interface TellerTarget {
+export interface SenderTarget {
   readonly variable: string;
   readonly agent: AgentId;
   readonly method: string;
   readonly present: () => News | undefined;
 }
 
-export class AgentTeller implements Outbox {
-  readonly #tools: TellerTools;
-  readonly #target: TellerTarget;
+export class NoticeSender implements Outbox {
+  readonly #tools: SenderTools;
+  readonly #target: SenderTarget;
   readonly #queue: NoticeQueue;
   readonly #notifier: AgentNotifier;
   #handlerFailures = 0;
@@ -63,11 +63,11 @@ export class AgentTeller implements Outbox {
   /** Fires when the last notice is due to be checked against the current value. */
   readonly #look: Alarm;
 
-  constructor(tools: TellerTools, target: TellerTarget) {
+  constructor(tools: SenderTools, target: SenderTarget) {
     this.#tools = tools;
     this.#target = target;
     this.#queue = new NoticeQueue(target.variable, maxWaiting);
-    this.#look = new Alarm(tools.clock, () => (this.#mine ? this.#tellPresent() : this.#correct()));
+    this.#look = new Alarm(tools.clock, () => (this.#mine ? this.#sendPresent() : this.#correct()));
     const { agent, method } = target;
     // A reply from a fallback agent does not count, because this particular agent needs the value.
     this.#notifier = new AgentNotifier(tools, { agent, method, acceptsFallback: false, ...pauses }, this);
@@ -82,9 +82,9 @@ export class AgentTeller implements Outbox {
     return this.#lastFailure;
   }
 
-  tell(news: News): void {
+  send(news: News): void {
     if (this.#givenUp !== undefined) return;
-    this.#queue.tell(news, this.#tools.stamp());
+    this.#queue.enqueue(news, this.#tools.stamp());
     this.#notifier.wake();
   }
 
@@ -110,7 +110,7 @@ export class AgentTeller implements Outbox {
     this.#mine = true;
     this.#look.cancel();
     this.#queue.release();
-    this.#tellPresent();
+    this.#sendPresent();
     if (before === 'another') this.#look.set(this.#tools.clock.now() + lookAgainMs);
   }
 
@@ -185,9 +185,9 @@ export class AgentTeller implements Outbox {
     return false;
   }
 
-  #tellPresent(): void {
+  #sendPresent(): void {
     const present = this.#target.present();
-    if (present !== undefined) this.tell(present);
+    if (present !== undefined) this.send(present);
   }
 
   #lookLater(): void {
@@ -202,7 +202,7 @@ export class AgentTeller implements Outbox {
     const present = this.#target.present();
     const isTrue = present?.agreed === this.#sent?.agreed && Object.is(present?.value, this.#sent?.value);
     this.#sent = undefined;
-    if (present !== undefined && !isTrue) this.tell(present);
+    if (present !== undefined && !isTrue) this.send(present);
   }
 
   #keyOf({ version }: VariableNotice): string {

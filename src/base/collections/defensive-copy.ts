@@ -5,7 +5,7 @@ import { maxDepth } from '../value.ts';
  * Copies arrays, plain objects and bytes, and keeps everything else, such as functions and schemas. Unlike
  * `copyPayload` it refuses nothing, so that the usual validation can say what is wrong.
  */
-export function snapshot<T>(value: T): T {
+export function defensiveCopy<T>(value: T): T {
   return typeof value === 'object' ? (copy(value, 0, new Map()) as T) : value;
 }
 

@@ -3,7 +3,7 @@
  * callback fails, the process and the other parts continue. The callback is retried after a delay that doubles with
  * each failure.
  *
- * Each part gets its own clock for this purpose. Asynchronous work is also supervised if the callback returns its
+ * Each part gets its own clock for this purpose. Asynchronous work is also covered if the callback returns its
  * promise.
  */
 
@@ -39,7 +39,7 @@ interface Failing {
   at: number;
 }
 
-export class Supervisor {
+export class FaultBoundary {
   readonly #clock: Clock;
   readonly #onFailure: (part: string, error: unknown, failures: number) => void;
   readonly #failing = new Map<string, Failing>();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Emitter } from '../../../src/base/runtime/emitter.ts';
-import { Solitude } from '../../../src/node/health/solitude.ts';
+import { IsolationMonitor } from '../../../src/node/health/isolation-monitor.ts';
 import { unreachable } from '../../../src/p2p/network-errors.ts';
 import type {
   Accusation,
@@ -41,13 +41,13 @@ function set(addresses: number, isRefused = true) {
     };
   });
   const logger = { warn: (line: string) => void lines.push(line) };
-  const solitude = new Solitude(membership, { meshName: 'lab', clock, logger, bootstrap: () => bootstrap });
+  const isolation = new IsolationMonitor(membership, { meshName: 'lab', clock, logger, bootstrap: () => bootstrap });
   const become = (state: MemberState) => {
     const member = { id: other, state } as Member;
     members.set(other, member);
     events.emit('change', { member, previous: undefined });
   };
-  return { clock, lines, become, solitude, evidence, bootstrap };
+  return { clock, lines, become, isolation, evidence, bootstrap };
 }
 
 it('says once that nobody answers, and once that somebody does', () => {
@@ -108,13 +108,13 @@ it('says nothing of a first node, nor when all others said goodbye', () => {
 });
 
 it('says that all others are lost', () => {
-  const { clock, lines, become, solitude } = set(0);
+  const { clock, lines, become, isolation } = set(0);
   become('alive');
   become('unreachable');
   become('removed');
   clock.turn(60_000);
   expect(lines).toEqual([expect.stringMatching(/alone in mesh 'lab'/)]);
   become('left');
-  solitude.stop();
+  isolation.stop();
   expect(clock.pending).toBe(0);
 });

@@ -43,11 +43,11 @@ const maxRounds = 9;
 const enoughRounds = 5;
 const halfLifeMs = 60_000;
 /** A request takes four hops and may wait behind two batches. The rest is a margin for unsteady links. A guess. */
-const roundsOfPatience = 16;
+const roundsPerTimeout = 16;
 /** With an honest primary, a request waits for two hops and the previous batch. This is twice that; a guess. */
 const roundsOfService = 8;
 /** The timeout while the pace is unknown, in minimum timeouts. Enough for links with a latency of half a second. */
-const firstPatiences = 4;
+const initialTimeouts = 4;
 /** The assumed throughput of disks and links; slower ones time out on large batches. A guess: 1 MiB a second. */
 const bytesPerMs = 1_024;
 /** The primary is too slow once late batches outnumber timely ones by this many. */
@@ -73,8 +73,8 @@ function learn(estimate: Estimate, tookMs: number, now: number): void {
 }
 
 /** Returns how long a request may wait while `bytes` bytes are pending. */
-export function patience({ rounds, roundMs }: Pace, shortestMs: number, bytes: number): number {
-  const learntMs = rounds.length < enoughRounds ? firstPatiences * shortestMs : roundsOfPatience * roundMs;
+export function adaptiveTimeout({ rounds, roundMs }: Pace, shortestMs: number, bytes: number): number {
+  const learntMs = rounds.length < enoughRounds ? initialTimeouts * shortestMs : roundsPerTimeout * roundMs;
   return Math.max(shortestMs, learntMs) + bytes / bytesPerMs;
 }
 

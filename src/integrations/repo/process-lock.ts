@@ -13,7 +13,7 @@ const lookEveryMs = 50;
 const silentMs = 2_000;
 
 /** Runs `act` under a per-user file lock. Rejects with the reason of `interrupted` if the wait is interrupted. */
-export async function alone<T>({ terminal, interrupted }: Shell, act: () => Promise<T>): Promise<T> {
+export async function withProcessLock<T>({ terminal, interrupted }: Shell, act: () => Promise<T>): Promise<T> {
   const directory = controlDirectory();
   prepareControlDirectory(directory);
   const file = join(directory, 'repositories.lock');

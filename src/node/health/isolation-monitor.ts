@@ -15,7 +15,7 @@ const noAnswer = 'no answer yet; the process there may be suspended or overloade
 /** The maximum number of addresses in the message. */
 const maxNamed = 3;
 
-export interface SolitudeOptions {
+export interface IsolationMonitorOptions {
   readonly meshName: string;
   readonly clock: Clock;
   readonly logger: Pick<Logger, 'warn'>;
@@ -23,17 +23,17 @@ export interface SolitudeOptions {
   readonly bootstrap: () => readonly BootstrapStatus[];
 }
 
-export class Solitude {
+export class IsolationMonitor {
   readonly #membership: Membership;
-  readonly #options: SolitudeOptions;
+  readonly #options: IsolationMonitorOptions;
   readonly #unsubscribe: () => void;
   /** Members whose processes have exited. Their absence does not mean that this node is cut off. */
   readonly #ended = new Set<NodeId>();
   #timer: Timer | undefined;
-  #found: string | undefined;
+  #warning: string | undefined;
   #round = 0;
 
-  constructor(membership: Membership, options: SolitudeOptions) {
+  constructor(membership: Membership, options: IsolationMonitorOptions) {
     this.#membership = membership;
     this.#options = options;
     this.#unsubscribe = membership.on('change', ({ member }) => {
@@ -46,8 +46,8 @@ export class Solitude {
   }
 
   /** The logged message, for as long as this node is alone. */
-  get found(): string | undefined {
-    return this.#found;
+  get warning(): string | undefined {
+    return this.#warning;
   }
 
   stop(): void {
@@ -56,20 +56,20 @@ export class Solitude {
   }
 
   #wait(): void {
-    if (this.#found === undefined) this.#timer ??= this.#options.clock.after(graceMs, () => this.#tell());
+    if (this.#warning === undefined) this.#timer ??= this.#options.clock.after(graceMs, () => this.#check());
   }
 
   #onOther(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#round = 0;
-    if (this.#found === undefined) return;
-    this.#found = undefined;
+    if (this.#warning === undefined) return;
+    this.#warning = undefined;
     const { logger, meshName } = this.#options;
     logger.warn(`This node is not alone any more: others of mesh '${meshName}' answer.`);
   }
 
-  #tell(): void {
+  #check(): void {
     this.#timer = undefined;
     const { bootstrap, logger, meshName } = this.#options;
     const members = this.#membership.members();
@@ -93,8 +93,8 @@ export class Solitude {
     const more = silent.length > maxNamed ? ` and ${silent.length - maxNamed} more` : '';
     const why = [...new Set(silent.map(({ error }) => error?.data['why'] ?? noAnswer))].join('; ');
     const where = silent.length === 0 ? '' : ` Tried ${named.join(', ')}${more}: ${why}.`;
-    this.#found = `This node is alone in mesh '${meshName}', and keeps looking for others.${where}`;
-    logger.warn(this.#found);
+    this.#warning = `This node is alone in mesh '${meshName}', and keeps looking for others.${where}`;
+    logger.warn(this.#warning);
   }
 
   #isOther({ id, state }: Member): boolean {

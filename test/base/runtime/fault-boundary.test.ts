@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { every } from '../../../src/base/runtime/clock.ts';
-import { Supervisor } from '../../../src/base/runtime/supervisor.ts';
+import { FaultBoundary } from '../../../src/base/runtime/fault-boundary.ts';
 import { HandClock } from '../../node/hand-clock.ts';
 
 function set() {
   const clock = new HandClock();
   const told: string[] = [];
-  const supervisor = new Supervisor(clock, (part, error, failures) => told.push(`${part} ${failures}: ${error}`));
+  const faultBoundary = new FaultBoundary(clock, (part, error, failures) => told.push(`${part} ${failures}: ${error}`));
   /** Fails so many times, then notes when it was done. */
   const failing = (times: number): { done: number[]; act: () => void } => {
     const done: number[] = [];
@@ -22,61 +22,61 @@ function set() {
   const pass = (ms: number): void => {
     for (let at = 0; at < ms; at += 10) clock.turn(10);
   };
-  return { clock, told, supervisor, failing, pass };
+  return { clock, told, faultBoundary, failing, pass };
 }
 
 it('does again what failed, after pauses that double', () => {
-  const { told, supervisor, failing, pass } = set();
+  const { told, faultBoundary, failing, pass } = set();
   const { done, act } = failing(3);
-  supervisor.clockOf('a').after(10, act);
+  faultBoundary.clockOf('a').after(10, act);
   pass(2_000);
   expect(done).toEqual([10 + 100 + 200 + 400]);
   expect(told).toEqual(['a 1: no', 'a 2: no', 'a 3: no']);
-  expect(supervisor.failing()).toEqual([{ part: 'a', failures: 3, error: 'no', since: 10 }]);
+  expect(faultBoundary.failing()).toEqual([{ part: 'a', failures: 3, error: 'no', since: 10 }]);
   pass(120_000);
-  expect(supervisor.failing()).toEqual([]);
+  expect(faultBoundary.failing()).toEqual([]);
 });
 
 it('never waits longer than a minute', () => {
-  const { clock, told, supervisor, failing } = set();
-  supervisor.clockOf('a').after(0, failing(Number.POSITIVE_INFINITY).act);
+  const { clock, told, faultBoundary, failing } = set();
+  faultBoundary.clockOf('a').after(0, failing(Number.POSITIVE_INFINITY).act);
   for (let minute = 0; minute < 60; minute++) clock.turn(60_000);
   expect(told).toHaveLength(60);
 });
 
 it('goes on with a loop that has set its next timer, and does not double it', () => {
-  const { supervisor, failing, pass } = set();
+  const { faultBoundary, failing, pass } = set();
   const { done, act } = failing(2);
-  every(supervisor.clockOf('a'), 1_000, act);
+  every(faultBoundary.clockOf('a'), 1_000, act);
   pass(5_000);
   expect(done).toEqual([3_000, 4_000, 5_000]);
 });
 
 it('rings an alarm again that could not be heard', () => {
-  const { clock, supervisor, failing, pass } = set();
+  const { clock, faultBoundary, failing, pass } = set();
   const { done, act } = failing(2);
-  new Alarm(supervisor.clockOf('a'), act).set(clock.now() + 100);
+  new Alarm(faultBoundary.clockOf('a'), act).set(clock.now() + 100);
   pass(5_000);
   expect(done).toEqual([2_100]);
 });
 
 it('watches what a timer has begun until it ends', async () => {
-  const { supervisor, failing, pass } = set();
+  const { faultBoundary, failing, pass } = set();
   const { done, act } = failing(1);
-  supervisor.clockOf('a').after(10, async () => {
+  faultBoundary.clockOf('a').after(10, async () => {
     await undefined;
     act();
   });
   pass(10);
-  await expect.poll(() => supervisor.failing()).toHaveLength(1);
+  await expect.poll(() => faultBoundary.failing()).toHaveLength(1);
   pass(100);
   await expect.poll(() => done).toEqual([110]);
 });
 
 it('does again what first cancels the timer that runs it', () => {
-  const { supervisor, failing, pass } = set();
+  const { faultBoundary, failing, pass } = set();
   const { done, act } = failing(1);
-  const timer = supervisor.clockOf('a').after(10, () => {
+  const timer = faultBoundary.clockOf('a').after(10, () => {
     timer.cancel();
     act();
   });
@@ -85,17 +85,17 @@ it('does again what first cancels the timer that runs it', () => {
 });
 
 it('does nothing again that was cancelled, or after its end', () => {
-  const { clock, supervisor, failing } = set();
+  const { clock, faultBoundary, failing } = set();
   const [cancelled, late] = [failing(1), failing(1)];
-  const timer = supervisor.clockOf('a').after(0, cancelled.act);
-  supervisor.clockOf('b').after(0, late.act);
+  const timer = faultBoundary.clockOf('a').after(0, cancelled.act);
+  faultBoundary.clockOf('b').after(0, late.act);
   clock.turn(0);
   timer.cancel();
   expect(clock.pending).toBe(1);
   clock.turn(100);
   expect(late.done).toEqual([100]);
-  supervisor.clockOf('b').after(0, failing(1).act);
-  supervisor.stop();
+  faultBoundary.clockOf('b').after(0, failing(1).act);
+  faultBoundary.stop();
   clock.turn(0);
   expect([cancelled.done, clock.pending]).toEqual([[], 0]);
 });

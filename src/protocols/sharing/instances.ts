@@ -3,9 +3,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../base/errors.ts';
 
 /** The maximum number of instances of one kind. Each shared instance costs an entry, and a timer while in use. */
-const maxMade = 1_000;
+const maxInstances = 1_000;
 
-export class Made<Thing> {
+export class Instances<Thing> {
   readonly #kind: string;
   readonly #byId = new Map<string, { readonly thing: Thing; readonly options: unknown }>();
   #hasStopped = false;
@@ -44,11 +44,11 @@ export class Made<Thing> {
         { id },
       );
     }
-    if (this.#byId.size >= maxMade) {
+    if (this.#byId.size >= maxInstances) {
       throw new QuorateError(
         'LIMIT_EXCEEDED',
-        `The ${kind} '${id}' cannot be made: this node has ${maxMade}, which is the limit. Dispose of some first.`,
-        { id, limit: maxMade },
+        `The ${kind} '${id}' cannot be made: this node has ${maxInstances}, which is the limit. Dispose of some first.`,
+        { id, limit: maxInstances },
       );
     }
     const thing = make();

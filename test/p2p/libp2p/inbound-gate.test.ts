@@ -5,7 +5,7 @@ import { afterEach, expect, it } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { relayedAddress } from '../../../src/base/identity/relayed-address.ts';
 import { type Clock, realClock } from '../../../src/base/runtime/clock.ts';
-import { Door, networkOf } from '../../../src/p2p/libp2p/door.ts';
+import { InboundGate, networkOf } from '../../../src/p2p/libp2p/inbound-gate.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../../src/p2p/libp2p/network.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 
@@ -19,7 +19,7 @@ afterEach(async () => {
 async function start(options: Partial<Libp2pNetworkOptions> = {}): Promise<Libp2pNetwork> {
   const network = new Libp2pNetwork({
     identity: createIdentity(),
-    meshName: 'door',
+    meshName: 'gate',
     version: '0.0.0',
     epoch: 1,
     listen: ['/ip4/127.0.0.1/tcp/0'],
@@ -81,9 +81,9 @@ it('sockets that say nothing after their first words take no place from a newcom
 });
 
 it('nodes behind one relay come no faster than those behind one address', () => {
-  const door = new Door({ ...realClock, now: () => 0 });
+  const gate = new InboundGate({ ...realClock, now: () => 0 });
   const relay = createIdentity().id;
-  const enter = (): void => door.enter(multiaddr(relayedAddress(relay, createIdentity().id)), () => undefined)();
+  const enter = (): void => gate.enter(multiaddr(relayedAddress(relay, createIdentity().id)), () => undefined)();
   expect(() => {
     for (let come = 0; come < 1_000; come++) enter();
   }).toThrow('too many');
