@@ -134,8 +134,16 @@ await Promise.all([...hosts, shop, ...measured].map((host) => host.ask('stop')))
 report(
   'edge',
   {
-    ...{ nodes, agents, offlineRegisterUs, reconnectToConvergedMs, queued: kept, appliedOnce },
-    ...{ lightRssMB, fullRssMB, lightBytesPerSec, fullBytesPerSec },
+    nodes,
+    agents,
+    offlineRegisterUs,
+    reconnectToConvergedMs,
+    queued: kept,
+    appliedOnce,
+    lightRssMB,
+    fullRssMB,
+    lightBytesPerSec,
+    fullBytesPerSec,
   },
   json,
 );

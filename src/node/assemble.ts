@@ -159,7 +159,10 @@ export async function assemble<Custom>(
     options.replicate === 'zone'
       ? noAgents()
       : agentsOver(of('agents'), {
-          ...{ hlc, messaging, membership, infrastructure },
+          hlc,
+          messaging,
+          membership,
+          infrastructure,
           entries: stores.entries,
           registry: agents,
           settled,

@@ -377,7 +377,9 @@ export function networkContract(name: string, makeHarness: () => NetworkHarness)
       const [here, there] = [a.network.self, b.network.self];
       const dial = (from: Node, to: Node) => from.network.connect(addressOf(to), { timeoutMs });
       const route = {
-        ...{ peer: there, protocol: echo, network: a.network },
+        peer: there,
+        protocol: echo,
+        network: a.network,
         ensureConnected: async () => void (await dial(a, b)),
       };
       const ends = [

@@ -148,7 +148,9 @@ describe('a task held through the control socket', () => {
     await update('finish', 'painted');
     expect(await ended).toMatchObject({ done: true });
     expect(await mesh.coordination.tasks('todo').get('a')).toMatchObject({
-      ...{ state: 'done', note: 'half', result: 'painted' },
+      state: 'done',
+      note: 'half',
+      result: 'painted',
     });
     await expect(update('progress', 'more')).rejects.toThrow(coded('NOT_FOUND'));
   });

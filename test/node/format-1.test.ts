@@ -53,8 +53,14 @@ test('validators that restart anywhere, with either machine once format 1 has en
 });
 
 const lock = (number: number, leaseMs: number, name = 'a') => ({
-  ...{ kind: 'grant.acquire', name, id: `${number}`.padStart(32, '0'), sort: 'lock' },
-  ...{ permits: 1, count: 1, leaseMs, waitMs: 60_000 },
+  kind: 'grant.acquire',
+  name,
+  id: `${number}`.padStart(32, '0'),
+  sort: 'lock',
+  permits: 1,
+  count: 1,
+  leaseMs,
+  waitMs: 60_000,
 });
 
 test('leases of a day are granted until format 1 ends, and last beyond that', () => {

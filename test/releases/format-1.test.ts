@@ -109,7 +109,8 @@ test('the same commands have the same results, and lead to the same state, from 
   expect(Buffer.compare(newMachine().snapshot(), oldMachine().snapshot())).toBe(0);
 
   const declarations = [0, 1, 2].map((client) => ({
-    ...{ client, afterMs: 0 },
+    client,
+    afterMs: 0,
     command: { kind: 'machines.declare', machines: [['notes', 1]] },
   }));
   const manySteps = fc.array(steps, { minLength: 3, maxLength: 12 });

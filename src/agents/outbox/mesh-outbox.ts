@@ -273,8 +273,14 @@ export class MeshOutbox implements Outbox {
     const sureAt = this.#owner === undefined && number[0] === epoch ? this.#heardAt : never;
     const reached = this.#notes.reached(receiver, number);
     const sending: Sending = {
-      ...{ message, receiver, applied, since, sureAt, reached },
-      ...{ state: 'kept', error: undefined },
+      message,
+      receiver,
+      applied,
+      since,
+      sureAt,
+      reached,
+      state: 'kept',
+      error: undefined,
     };
     this.#open.set(key, sending);
     const line = this.#lines.get(receiver);

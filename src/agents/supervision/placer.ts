@@ -86,7 +86,10 @@ export class Placer {
         if (known !== undefined) known.kinds.push(kind);
         else if (member !== undefined)
           nodes.set(node, {
-            ...{ ...member, kinds: [kind], draining: isLeaving, measured: isMeasured },
+            ...member,
+            kinds: [kind],
+            draining: isLeaving,
+            measured: isMeasured,
             recent: this.#isRecent(member.since),
             ...(member.id === this.#specs.self && { rttMs: 0 }),
           });

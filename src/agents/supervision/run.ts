@@ -178,7 +178,12 @@ export class Run {
     const { ended, startChild } = this.#port;
     const token = this.#token;
     return {
-      ...{ id: this.id, kind, input, state, token, startChild },
+      id: this.id,
+      kind,
+      input,
+      state,
+      token,
+      startChild,
       signal: this.#over.signal,
       save: neverUnhandled((value) => this.#save(value)),
       done: () => ended(undefined),

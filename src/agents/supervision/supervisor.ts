@@ -300,7 +300,10 @@ export class Supervisor {
       this.#placedAt.delete(id);
     }
     const step = decide({
-      ...{ self: this.#self, newest, isHosted, isWritten },
+      self: this.#self,
+      newest,
+      isHosted,
+      isWritten,
       isOwnObsolete: this.specs.own(id) !== undefined && !newest.isOwnNeeded,
       running: run?.term,
       isOrphan: spec.parent !== undefined && this.specs.newest(spec.parent)?.spec.ending !== undefined,

@@ -291,7 +291,9 @@ function announce(
   const { mesh: meshName, name, zone, addresses, version, dataDir, discoverable } = mesh.status();
   const hasNetworkKey = options.networkKeyFile !== undefined || Boolean(process.env[networkKeyVariable]);
   const join = joinLine({
-    ...{ mesh: meshName, zone: options.zone, hybrid: options.hybrid },
+    mesh: meshName,
+    zone: options.zone,
+    hybrid: options.hybrid,
     addresses,
     discoverable,
     networkKeyFile: options.networkKeyFile,

@@ -98,7 +98,12 @@ function envelopeOf(
 ): Envelope {
   const { kind, store, epoch, seq } = header;
   return {
-    ...{ kind, store, epoch, seq, bytes, payloadHash },
+    kind,
+    store,
+    epoch,
+    seq,
+    bytes,
+    payloadHash,
     authorKey: bytes.subarray(19, 51),
     previous: bytes.subarray(67, headerBytes),
     hash: contentHash(bytes, payloadHash),

@@ -26,7 +26,10 @@ export function resumptionOver<Custom>(
   if (options.replicate === 'zone') return undefined;
   const listed = new Set(options.bootstrap);
   const resumption = new MeshResumption({
-    ...{ clock, entries, membership, onError },
+    clock,
+    entries,
+    membership,
+    onError,
     former: journal?.former ?? [],
     isKept: journal !== undefined,
     isHybrid: options.mode === 'hybrid',

@@ -45,7 +45,10 @@ const read =
     description: string,
     from: (now: Now) => Iterable<Reading> | number | undefined,
   ): Figure => ({
-    ...{ name, kind, unit, description },
+    name,
+    kind,
+    unit,
+    description,
     read: (now) => {
       const found = from(now);
       if (found === undefined) return [];

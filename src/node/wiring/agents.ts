@@ -29,7 +29,10 @@ export function agentsOver<Custom>(
 ): MeshAgents {
   const { messaging } = parts;
   const agents = new MeshAgents({
-    ...{ ...parts, clock, rng, onError },
+    ...parts,
+    clock,
+    rng,
+    onError,
     isMeasured: options.measureCapacity,
     isSmallerSide: () => isSmallerSide(parts.membership),
     isUnclear: () => parts.membership.members().some(({ state }) => state === 'suspect'),

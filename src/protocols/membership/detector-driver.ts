@@ -75,7 +75,9 @@ export class DetectorDriver {
     this.#host = host;
     this.detector = new FailureDetector(clock.now());
     this.#channels = new PeerChannels({
-      ...{ network, clock, maxQueuedBytes },
+      network,
+      clock,
+      maxQueuedBytes,
       protocol: controlProtocol,
       maxFrameBytes: maxControlFrameBytes,
       shared: true,

@@ -146,7 +146,9 @@ export class MeshMembership implements Membership {
     });
     this.#joiner = new Joiner(
       {
-        ...{ network, clock, rng },
+        network,
+        clock,
+        rng,
         dialer: this.#dialer,
         membership: this,
         hasLinks: () => this.#links.size > 0,

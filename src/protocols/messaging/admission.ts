@@ -20,7 +20,10 @@ export function admit(policy: CallPolicy, outgoing: Outgoing, insteadOf: unknown
   if (scope === undefined)
     return policy.admit(insteadOf === undefined ? outgoing : { agent, method, deadlineAt, signal, insteadOf });
   return policy.admit({
-    ...{ agent, method, deadlineAt, insteadOf },
+    agent,
+    method,
+    deadlineAt,
+    insteadOf,
     // Aborting the enclosing handler also ends the wait for admission. The signal is lazy because it is rarely read.
     get signal() {
       return firstOf(scope.signal, signal);

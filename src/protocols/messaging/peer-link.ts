@@ -195,7 +195,11 @@ export class PeerLink {
   #outbound(protocol: string): OutboundChannel {
     const { peer, network, clock, limits, reader, ensureConnected } = this.#options;
     return new OutboundChannel({
-      ...{ peer, protocol, network, clock, ensureConnected },
+      peer,
+      protocol,
+      network,
+      clock,
+      ensureConnected,
       maxQueuedBytes: limits.maxOutgoingBytesPerPeer,
       drops: 'new',
       onFrame: (bytes, channel) => {

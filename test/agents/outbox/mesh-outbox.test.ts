@@ -38,7 +38,11 @@ it("keeps a receiver's note exactly until the zone has removed its last message,
     cancel: (key: string) => (key.includes('.1002.') ? last : zone).promise,
   };
   const outbox = new MeshOutbox({
-    ...{ tools, entries, former: [], settled: async () => undefined, onUndelivered: () => undefined },
+    tools,
+    entries,
+    former: [],
+    settled: async () => undefined,
+    onUndelivered: () => undefined,
     coordination: { tasks: () => tasks },
     registry: { find: async () => ({ node: self }), lookup: () => ({ node: self }) },
     messaging: { call: async () => undefined },
@@ -84,8 +88,12 @@ it('has stored none of the messages that it refuses when it is full', async () =
   const tools = new SharedOrder([new TasksReducer()]).node();
   const tasks = new OrderedTasks(tools).tasks<string>('outbox');
   const kept = new KeptMessages<string>({
-    ...{ tools, tasks, owner: tools.self },
-    ...{ isItem: () => true, onKept: () => undefined, settled: async () => undefined },
+    tools,
+    tasks,
+    owner: tools.self,
+    isItem: () => true,
+    onKept: () => undefined,
+    settled: async () => undefined,
   });
   const repeat = tools.client.repeat.bind(tools.client);
   vi.spyOn(tools.client, 'repeat')

@@ -15,9 +15,21 @@ const value = fc.constantFrom<Value>(undefined, null, 0, false, '', 5, { count: 
 const name = fc.constantFrom('ada', 'eu');
 
 const spec: fc.Arbitrary<Spec> = fc.record({
-  ...{ kind: name, input: value, state: value, born: given, term: stamp, at: given, from: stamp },
-  ...{ host: maybe(node), next: maybe(node), ending: maybe(fc.constantFrom('stopped', 'done', 'failed', 'unwanted')) },
-  ...{ failures: stamp, avoid: fc.subarray([...nodes]), error: maybe(name), parent: maybe(name), zone: maybe(name) },
+  kind: name,
+  input: value,
+  state: value,
+  born: given,
+  term: stamp,
+  at: given,
+  from: stamp,
+  host: maybe(node),
+  next: maybe(node),
+  ending: maybe(fc.constantFrom('stopped', 'done', 'failed', 'unwanted')),
+  failures: stamp,
+  avoid: fc.subarray([...nodes]),
+  error: maybe(name),
+  parent: maybe(name),
+  zone: maybe(name),
   ...{
     isDeclared: fc.boolean(),
     hasBegun: fc.boolean(),

@@ -35,7 +35,10 @@ export class Deployment {
     this.services = ['alder', 'birch', 'cedar'].map(
       (name, index) =>
         new Service({
-          ...{ name, program, onHost: hosts.command(index), folder: join(folder, name) },
+          name,
+          program,
+          onHost: hosts.command(index),
+          folder: join(folder, name),
           onFact: (fact) => this.#onFact(name, fact),
           onProblem: (text) => void this.problems.push(text),
         }),

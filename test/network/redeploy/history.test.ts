@@ -2,7 +2,11 @@ import { expect, it } from 'vitest';
 import { type Fact, lossesIn } from './history.ts';
 
 const rise = (type: 'write' | 'read', value: number, began: number, ended = began + 1): Fact => ({
-  ...{ type, series: 'x', value, began, ended },
+  type,
+  series: 'x',
+  value,
+  began,
+  ended,
 });
 const work = (step: number, at: number): Fact => ({ type: 'work', job: 'j', step, at });
 const accepted: Fact = { type: 'accepted', job: 'j', at: 0 };

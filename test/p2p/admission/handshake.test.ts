@@ -24,7 +24,8 @@ const hellos: fc.Arbitrary<Hello> = fc
     proof: fc.option(fc.uint8Array({ minLength: 32, maxLength: 32 })),
   })
   .map(({ span, proof, ...hello }) => ({
-    ...{ ...hello, wireMax: hello.wireMin + span },
+    ...hello,
+    wireMax: hello.wireMin + span,
     ...(proof === null ? {} : { proof }),
   }));
 const codes = fc.constantFrom<RefusalCode>(

@@ -15,7 +15,9 @@ it.each(['during the hello', 'before the hello'])('ends a dial whose time runs o
     abort: (why: string) => outcome.resolve({ type: 'lost', why }),
   };
   const dialer = new Dialer({
-    ...{ clock, ownAddresses: () => [], dial: () => connection.promise },
+    clock,
+    ownAddresses: () => [],
+    dial: () => connection.promise,
     events: new Emitter(() => undefined),
     sessions: { of: () => session, isConnected: () => false },
   } as never);

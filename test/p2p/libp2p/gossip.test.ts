@@ -12,7 +12,11 @@ afterEach(async () => {
 
 function make(clock: Clock): Libp2pNetwork {
   const network = new Libp2pNetwork({
-    ...{ identity: createIdentity(), meshName: 'gossip', version: '0.0.0', epoch: 1, clock },
+    identity: createIdentity(),
+    meshName: 'gossip',
+    version: '0.0.0',
+    epoch: 1,
+    clock,
     listen: ['/ip4/127.0.0.1/tcp/0'],
     onError: () => undefined,
   });

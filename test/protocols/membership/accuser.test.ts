@@ -7,11 +7,17 @@ it('drops the finding about a node that the view has forgotten', () => {
   let member: object | undefined;
   const written: string[] = [];
   const accuser = new Accuser({
-    ...{ self, clock: { wallNow: () => 1 }, incarnation: () => 1, write: (write: () => void) => write() },
+    self,
+    clock: { wallNow: () => 1 },
+    incarnation: () => 1,
+    write: (write: () => void) => write(),
     feeds: { set: (_store: string, key: string) => written.push(key) },
     detector: { accused: () => [peer], status: () => undefined },
     view: {
-      ...{ get: () => member, unanswering: () => [], ownAccused: () => [], ownAccusation: () => undefined },
+      get: () => member,
+      unanswering: () => [],
+      ownAccused: () => [],
+      ownAccusation: () => undefined,
       rings: { observersOf: () => [self] },
     },
   } as never);

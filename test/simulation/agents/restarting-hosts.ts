@@ -34,7 +34,10 @@ export class RestartingHosts implements AsyncDisposable {
   constructor(count: number, options: SimulatedWorldOptions) {
     this.world = new SimulatedWorld(options);
     this.hosts = Array.from({ length: count }, (_, index) => ({
-      ...{ name: `host-${index + 1}`, address: `host${index + 1}`, epoch: 0, mesh: undefined },
+      name: `host-${index + 1}`,
+      address: `host${index + 1}`,
+      epoch: 0,
+      mesh: undefined,
       ...this.#emptyDisk(),
     }));
     this.#time = this.#letTimePass();
@@ -47,7 +50,8 @@ export class RestartingHosts implements AsyncDisposable {
   async start(host: SimulatedHost, more: MeshOptions = {}): Promise<Mesh> {
     const ignore = (): void => undefined;
     const logger = {
-      ...{ debug: ignore, info: ignore },
+      debug: ignore,
+      info: ignore,
       warn: (text: string) => void this.warnings.push(`${host.name}: ${text}`),
       error: (text: string) => void this.errors.push(`${host.name}: ${text}`),
     };

@@ -96,7 +96,12 @@ export class GroupOrdering implements Ordering {
     const { identity, network, clock, nameOf, ensureConnected, onMisbehaviour, protocolSuffix = '' } = parts;
     const verifier = parts.verifier ?? new SignatureVerifier();
     this.#traffic = new GroupTraffic({
-      ...{ self: this.self, network, protocolSuffix, clock, ensureConnected, onMisbehaviour },
+      self: this.self,
+      network,
+      protocolSuffix,
+      clock,
+      ensureConnected,
+      onMisbehaviour,
       isValidator: (peer) => this.#isValidator(peer),
       onMessage: (from, bytes, number) => routeMessage(this.#recipients(), from, bytes, number),
       onFrame: (from, frame) => routeFrame(this.#recipients(), from, frame),
@@ -108,7 +113,11 @@ export class GroupOrdering implements Ordering {
       onGone: (peer) => this.validator?.forget(peer),
     });
     this.#tools = {
-      ...{ identity, clock, traffic: this.#traffic, verifier, nameOf },
+      identity,
+      clock,
+      traffic: this.#traffic,
+      verifier,
+      nameOf,
       sign: (bytes) => {
         const signature = identity.sign(bytes);
         verifier.remember({ signer: identity.id, bytes, signature });
@@ -291,7 +300,11 @@ export class GroupOrdering implements Ordering {
   #makeFinder(): GroupFinder {
     const { meshName, memory, entries, network, nameOf, log, options, onEvent } = this.#parts;
     return new GroupFinder({
-      ...{ tools: this.#tools, meshName, memory, entries, network },
+      tools: this.#tools,
+      meshName,
+      memory,
+      entries,
+      network,
       founders: options.founders,
       pinned: options.pinned,
       succession: () => this.validator?.catchUp() ?? this.#session?.succession,
@@ -316,7 +329,10 @@ export class GroupOrdering implements Ordering {
   #makeSeat(): ValidatorSeat {
     const { makeMachine, openLog, validatorSince, options, onEvent } = this.#parts;
     return new ValidatorSeat({
-      ...{ tools: this.#tools, makeMachine, validatorSince, onEvent },
+      tools: this.#tools,
+      makeMachine,
+      validatorSince,
+      onEvent,
       openLog: (definition) => this.#vacated.then(() => openLog(definition)),
       isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
       makeMigratingMachine: this.#parts.makeMigratingMachine,
@@ -367,7 +383,9 @@ export class GroupOrdering implements Ordering {
     const isSwitch = this.#group !== undefined;
     this.#group = idOf(definition);
     this.#session = new GroupSession({
-      ...{ tools: this.#tools, definition, defer },
+      tools: this.#tools,
+      definition,
+      defer,
       machine: makeMachine(),
       onGroup: (group) => {
         onEvent({ kind: 'group', group });

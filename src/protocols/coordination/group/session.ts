@@ -49,7 +49,13 @@ export class GroupSession {
     // This replica never runs. It only provides the context that all nodes derive from the founding state.
     const { context } = createReplica({ self, sign, name, founders, parameters, application: parts.machine });
     this.client = new ClientDriver({
-      ...{ self, sign, context, clock, verifier, nameOf, ownFailure },
+      self,
+      sign,
+      context,
+      clock,
+      verifier,
+      nameOf,
+      ownFailure,
       group: founders,
       send: (to, bytes) => traffic.send(to, bytes),
       onRefused: (from, verdict) => traffic.refuse(from, verdict),

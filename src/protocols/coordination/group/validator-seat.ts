@@ -128,7 +128,11 @@ export class ValidatorSeat {
     this.#blank = machine;
     if (this.#isStopped) return;
     const validator = new Validator({
-      ...{ tools, definition, machine, log, submit },
+      tools,
+      definition,
+      machine,
+      log,
+      submit,
       onEvent: (event) => {
         if (event.kind === 'epoch') this.#onValidators(definition);
         if (event.kind === 'executed') this.#onExecuted(event);

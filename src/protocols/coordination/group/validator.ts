@@ -56,7 +56,10 @@ export class Validator {
     const { name, founders, parameters } = definition;
     this.replica = new ReplicaDriver({
       setup: { self: identity.id, sign, name, founders, parameters, application: this.#application },
-      ...{ log, clock, verifier, onFailed },
+      log,
+      clock,
+      verifier,
+      onFailed,
       send: (to, bytes) => traffic.send(to, bytes),
       onRefused: (from, verdict) => traffic.refuse(from, verdict),
       onEvent: (event) => this.#onEvent(event),

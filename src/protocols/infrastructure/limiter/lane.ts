@@ -248,7 +248,10 @@ export abstract class Lane {
       this.awaited -= tokens;
     };
     const waiter: Waiter = {
-      ...{ tokens, maxWaitMs, isBrief, until: now + maxWaitMs },
+      tokens,
+      maxWaitMs,
+      isBrief,
+      until: now + maxWaitMs,
       pass: () => {
         leave();
         resolve();
