@@ -13,7 +13,7 @@ import type { HostedKind } from './kind-options.ts';
 import { includes, isSameSave, isSavedAbove, ranked, type Saved, savedOf, supersede } from './lineage.ts';
 import type { Placed } from './placer.ts';
 import { checkStateSize, Run, type RunTools } from './run.ts';
-import { claimStamp, isFirstRunThere, over, type Spec } from './spec.ts';
+import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface RunsParts extends RunTools {
@@ -132,7 +132,7 @@ export class Runs {
 
   /** Returns the term of a run on another node. The larger side of a partition outranks the smaller side. */
   termElsewhere(id: AgentId, spec: Spec): number {
-    return this.#parts.isSmallerSide() ? spec.term + 1 : this.#specs.termAbove(id, spec);
+    return this.#parts.isSmallerSide() ? nextRun(spec.term) : this.#specs.termAbove(id, spec);
   }
 
   start(id: AgentId, spec: Spec): void {
@@ -212,7 +212,7 @@ export class Runs {
   async #save(run: Run, state: Value): Promise<void> {
     const spec = this.#specs.newest(run.id)?.spec;
     // The node that stopped the agent may have seen only an earlier term.
-    const isEnding = spec?.ending !== undefined && spec.term <= run.term + 1;
+    const isEnding = spec?.ending !== undefined && spec.term <= nextRun(run.term);
     if (spec === undefined || !(isEnding || (spec.term === run.term && spec.host === this.#self))) {
       const text = `The state of agent '${run.id}' was not saved: it runs elsewhere now, or has ended.`;
       throw new QuorateError('NOT_REGISTERED', text, { agent: run.id });
@@ -244,7 +244,7 @@ export class Runs {
     const kind = this.#kinds.get(spec.kind);
     if (kind === undefined) return;
     const { restart, maxFailures = spec.hasWorked || spec.isDeclared ? 20 : 5 } = kind.terms;
-    const term = spec.term + 1;
+    const term = nextRun(spec.term);
     if (thrown === undefined && restart !== 'permanent') {
       this.#specs.end(id, 'done');
       return;
@@ -306,7 +306,7 @@ export class Runs {
     for (const other of [spec, ...rivals]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
     if (saved === current && includes(spec, current)) return false;
     const mustRestart = run?.saved !== undefined && !isSameSave(saved, current);
-    this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: spec.term + 1 }) });
+    this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: nextRun(spec.term) }) });
     if (run?.saved !== undefined && !mustRestart) run.saved = saved;
     return true;
   }

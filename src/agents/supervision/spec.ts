@@ -72,6 +72,8 @@ export type WantedSpec = Pick<Spec, 'kind'> & Partial<Spec>;
  */
 const termsPerPlace = 2 ** 8;
 const termsPerLife = 2 ** 24;
+/** Returns the term of the next run in the same place. */
+export const nextRun = (term: number): number => term + 1;
 /** Returns the first term of the next place. */
 export const nextPlace = (term: number): number => (Math.floor(term / termsPerPlace) + 1) * termsPerPlace;
 /** Returns whether this is the first run since the agent came to its host. */

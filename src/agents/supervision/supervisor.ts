@@ -18,7 +18,7 @@ import { isKindKey } from './kind-hosts.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { Resumption } from './resumption.ts';
 import { Runs, type RunsParts } from './runs.ts';
-import { isPlaced, type Spec, type WrittenSpec } from './spec.ts';
+import { isPlaced, nextRun, type Spec, type WrittenSpec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go'> {
@@ -336,7 +336,7 @@ export class Supervisor {
       case 'none':
         // The run lost its id to another run, which has since disappeared.
         if (run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
-          this.specs.write(id, spec, { term: spec.term + 1 });
+          this.specs.write(id, spec, { term: nextRun(spec.term) });
         }
         if (isHosted && !isHere) this.specs.publishRival(id, newest);
         this.#forgetEnded(id, spec);
@@ -350,7 +350,7 @@ export class Supervisor {
   #prepare(id: AgentId, spec: Spec, rivals: readonly WrittenSpec[]): boolean {
     if (this.specs.takeInterrupted(id) && this.#runs.get(id) === undefined) {
       // The new term shows other nodes that this is a new run.
-      this.specs.write(id, spec, { term: spec.term + 1 });
+      this.specs.write(id, spec, { term: nextRun(spec.term) });
     } else if (this.#isSuccessor(id, spec)) {
       this.specs.write(id, spec, { term: this.specs.termAbove(id, spec), aside: undefined });
     } else

@@ -22,6 +22,7 @@ import {
   lifeOf,
   newestOf,
   nextPlace,
+  nextRun,
   ofLatestAgent,
   over,
   readSpec,
@@ -378,7 +379,7 @@ export class WrittenSpecs {
   end(id: AgentId, ending: Ending): boolean {
     const spec = this.newest(id)?.spec;
     if (spec === undefined || spec.ending !== undefined) return false;
-    this.write(id, spec, { ...over, term: spec.term + 1, ending });
+    this.write(id, spec, { ...over, term: nextRun(spec.term), ending });
     return true;
   }
 

@@ -34,10 +34,18 @@ export interface Application {
   readonly work?: number;
   /** Changes when the same commands lead to other results or snapshots than in earlier versions. Default 0. */
   readonly format?: number;
-  /** Answers a query without changing state. Every replica must give the same answer. */
+  /** Answers a query without changing state, the same at every replica. If it throws, this replica sends no answer. */
   query(query: Uint8Array, asker?: NodeId): Uint8Array;
-  /** Serializes the whole state. */
+  /** Serializes the whole state, for a checkpoint. The replica copies the bytes. An exception stops the replica. */
   snapshot(): Uint8Array;
-  /** Replaces the whole state with one that `snapshot` returned. */
+  /**
+   * Replaces the whole state with one that `snapshot` returned, here or at another replica, perhaps in another version.
+   * It is called at the start with the checkpoint in the log, and after a state transfer with one that a quorum
+   * certified. The replica keeps the bytes and serves them to others, so do not modify them.
+   *
+   * Throw if the state cannot be read. At the start, the error reaches the caller and no replica is created. After a
+   * transfer, the replica stops with `VALIDATOR_FAILED` and does not retry. In both cases the log keeps the checkpoint
+   * that it had, and the replica executes no further command, so a partly replaced state does no harm.
+   */
   restore(snapshot: Uint8Array): void;
 }
