@@ -5,14 +5,14 @@ import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import type { Lock } from '../../../src/protocols/coordination/primitives/grants/grants.ts';
 import { ownerOf } from '../../../src/protocols/sharing/owner.ts';
-import { HandClock } from '../../node/hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 const [self, idle] = [createIdentity().id, createIdentity().id];
 const minute = 60_000;
 
 /** What node `self` sends for others, after so many minutes in which these outboxes had something in them. */
 async function takenAfter(minutes: number, left: readonly NodeId[], isLocked = false): Promise<readonly NodeId[]> {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const taken: NodeId[] = [];
   const tasks = { waiting: 0, ready: 1, running: 0, asking: 0, done: 0, failed: 0, cancelled: 0 };
   const lock = { signal: new AbortController().signal, release: async () => undefined } as unknown as Lock;

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Log, type LogOptions } from '../../../src/base/reporting/log.ts';
-import { HandClock } from '../../node/hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 function logOf(options: Partial<LogOptions> = {}) {
   const said: unknown[] = [];
   const at = (level: string) => (message: string, data?: object) => void said.push([level, message, data]);
   const logger = { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const log = new Log({ logger, clock, levels: 'debug', nameOf: () => 'ada-1', ...options });
   return { log, clock, said };
 }

@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { every } from '../../../src/base/runtime/clock.ts';
 import { FaultBoundary } from '../../../src/base/runtime/fault-boundary.ts';
-import { HandClock } from '../../node/hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 function set() {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const told: string[] = [];
   const faultBoundary = new FaultBoundary(clock, (part, error, failures) => told.push(`${part} ${failures}: ${error}`));
   /** Fails so many times, then notes when it was done. */

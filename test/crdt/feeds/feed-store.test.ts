@@ -559,6 +559,17 @@ describe('FeedStore limits', () => {
     }
   });
 
+  it('says what a full store holds, and gives programs the released name of the store', () => {
+    const alice = storeOf('alice', { limits: { maxKeys: 1 } });
+    alice.set('entries', 'a', 1);
+    expect(() => alice.set('entries', 'b', 1)).toThrow(
+      expect.objectContaining({
+        message: expect.stringContaining('supervised agents with their saved states'),
+        data: expect.objectContaining({ store: 'counters' }),
+      }),
+    );
+  });
+
   it('tells the author of its own limits before anything is written', () => {
     const alice = storeOf('alice', { limits: { maxKeys: 1, maxValueBytes: 10, maxKeyBytes: 4 } });
     const code = (write: () => void): unknown => {

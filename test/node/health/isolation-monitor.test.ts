@@ -10,7 +10,7 @@ import type {
   Membership,
   MembershipEvents,
 } from '../../../src/protocols/membership/membership.ts';
-import { HandClock } from '../hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 const self = createIdentity().id;
 const other = createIdentity().id;
@@ -20,7 +20,7 @@ function set(addresses: number, isRefused = true) {
   const events = new Emitter<MembershipEvents>((error) => {
     throw error;
   });
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const members = new Map([[self, { id: self, state: 'alive' } as Member]]);
   const membership = {
     self,

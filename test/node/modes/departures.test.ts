@@ -10,13 +10,13 @@ import type {
   Membership,
   MembershipEvents,
 } from '../../../src/protocols/membership/membership.ts';
-import { HandClock } from '../hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 function set() {
   const events = new Emitter<MembershipEvents>((error) => {
     throw error;
   });
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const forgotten: NodeId[] = [];
   const refreshes: number[] = [];
   const members = new Map<NodeId, Member>();

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { type KeptNode, SeatKeeper, type SeatKeeperParts } from '../../../src/node/site/seat-keeper.ts';
 import { lockDataDir } from '../../../src/storage/data-dir.ts';
-import { HandClock } from '../hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 let seat: string;
 beforeEach(async () => {
@@ -17,7 +17,7 @@ function keeper(
   parts: Pick<SeatKeeperParts, 'start'> &
     Partial<Pick<SeatKeeperParts, 'check'>> & { site?: Partial<SeatKeeperParts['site']> },
 ) {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const errors: string[] = [];
   const site = {
     isLast: async () => false,

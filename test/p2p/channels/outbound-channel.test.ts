@@ -6,7 +6,7 @@ import {
   type OutboundChannelOptions,
 } from '../../../src/p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../../src/p2p/network.ts';
-import { HandClock } from '../../node/hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 const peer = 'peer' as NodeId;
 
@@ -57,7 +57,7 @@ interface Attempt {
 }
 
 function harness(options: Partial<OutboundChannelOptions> = {}) {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const attempts: Attempt[] = [];
   const told: string[] = [];
   const outbound = new OutboundChannel({

@@ -5,11 +5,11 @@ import { FeedJournal, feedsName } from '../../../src/protocols/replication/feed-
 import type { LogFiles } from '../../../src/storage/log-files.ts';
 import { MemoryFiles } from '../../../src/testing/memory-files.ts';
 import { exchange, mesh, storeOf } from '../../crdt/feeds/feed-harness.ts';
-import { HandClock } from '../../node/hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 import { CrashingFiles } from '../pbft/driver/crashing-files.ts';
 import { SmallDisk } from '../small-disk.ts';
 
-const clock = new HandClock();
+const clock = new ManualClock();
 const told: string[] = [];
 
 function open(files: LogFiles): Promise<FeedJournal> {

@@ -3,10 +3,10 @@ import { FaultBoundary } from '../../../src/base/runtime/fault-boundary.ts';
 import type { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import { Publisher } from '../../../src/protocols/replication/publisher.ts';
 import { storeOf } from '../../crdt/feeds/feed-harness.ts';
-import { HandClock } from '../../node/hand-clock.ts';
+import { ManualClock } from '../../manual-clock.ts';
 
 it('sends what could not be sent at once, and the process goes on', async () => {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const faultBoundary = new FaultBoundary(clock, () => undefined);
   const envelope = new Uint8Array(1);
   let failures = 2;
@@ -34,7 +34,7 @@ it('sends what could not be sent at once, and the process goes on', async () => 
 });
 
 it('settles when the only pending writes were sent by `flushStore`', async () => {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const store = storeOf('ada');
   const publisher = new Publisher({ store, clock, send: async () => undefined });
   publisher.start();

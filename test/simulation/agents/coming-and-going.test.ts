@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { bank, stateOf } from './bank.ts';
 
 async function hosts(nodes: number): Promise<SimulatedMesh> {
   const mesh: SimulatedMesh = await simulateMesh({ nodes, seed: 1 });
@@ -81,4 +82,43 @@ it('a strategy that is a function chooses the node', async () => {
   await mesh.advance(1_000);
   for (const id of ['x', 'y', 'z']) await a.agents.start('echo', { id });
   expect(['x', 'y', 'z'].map((id) => a.registry.lookup(id)?.node)).toEqual([chosen.id, chosen.id, chosen.id]);
+});
+
+it.each([1, 2, 3, 4])('seed %i: a node that stops loses no call, drained before or not', async (seed) => {
+  await using mesh = await bank(3, {}, seed);
+  const [a, b] = mesh.nodes as [Mesh, Mesh];
+  await a.agents.start('account', { id: 'x' });
+  if (stateOf(a, 'x')?.node !== b.id) await a.agents.move('x', { to: b.id });
+  if (seed % 2 === 0) void b.drain();
+  const stopped = b.stop();
+  const calls: Promise<unknown>[] = [];
+  for (let n = 0; n < 40; n++) {
+    calls.push(a.call('x', 1, { method: 'deposit' }));
+    await mesh.advance(1);
+  }
+  await Promise.all(calls);
+  await stopped;
+  expect(await a.call('x', null, { method: 'balance' })).toBe(40);
+});
+
+it('a call, cast or stream by capability waits for the only agent that has it while that starts elsewhere', async () => {
+  await using mesh = await simulateMesh({ nodes: 4, seed: 1 });
+  const [a, b, c] = mesh.nodes as [Mesh, Mesh, Mesh, Mesh];
+  const make = () => ({
+    add: (n: number) => n + 1,
+    async *list() {
+      yield 1;
+    },
+  });
+  for (const node of [b, c]) node.agents.define('adder', make, { capabilities: ['adding'] });
+  await a.agents.start('adder', { id: 'only' });
+  const host = mesh.nodes.find((node) => node.id === a.agents.list()[0]?.node) as Mesh;
+  mesh.crash(host);
+  for await (const _ of a.registry.watch({ id: 'only' })) if (a.registry.lookup('only') === undefined) break;
+  const asked = { capabilities: 'adding' };
+  const called = a.call(asked, 1, { method: 'add' });
+  const cast = a.cast(asked, 1, { method: 'add' });
+  const streamed = Array.fromAsync(a.stream(asked, null, { method: 'list' }));
+  expect(await Promise.all([called, cast, streamed])).toEqual([2, undefined, [1]]);
+  await expect(a.call({ capabilities: 'subtracting' }, 1)).rejects.toMatchObject({ code: 'NO_MATCH' });
 });

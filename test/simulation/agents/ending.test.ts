@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { type Account, account, bank, stateOf } from './bank.ts';
 
 type Counter = { add(): number; done(): void };
 
@@ -163,4 +164,52 @@ it.each([
   agents.define('hasty', hasty, { restart });
   await expect(agents.start('hasty')).rejects.toThrow(why);
   await expect(agents.get<Counter>('hasty', 'a').add()).rejects.toThrow(why);
+});
+
+it('an agent that is stopped ends its running calls first', async () => {
+  await using mesh: SimulatedMesh = await simulateMesh({ nodes: 2, seed: 1 });
+  const [a, b] = mesh.nodes as [Mesh, Mesh];
+  const slow = async () => {
+    await mesh.advance(3_000);
+    return 'done';
+  };
+  b.agents.define('slow', () => slow);
+  await mesh.advance(1_000);
+  await a.agents.start('slow', { id: 'x' });
+  const call = a.call('x', null);
+  await mesh.advance(100);
+  b.agents.define('other', () => () => 1);
+  await a.agents.stop('x');
+  expect(await call).toBe('done');
+});
+
+it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  'what has ended stays so, and keeps its state, while all nodes restart one after the other, seed %i',
+  async (seed) => {
+    await using mesh = await bank(3, { count: 2 }, seed);
+    await mesh.advance(5_000); // Until the kind has its two agents.
+    const [a] = mesh.nodes as [Mesh];
+    await a.call('account-1', 100, { method: 'deposit' });
+    await a.agents.stop('account-1');
+    for (const node of [...mesh.nodes]) {
+      const again = await mesh.restart(node);
+      again.agents.define('account', account, { count: 2 });
+      await mesh.advance(20_000);
+    }
+    for (const node of mesh.nodes) expect(stateOf(node, 'account-1')?.state).toBe('ended');
+    const back = await (mesh.nodes[2] as Mesh).agents.start<Account>('account', { id: 'account-1' });
+    expect(await back.balance()).toBe(100);
+  },
+);
+
+it('agents that ended do not fill their node', { tags: ['large'] }, async () => {
+  await using mesh: SimulatedMesh = await simulateMesh({ nodes: 1, seed: 1 });
+  const [a] = mesh.nodes as [Mesh];
+  a.agents.define('job', ({ save }) => ({ run: () => save('x'.repeat(16_000)) }));
+  for (let n = 0; n < 300; n++) {
+    const job = await a.agents.start<{ run(): Promise<void> }>('job', { id: `${n}`, input: 'y'.repeat(8_000) });
+    await job.run();
+    await a.agents.stop(`${n}`);
+  }
+  expect(a.agents.list().every(({ state }) => state === 'ended')).toBe(true);
 });

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { expect, it, vi } from 'vitest';
 import type { Mesh } from '../../../src/index.ts';
-import { simulateMesh } from '../../../src/testing.ts';
+import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 
 it('refuses keys that would make different callers share one agent', async () => {
   await using mesh = await simulateMesh({ nodes: 1, seed: 1 });
@@ -53,4 +53,50 @@ it('logs no error when a factory gives up because its agent was stopped', async 
   await refused;
   await mesh.advance(10_000);
   expect(logger.error).not.toHaveBeenCalled();
+});
+
+it('a node that cannot make a kind leaves its agents to the others', async () => {
+  await using mesh: SimulatedMesh = await simulateMesh({ nodes: 4, seed: 1 });
+  const [a, broken] = mesh.nodes as [Mesh, Mesh];
+  for (const node of mesh.nodes) {
+    node.agents.define('w', () => {
+      if (node === broken) throw new Error('no driver');
+      return () => 'ok';
+    });
+  }
+  await mesh.advance(2_000);
+  const ids = Array.from({ length: 12 }, (_, index) => `w${index}`);
+  await Promise.all(ids.map((id) => a.agents.start('w', { id })));
+  expect(a.agents.list().filter(({ node }) => node === broken.id)).toEqual([]);
+});
+
+it('an error of any text or shape ends neither the process nor the supervision', async () => {
+  await using mesh: SimulatedMesh = await simulateMesh({ nodes: 2, seed: 1 });
+  const [a] = mesh.nodes as [Mesh];
+  const errors = [new Error(`${'x'.repeat(1_016)}😀`), Object.create(null), { code: 5 }, Symbol('odd'), undefined];
+  for (const [index, error] of errors.entries()) {
+    a.agents.define(
+      `k${index}`,
+      ({ fail }) => {
+        queueMicrotask(() => fail(error));
+        return () => 1;
+      },
+      { maxFailures: 1 },
+    );
+    await a.agents.start(`k${index}`, { id: `${index}` }).catch(() => undefined);
+  }
+  await mesh.advance(10_000);
+  expect(a.agents.list().map(({ state }) => state)).toEqual(errors.map(() => 'failed'));
+});
+
+it('a definition that was replaced can be disposed of again without harm', async () => {
+  await using mesh = await simulateMesh({ nodes: 1 });
+  const [a] = mesh.nodes as readonly Mesh[] as [Mesh];
+  const old = a.agents.define('k', () => () => 1);
+  await old[Symbol.asyncDispose]();
+  a.agents.define('k', () => () => 2);
+  await old[Symbol.asyncDispose]();
+  const x = await a.agents.start('k', { id: 'x' });
+  expect(JSON.stringify({ x })).toBe('{"x":{"id":"x"}}');
+  expect(await a.call('x', null)).toBe(2);
 });

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { type Account, bank } from './bank.ts';
 
 type Words = readonly string[];
 
@@ -262,4 +263,25 @@ it('a move to a node that has just died fails, and does not restart the agent ag
   mesh.crash(b);
   await expect(moved).rejects.toMatchObject({ code: 'NO_MATCH' });
   expect(await get(a)).toEqual([]);
+});
+
+it.each([
+  ['an exclusive agent', { consistency: 'strong' }, 'pause'],
+  ['an exclusive agent', { consistency: 'strong' }, 'partition'],
+  ['an agent', {}, 'partition'],
+] as const)('%s keeps what it did elsewhere when its old host comes back (%j, %s)', async (_, options, fault) => {
+  await using mesh = await bank(4, options);
+  const [a, b] = mesh.nodes as [Mesh, Mesh];
+  const acme = await a.agents.start<Account>('account', { id: 'acme' });
+  await a.agents.move('acme', { to: b.id });
+  await acme.deposit(1);
+  await mesh.advance(1_000);
+  if (fault === 'pause') mesh.pause(b);
+  else mesh.partition([b]);
+  await mesh.advance(45_000);
+  for (let n = 0; n < 5; n++) await acme.deposit(10);
+  if (fault === 'pause') mesh.resume(b);
+  else mesh.heal();
+  await mesh.advance(60_000);
+  expect(await acme.balance()).toBe(51);
 });

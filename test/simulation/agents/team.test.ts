@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Mesh, majority } from '../../../src/index.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { bank, stateOf } from './bank.ts';
 
 async function until(mesh: SimulatedMesh, isSo: () => boolean | Promise<boolean>): Promise<void> {
   for (let waited = 0; !(await isSo()); waited += 50) {
@@ -130,4 +131,15 @@ describe('a team', () => {
       code: 'INVALID_ARGUMENT',
     });
   });
+});
+
+it('one mesh has one team of a name, and a second one harms it not', async () => {
+  await using mesh = await bank(3);
+  const [a, b] = mesh.nodes as [Mesh, Mesh];
+  const roles = { clerk: { kind: 'account' } };
+  const team = await a.agents.team('t', { roles });
+  await expect(b.agents.team('t', { roles })).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
+  await mesh.advance(5_000);
+  expect(await team.members()).toEqual({ clerk: ['t/clerk-1'] });
+  expect(stateOf(a, 'team/t')?.state).toBe('running');
 });

@@ -4,7 +4,7 @@ import { ClientDriver } from '../../../../src/protocols/pbft/driver/client-drive
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
 import { createReplica } from '../../../../src/protocols/pbft/state.ts';
-import { HandClock } from '../../../node/hand-clock.ts';
+import { ManualClock } from '../../../manual-clock.ts';
 
 function setUp(isBroken: () => boolean) {
   const { id, sign } = createIdentity();
@@ -24,7 +24,7 @@ function setUp(isBroken: () => boolean) {
     ...parts,
     context,
     group,
-    clock: new HandClock(),
+    clock: new ManualClock(),
     verifier: new SignatureVerifier({ pool: false }),
     nameOf: String,
     send: (_, bytes) => void sent.push(bytes),

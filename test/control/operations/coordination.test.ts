@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type ControlServer, serveControl } from '../../src/admin.ts';
-import { isQuorateError } from '../../src/base/errors.ts';
-import { type ControlClient, connectControl } from '../../src/control/client.ts';
-import { createMesh, type Mesh, type Value } from '../../src/index.ts';
+import { type ControlServer, serveControl } from '../../../src/admin.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
+import { type ControlClient, connectControl } from '../../../src/control/client.ts';
+import { createMesh, type Mesh, type Value } from '../../../src/index.ts';
 
 let directory: string;
 let mesh: Mesh;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkRefusals } from '../../src/control/diagnosis/refusals.ts';
+import { checkRefusals } from '../../../src/control/diagnosis/refusals.ts';
 
 const on = (...reasons: string[]) =>
   checkRefusals({ refused: Object.fromEntries(reasons.map((reason) => [reason, 3])), lastRefused: [] });

@@ -4,10 +4,10 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { MeshStatus } from '../../src/admin.ts';
-import { createIdentity } from '../../src/base/identity/identity.ts';
-import { checkDataDir, checkNodeVersion, diagnose, dial } from '../../src/control/diagnosis/diagnosis.ts';
-import { createMesh, type Mesh, QuorateError } from '../../src/index.ts';
+import type { MeshStatus } from '../../../src/admin.ts';
+import { createIdentity } from '../../../src/base/identity/identity.ts';
+import { checkDataDir, checkNodeVersion, diagnose, dial } from '../../../src/control/diagnosis/diagnosis.ts';
+import { createMesh, type Mesh, QuorateError } from '../../../src/index.ts';
 
 let folder: string;
 beforeEach(() => {

@@ -1,8 +1,8 @@
 /** Programs that define a limit or a monitor of one name differently: `quorate doctor` says so on each node, for as long as it is so. */
 import { expect, it } from 'vitest';
-import { diagnose } from '../../src/control/diagnosis/diagnosis.ts';
-import type { Mesh } from '../../src/index.ts';
-import { simulateMesh } from '../../src/testing.ts';
+import { diagnose } from '../../../src/control/diagnosis/diagnosis.ts';
+import type { Mesh } from '../../../src/index.ts';
+import { simulateMesh } from '../../../src/testing.ts';
 
 it('finds definitions that differ', async () => {
   await using mesh = await simulateMesh({ nodes: 2, seed: 4 });

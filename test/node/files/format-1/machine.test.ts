@@ -1,17 +1,17 @@
 /** The machine that migrates format 1. `test/releases/format-1.test.ts` compares it with the machine of that release. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeValue } from '../../src/base/encoding/codec.ts';
-import { encodePayload } from '../../src/base/encoding/payload.ts';
-import { createIdentity } from '../../src/base/identity/identity.ts';
-import type { Value } from '../../src/base/value.ts';
-import { endOfFormat1, MigratingMachine } from '../../src/node/files/format-1/machine.ts';
-import { coordinationParameters } from '../../src/protocols/coordination/machine/limits.ts';
-import { CoordinationMachine, Format1Error } from '../../src/protocols/coordination/machine/machine.ts';
-import { foundingGroup } from '../../src/protocols/pbft/group.ts';
-import { makeBatch, type Request } from '../../src/protocols/pbft/messages.ts';
-import { createReplicated, executeBatch } from '../../src/protocols/pbft/replicated.ts';
-import { allReducers, declared, Known, Replica, steps } from '../protocols/coordination/machine/everything.ts';
+import { decodeValue } from '../../../../src/base/encoding/codec.ts';
+import { encodePayload } from '../../../../src/base/encoding/payload.ts';
+import { createIdentity } from '../../../../src/base/identity/identity.ts';
+import type { Value } from '../../../../src/base/value.ts';
+import { endOfFormat1, MigratingMachine } from '../../../../src/node/files/format-1/machine.ts';
+import { coordinationParameters } from '../../../../src/protocols/coordination/machine/limits.ts';
+import { CoordinationMachine, Format1Error } from '../../../../src/protocols/coordination/machine/machine.ts';
+import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
+import { makeBatch, type Request } from '../../../../src/protocols/pbft/messages.ts';
+import { createReplicated, executeBatch } from '../../../../src/protocols/pbft/replicated.ts';
+import { allReducers, declared, Known, Replica, steps } from '../../../protocols/coordination/machine/everything.ts';
 
 function migrating(): Replica {
   const replica = new Replica();

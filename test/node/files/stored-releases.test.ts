@@ -3,14 +3,14 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { backupDataDir, recoverDataDir } from '../../src/admin.ts';
-import { createMesh, defineStateMachine } from '../../src/index.ts';
-import { checkStoredFiles } from '../../src/node/backup/stored-files.ts';
-import { migrateFiles } from '../../src/node/files/format-1/load.ts';
-import { readLog } from '../../src/protocols/pbft/driver/log-frames.ts';
-import { defineLedger, type Filled } from '../releases/contents.ts';
-import { temporaryFolder, unpackCopy } from '../releases/folders.ts';
-import { stored } from '../releases/stored.ts';
+import { backupDataDir, recoverDataDir } from '../../../src/admin.ts';
+import { createMesh, defineStateMachine } from '../../../src/index.ts';
+import { checkStoredFiles } from '../../../src/node/backup/stored-files.ts';
+import { migrateFiles } from '../../../src/node/files/format-1/load.ts';
+import { readLog } from '../../../src/protocols/pbft/driver/log-frames.ts';
+import { defineLedger, type Filled } from '../../releases/contents.ts';
+import { temporaryFolder, unpackCopy } from '../../releases/folders.ts';
+import { stored } from '../../releases/stored.ts';
 
 test.each(Object.entries(stored))('%s opens whole', async (name, { read }) => {
   using place = temporaryFolder();

@@ -1,8 +1,8 @@
 /** What the doctor says of variables that other nodes define differently. */
 import { describe, expect, it } from 'vitest';
-import type { MeshStatus } from '../../src/admin.ts';
-import { diagnoseTuning } from '../../src/control/diagnosis/tuning.ts';
-import type { Mesh, NodeId } from '../../src/index.ts';
+import type { MeshStatus } from '../../../src/admin.ts';
+import { diagnoseTuning } from '../../../src/control/diagnosis/tuning.ts';
+import type { Mesh, NodeId } from '../../../src/index.ts';
 
 type AnnouncedVariable = ReturnType<Mesh['variables']['announced']>[number];
 

@@ -1,7 +1,7 @@
 /** The WebSocket of a page, over a fake of the browser's. */
 import { multiaddr } from '@multiformats/multiaddr';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { connectWebSocket } from '../../../src/browser/p2p/libp2p/web-socket.ts';
+import { connectWebSocket } from '../../../../src/browser/p2p/libp2p/web-socket.ts';
 
 /** Never sends anything. As in a browser, `bufferedAmount` stays as it is after the close. */
 class StalledWebSocket extends EventTarget {

@@ -1,12 +1,12 @@
 /** `quorate workflows`: a person sees what a run waits for, and answers. */
 import { userInfo } from 'node:os';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type ControlServer, serveControl } from '../../src/admin.ts';
-import { exitCodes } from '../../src/cli/exit-codes.ts';
-import { runCli } from '../../src/cli/program.ts';
-import { readHeld } from '../../src/control/overview/agreed.ts';
-import { createMesh, type Mesh } from '../../src/index.ts';
-import { type RuntimeFolder, runtimeFolder } from '../cli/runtime-folder.ts';
+import { type ControlServer, serveControl } from '../../../src/admin.ts';
+import { exitCodes } from '../../../src/cli/exit-codes.ts';
+import { runCli } from '../../../src/cli/program.ts';
+import { readHeld } from '../../../src/control/overview/agreed.ts';
+import { createMesh, type Mesh } from '../../../src/index.ts';
+import { type RuntimeFolder, runtimeFolder } from '../../cli/runtime-folder.ts';
 
 let mesh: Mesh;
 let server: ControlServer;

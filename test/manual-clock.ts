@@ -1,7 +1,7 @@
-import type { Clock } from '../../src/base/runtime/clock.ts';
+import type { Clock } from '../src/base/runtime/clock.ts';
 
-/** A clock whose hand the test turns. */
-export class HandClock implements Clock {
+/** A clock that moves only when the test advances it. */
+export class ManualClock implements Clock {
   #now = 0;
   readonly #timers = new Set<{ at: number; fire: () => void }>();
   now = (): number => this.#now;

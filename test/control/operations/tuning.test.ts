@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type ControlServer, serveControl } from '../../src/admin.ts';
-import { isQuorateError } from '../../src/base/errors.ts';
-import { type ControlClient, connectControl } from '../../src/control/client.ts';
-import type { Mesh, Value } from '../../src/index.ts';
-import { validatorWithClients } from '../contract/meshes.ts';
-import { pollUntil } from '../mesh/poll.ts';
+import { type ControlServer, serveControl } from '../../../src/admin.ts';
+import { isQuorateError } from '../../../src/base/errors.ts';
+import { type ControlClient, connectControl } from '../../../src/control/client.ts';
+import type { Mesh, Value } from '../../../src/index.ts';
+import { validatorWithClients } from '../../contract/meshes.ts';
+import { pollUntil } from '../../mesh/poll.ts';
 
 let directory: string;
 let meshes: Awaited<ReturnType<typeof validatorWithClients>>;

@@ -1,8 +1,8 @@
 /** What `quorate doctor` says of those who decide. */
 import { describe, expect, it } from 'vitest';
-import type { MeshStatus } from '../../src/admin.ts';
-import { diagnoseAgreement } from '../../src/control/diagnosis/agreement.ts';
-import { type Mesh, QuorateError } from '../../src/index.ts';
+import type { MeshStatus } from '../../../src/admin.ts';
+import { diagnoseAgreement } from '../../../src/control/diagnosis/agreement.ts';
+import { type Mesh, QuorateError } from '../../../src/index.ts';
 
 const { signal } = new AbortController();
 const status = (changes: Partial<MeshStatus['coordination']> = {}): MeshStatus['coordination'] =>

@@ -1,0 +1,23 @@
+import { describe, expect, test } from 'vitest';
+import { RetryBudget } from '../../../src/protocols/messaging/budget.ts';
+
+describe('the retry budget', () => {
+  test('lets a tenth of the calls be retried, after a first burst', () => {
+    const budget = new RetryBudget(0.1, 10);
+    let retries = 0;
+    for (let call = 0; call < 1_000; call++) {
+      budget.onCall();
+      while (budget.take()) retries += 1;
+    }
+    expect(retries).toBeGreaterThanOrEqual(109);
+    expect(retries).toBeLessThanOrEqual(110);
+  });
+
+  test('saves up no more than the burst', () => {
+    const budget = new RetryBudget(0.1, 10);
+    for (let call = 0; call < 10_000; call++) budget.onCall();
+    let retries = 0;
+    while (budget.take()) retries += 1;
+    expect(retries).toBe(10);
+  });
+});
