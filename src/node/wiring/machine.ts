@@ -12,5 +12,5 @@ export function createMachine(verify: VerifySignature, stateMachines: readonly A
 }
 
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): AnyReducer[] {
-  return [...primitiveReducers(verify, stateMachines), new JournalReducer()];
+  return [...primitiveReducers({ verify, stateMachines }), new JournalReducer()];
 }

@@ -1,24 +1,25 @@
 /**
  * Coordination: state that must stay consistent even if nodes crash, hang or are malicious. One process
  * (`LocalOrdering`) or a group of validators (`group/`) orders the commands for the same reducers (`machine/`).
- * Each primitive has a folder with its reducer, which validators run, and its handles, which callers use.
+ * Each primitive has a folder in `primitives/` with its reducer, which validators run, and its handles, which callers use.
  *
  * Every operation has a deadline and takes an `AbortSignal`. Errors distinguish a command that has certainly not run
  * (`NO_QUORUM`) from one that may have run (`UNKNOWN_OUTCOME`).
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { FoundingStatus } from './group/founding.ts';
-import type { Atoms } from './primitives/atoms/atoms.ts';
-import type { Auctions } from './primitives/auctions/auctions.ts';
-import type { BarrierCounters, Barriers } from './primitives/barrier/barrier.ts';
-import type { Claims } from './primitives/claims/claims.ts';
-import type { Grants } from './primitives/grants/grants.ts';
-import type { Proposals } from './primitives/proposals/proposals.ts';
-import type { StateMachines } from './primitives/state-machines/state-machines.ts';
-import type { TaskQueues } from './primitives/tasks/tasks.ts';
+import type { BarrierCounters } from './primitives/barrier/barrier.ts';
+import type * as list from './primitives/list.ts';
 import type { Progress, Validators } from './validators.ts';
 
-export interface Coordination extends Grants, Claims, Barriers, Proposals, Auctions, Atoms, StateMachines, TaskQueues {
+/** The intersection of the methods of all listed primitives. */
+export type PrimitiveMethods = {
+  [Name in keyof typeof list]: (methods: NonNullable<(typeof list)[Name]['methods']>) => void;
+}[keyof typeof list] extends (methods: infer All) => void
+  ? All
+  : never;
+
+export interface Coordination extends PrimitiveMethods {
   /** Lists the validators, reports their health, and changes them. */
   readonly validators: Validators;
   /** Returns this node's local view of coordination, without contacting other nodes. */

@@ -6,13 +6,12 @@
  * link to the rest of the mesh is down.
  */
 
-import { merged } from '../../base/deprecated.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Rng } from '../../base/runtime/clock.ts';
 import type { ExclusiveNames } from '../registry/exclusive-names.ts';
-import type { InScope } from './client/ordering.ts';
 import { newId } from './client/tools.ts';
 import type { Coordination } from './coordination.ts';
+import { scopedMethods } from './primitives.ts';
 
 export interface Scopes {
   readonly zone: string;
@@ -24,64 +23,17 @@ export interface Scopes {
   readonly checkZone?: (zone: string) => void;
 }
 
-type Name = keyof Coordination;
-type Call = (...given: readonly unknown[]) => unknown;
-type Options = Readonly<Record<string, unknown>> | undefined;
-
-/** Methods that take a name first, and return a handle synchronously. */
-const handles: readonly Name[] = ['election', 'sequence', 'counter', 'map', 'tasks'];
-const byName: readonly Name[] = ['lock', 'semaphore', 'inspect', 'joinAuction', 'inspectAuction', 'vote', 'decision'];
-/** Methods that take the name as the option `id`. */
-const byId: readonly Name[] = ['barrier', 'propose', 'auction'];
-const lists: readonly Name[] = ['openProposals', 'openAuctions', 'openQuestions', 'queues', 'held'];
-/** Methods that register an agent of this node to answer in every scope. */
-const answering: readonly Name[] = ['voter', 'bidder'];
-
 /** Returns a `Coordination` that routes each call to the validators of its scope. */
 export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: Scopes): Coordination {
   const prefix = `zone/${zone}/`;
-  const inScope = (name: unknown, scope: InScope['scope']): unknown =>
-    scope === 'zone' && typeof name === 'string' && !name.startsWith(prefix) ? prefix + name : name;
-  const ask = (method: Name, name: unknown, ...given: readonly unknown[]): unknown => {
-    const isOfZone = typeof name === 'string' && name.startsWith('zone/');
-    if (isOfZone && ofZone !== ofCluster && !name.startsWith(prefix)) throw otherZone(name, zone);
-    if (isOfZone) checkZone?.(zoneIn(name));
-    return ((isOfZone ? ofZone : ofCluster)[method] as Call)(...given);
+  const ownerOf = (name: unknown): Coordination => {
+    if (typeof name !== 'string' || !name.startsWith('zone/')) return ofCluster;
+    if (ofZone !== ofCluster && !name.startsWith(prefix)) throw otherZone(name, zone);
+    checkZone?.(zoneIn(name));
+    return ofZone;
   };
-  const routed = {
-    ...each(handles, (method) => (given, options) => {
-      const name = inScope(given, split(method, options as Options).scope);
-      return ask(method, name, name);
-    }),
-    ...each(byName, (method) => async (given, options) => {
-      const { scope, rest } = split(method, options as Options);
-      const name = inScope(given, scope);
-      return ask(method, name, name, rest);
-    }),
-    ...each(byId, (method) => async (given, how) => {
-      const options = method === 'barrier' && how ? merged(method, given as object, how, 'second argument') : given;
-      const { scope, rest } = split(method, options as Options);
-      const id = inScope(rest?.['id'] ?? (scope === 'zone' ? newId({ rng }) : undefined), scope);
-      return ask(method, id, id === undefined ? rest : { ...rest, id });
-    }),
-    ...each(lists, (method) => async (options) => {
-      const { scope, rest } = split(method, options as Options);
-      if (scope !== 'zone') return (ofCluster[method] as Call)(rest);
-      const all = (await (ofZone[method] as Call)(rest)) as readonly {
-        readonly id?: string;
-        readonly queue?: string;
-        readonly name?: string;
-      }[];
-      return all.filter(({ id, queue, name }) => (id ?? queue ?? name ?? '').startsWith(prefix));
-    }),
-    ...each(answering, (method) => (...given) => {
-      const ends = [...new Set([ofCluster, ofZone])].map((by) => (by[method] as Call)(...given) as () => void);
-      return () => {
-        for (const end of ends) end();
-      };
-    }),
-  };
-  return { ...ofCluster, ...(routed as unknown as Partial<Coordination>) };
+  const all = [...new Set([ofCluster, ofZone])];
+  return { ...ofCluster, ...scopedMethods({ prefix, newId: () => newId({ rng }), all, ownerOf }) };
 }
 
 /**
@@ -115,19 +67,6 @@ export function scopedNames(
 }
 
 const zoneIn = (name: string): string => name.split('/', 2)[1] ?? '';
-
-const each = (methods: readonly Name[], route: (method: Name) => Call): Readonly<Record<string, Call>> =>
-  Object.fromEntries(methods.map((method) => [method, route(method)]));
-
-/** Separates `scope` from the other options. Throws `INVALID_ARGUMENT` for an unknown scope. */
-function split(method: Name, options: Options): { readonly scope: InScope['scope']; readonly rest: Options } {
-  if (options?.['scope'] === undefined) return { scope: undefined, rest: options };
-  const { scope, ...rest } = options;
-  if (scope === 'zone' || scope === 'cluster') return { scope, rest };
-  throw new QuorateError('INVALID_ARGUMENT', `The option scope of ${method} must be 'zone' or 'cluster'.`, {
-    fields: { scope: "must be 'zone' or 'cluster'" },
-  });
-}
 
 function otherZone(name: string, zone: string): QuorateError {
   const text = `'${name}' belongs to another zone, and this node is in '${zone}'. Ask a node of that zone, or use a name of the whole mesh.`;

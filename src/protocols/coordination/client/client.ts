@@ -191,6 +191,23 @@ export class CommandClient {
     } while (after !== undefined);
   }
 
+  /**
+   * Reads those pages of a list, sorted by name, that may hold names starting with `prefix`. The first and the last may
+   * also hold others. Each page names its last entry in `next`, unless the list ends there.
+   */
+  pagesWithin<S extends v.GenericSchema<unknown, { readonly next?: string | undefined }>>(
+    prefix: string,
+    query: Sent,
+    schema: S,
+    options?: ReadOptions,
+  ): AsyncGenerator<v.InferOutput<S>, void> {
+    // A page starts after its cursor, and the prefix itself may be a name.
+    const after = prefix.slice(0, -1);
+    const isBeyond = (name: string): boolean => name > prefix && !name.startsWith(prefix);
+    const cursor = ({ next }: v.InferOutput<S>): Value => (next === undefined || isBeyond(next) ? undefined : next);
+    return this.pages(after === '' ? query : { ...query, after }, schema, cursor, options);
+  }
+
   certify(query: Sent, options?: OrderingOptions): Promise<Certificate> {
     return this.#parts.ordering.certify(encodePayload(query, maxCommandBytes), options);
   }

@@ -73,9 +73,9 @@ export class OrderedAuctions implements Auctions {
     return stateFrom(await this.#view(id, options));
   }
 
-  async openAuctions(options: OrderingOptions = {}): Promise<readonly AuctionSummary[]> {
+  async openAuctions(options: OrderingOptions = {}, prefix = ''): Promise<readonly AuctionSummary[]> {
     checkCall('openAuctions', orderingArguments, options);
-    return this.#list({}, options);
+    return (await this.#list({}, options)).filter(({ id }) => id.startsWith(prefix));
   }
 
   bidder(agent: AgentId, answer: BidAnswer, options: { readonly open?: boolean } = {}): () => void {

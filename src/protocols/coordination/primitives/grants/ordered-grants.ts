@@ -67,13 +67,13 @@ export class OrderedGrants implements Grants {
     return understood(inspection, answer.value);
   }
 
-  async held(options: HeldOptions = {}): Promise<readonly GrantInspection[]> {
+  async held(options: HeldOptions = {}, prefix = ''): Promise<readonly GrantInspection[]> {
     checkCall('held', heldArguments, options);
     const { limit = 100, ...reading } = options;
     const found: GrantInspection[] = [];
-    const pages = this.#tools.client.pages({ kind: 'grant.list' }, grantsPage, ({ next }) => next, reading);
+    const pages = this.#tools.client.pagesWithin(prefix, { kind: 'grant.list' }, grantsPage, reading);
     for await (const { grants } of pages) {
-      found.push(...grants);
+      found.push(...grants.filter(({ name }) => name.startsWith(prefix)));
       if (found.length >= limit) break;
     }
     return found.slice(0, limit);

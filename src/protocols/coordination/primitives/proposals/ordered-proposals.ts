@@ -108,10 +108,11 @@ export class OrderedProposals implements Proposals {
 
   async openProposals(
     options: Omit<NonNullable<Parameters<Proposals['openProposals']>[0]>, 'scope'> = {},
+    prefix = '',
   ): Promise<readonly Proposal[]> {
     const { agent, limit, ...how } = checkCall('openProposals', openArguments, options);
     const proposals: Proposal[] = [];
-    for (const id of await listOpen(this.#tools, { agent }, limit, how)) {
+    for (const id of await listOpen(this.#tools, { agent, prefix }, limit, how)) {
       const record = await fetchRecord(this.#tools, id, how);
       if (record?.state === 'open') proposals.push(toProposal(record)); // It may have been decided since the listing.
     }

@@ -20,10 +20,10 @@ export async function fetchRecord(
   return understood(recordSchema, accepted(answer, sentences));
 }
 
-/** Returns the ids of up to `limit` open proposals, oldest first. */
+/** Returns the ids of up to `limit` open proposals, oldest first. `prefix` selects by the start of the id. */
 export async function listOpen(
   tools: CoordinationTools,
-  filter: { readonly agent?: AgentId | undefined; readonly node?: NodeId | undefined },
+  filter: { readonly agent?: AgentId | undefined; readonly node?: NodeId | undefined; readonly prefix?: string },
   limit = maxOpen,
   options?: OrderingOptions,
 ): Promise<string[]> {
@@ -36,7 +36,7 @@ export async function listOpen(
     more ? proposals.at(-1)?.number : undefined;
   const ids: string[] = [];
   for await (const { proposals } of tools.client.pages(query, pageSchema, next, options)) {
-    ids.push(...proposals.map(({ id }) => id));
+    ids.push(...proposals.map(({ id }) => id).filter((id) => id.startsWith(filter.prefix ?? '')));
     if (ids.length >= limit) break;
   }
   return ids.slice(0, limit);

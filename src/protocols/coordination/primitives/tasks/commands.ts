@@ -11,6 +11,8 @@ export const maxCriteriaBytes = 1_024;
 /** Maximum length of a question or an error message, in characters. Longer error messages are truncated. */
 export const maxTextLength = 1_000;
 export const maxQuestions = 8;
+/** Maximum number of questions in one list of open questions. */
+export const maxPageQuestions = 64;
 /** Maximum number of dependencies of one task. */
 export const maxAfter = 64;
 export const maxAttempts = 1_000;

@@ -35,8 +35,6 @@ import {
   maxNoteBytes,
   maxWaitMs,
   type NewTaskCommand,
-  openQuestions,
-  queuesPage,
   readyEvent,
   readyOf,
   type TaskRecord,
@@ -46,6 +44,7 @@ import {
 } from './commands.ts';
 import { rests, type TakeWork, workWithHands } from './hands.ts';
 import { HeldTask, workOn } from './held-task.ts';
+import { listQuestions, listQueues } from './lists.ts';
 import { firstPart, newTaskCommand } from './new-task.ts';
 import { askAgainMs, infoOf, isAbout, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
@@ -102,13 +101,9 @@ export class OrderedTasks implements TaskQueues {
     return new TaskQueue<Input, Result>(this.#tools, queue, this.#held, draining, stopping);
   }
 
-  async openQuestions(options?: ReadOptions): Promise<readonly TaskQuestion[]> {
+  async openQuestions(options?: ReadOptions, prefix = ''): Promise<readonly TaskQuestion[]> {
     checkCall('openQuestions', readArguments, options);
-    const found = understood(
-      openQuestions,
-      accepted(await this.#tools.client.query({ kind: 'tasks.questions' }, options)),
-    );
-    return found.map(({ holder, ...question }) => ({ ...question, holder: holder && { agent: undefined, ...holder } }));
+    return listQuestions(this.#tools.client, prefix, options);
   }
 
   /** Stops taking tasks, and waits up to `drainMs` for workers to finish their current ones. */
@@ -117,17 +112,9 @@ export class OrderedTasks implements TaskQueues {
     await within(this.#tools.clock, drainMs, Promise.all(this.#held.values()));
   }
 
-  async queues(options?: ReadOptions): Promise<readonly TaskQueueStatus[]> {
+  async queues(options?: ReadOptions, prefix = ''): Promise<readonly TaskQueueStatus[]> {
     checkCall('queues', readArguments, options);
-    const found: TaskQueueStatus[] = [];
-    const pages = this.#tools.client.pages({ kind: 'tasks.queues' }, queuesPage, ({ next }) => next, options);
-    for await (const { queues } of pages) {
-      for (const [queue, counts] of queues) {
-        const tasks = Object.fromEntries(taskStates.map((state, at) => [state, counts[at] ?? 0]));
-        found.push({ queue, tasks: tasks as TaskQueueStatus['tasks'] });
-      }
-    }
-    return found;
+    return listQueues(this.#tools.client, prefix, options);
   }
 
   /** Releases all tasks that this process holds. */

@@ -9,6 +9,7 @@ import {
   type Holder,
   idLength,
   maxBackoffMs,
+  maxPageQuestions,
   maxQuestions,
   type NewTaskCommand,
   readyOf,
@@ -53,7 +54,6 @@ const confirmMs = 2_000;
 const maxPageTasks = 256;
 const maxPageBytes = 64 * 1024;
 const maxPageCriteria = 64;
-const maxPageQuestions = 64;
 const maxPageQueues = 64;
 
 export class TasksReducer implements Reducer<TaskCommand, TaskQuery> {

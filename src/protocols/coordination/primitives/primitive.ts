@@ -1,0 +1,95 @@
+/** What a coordination primitive consists of. Each folder here defines one in its `primitive.ts`. */
+import type { Route, ScopeRule, Zoning } from '../client/scope-rules.ts';
+import type { CoordinationTools } from '../client/tools.ts';
+import type { AnyReducer } from '../machine/reducer.ts';
+import type { VerifySignature } from './barrier/reducer.ts';
+import type { ZoneParts } from './barrier/zone-relay.ts';
+import type { AnyStateMachine } from './state-machines/state-machines.ts';
+
+/** A primitive that adds `Methods` to `Coordination`. The published types show nothing else of it. */
+export interface Primitive<Methods> {
+  /** Never set: it only carries the type. */
+  readonly methods?: Methods;
+  /** @internal Returns fresh reducers, for one machine. */
+  reducers(parts: ReducerParts): AnyReducer[];
+  /** @internal Starts this node's client of one group of validators. */
+  start(parts: ClientParts): Lifecycle & { readonly methods: Methods };
+  /** @internal Returns the methods that route each call to the group of its scope. */
+  scoped(groups: Groups<Methods>): Methods;
+}
+
+/** @internal */
+export interface ReducerParts {
+  readonly verify: VerifySignature;
+  /** The application's state machines. */
+  readonly stateMachines: readonly AnyStateMachine[];
+}
+
+/** @internal */
+export interface ClientParts {
+  readonly tools: CoordinationTools;
+  /** Returns the group's one instance of a class, for a client that other primitives or the node use too. */
+  shared<Client>(of: new (tools: CoordinationTools, zone?: ZoneParts) => Client): Client;
+}
+
+/** @internal */
+export interface Lifecycle {
+  /** Stops taking work, and gives running work some time to finish. */
+  drain?(): Promise<void>;
+  /** Releases what the client holds. */
+  stop?(): Promise<void> | void;
+}
+
+/** @internal The groups of validators that serve this node, each as the methods that call it. */
+export interface Groups<Methods> extends Zoning {
+  readonly all: readonly Methods[];
+  /** Returns the group that owns a name. Throws if this node cannot use it. */
+  ownerOf(name: unknown): Methods;
+}
+
+interface Definition<Methods, Client extends Methods> {
+  readonly reducers: (parts: ReducerParts) => AnyReducer[];
+  /** The client implements `Methods` for one group, without scopes. It may have `drain` and `stop`. */
+  readonly client: (parts: ClientParts) => Client & Lifecycle;
+  /** A rule from `scope-rules.ts` for every method. Only these methods of the client reach users. */
+  readonly scopes: { readonly [Name in keyof Methods]-?: ScopeRule<Client[Name]> };
+}
+
+type Method = (...args: unknown[]) => unknown;
+type AnyRule = (route: Route<unknown[], unknown>) => Method;
+
+/** @internal `Methods` is the public interface, and `Client` the class that implements it. */
+export function definePrimitive<Methods, Client extends Methods = Methods>(
+  definition: Definition<Methods, Client>,
+): Primitive<Methods> {
+  // `Definition` has checked each rule against its method. A loop over them cannot keep those types.
+  const rules = Object.entries(definition.scopes) as [keyof Methods & string, AnyRule][];
+  const invoke = (on: Methods, name: keyof Methods, args: unknown[]): unknown => (on[name] as Method).apply(on, args);
+  const methodsFrom = (make: (name: keyof Methods & string, rule: AnyRule) => Method): Methods =>
+    Object.fromEntries(rules.map(([name, rule]) => [name, make(name, rule)])) as Methods;
+  return {
+    reducers: definition.reducers,
+    start(parts) {
+      const client = definition.client(parts);
+      return {
+        methods: methodsFrom(
+          (name) =>
+            (...args) =>
+              invoke(client, name, args),
+        ),
+        drain: async () => client.drain?.(),
+        stop: () => client.stop?.(),
+      };
+    },
+    scoped: ({ prefix, newId, all, ownerOf }) =>
+      methodsFrom((method, rule) =>
+        rule({
+          method,
+          prefix,
+          newId,
+          call: (name, args) => invoke(ownerOf(name), method, args),
+          callAll: (args) => all.map((group) => invoke(group, method, args)),
+        }),
+      ),
+  };
+}

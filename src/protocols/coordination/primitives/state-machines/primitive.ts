@@ -1,0 +1,12 @@
+import { meshWide } from '../../client/scope-rules.ts';
+import { definePrimitive } from '../primitive.ts';
+import { stateMachinesOver } from './machine-handle.ts';
+import { StateMachinesReducer } from './reducer.ts';
+import type { StateMachines } from './state-machines.ts';
+
+/** The application's own state machines. */
+export const stateMachines = definePrimitive<StateMachines>({
+  reducers: (parts) => [new StateMachinesReducer(parts.stateMachines)],
+  client: ({ tools }) => stateMachinesOver(tools),
+  scopes: { stateMachine: meshWide },
+});

@@ -1,0 +1,64 @@
+/** Lists that span the queues whose names start with a prefix. They reject like `Ordering.query`. */
+import { understood } from '../../client/answers.ts';
+import type { CommandClient } from '../../client/client.ts';
+import type { ReadOptions } from '../../client/ordering.ts';
+import { maxPageQuestions, openQuestions, queuesPage, taskPage, taskStates } from './commands.ts';
+import { accepted } from './refusals.ts';
+import type { TaskQuestion, TaskQueueStatus } from './tasks.ts';
+
+export async function listQueues(
+  client: CommandClient,
+  prefix: string,
+  options?: ReadOptions,
+): Promise<TaskQueueStatus[]> {
+  const found: TaskQueueStatus[] = [];
+  for await (const { queues } of client.pagesWithin(prefix, { kind: 'tasks.queues' }, queuesPage, options)) {
+    for (const [queue, counts] of queues.filter(([name]) => name.startsWith(prefix))) {
+      const tasks = Object.fromEntries(taskStates.map((state, at) => [state, counts[at] ?? 0]));
+      found.push({ queue, tasks: tasks as TaskQueueStatus['tasks'] });
+    }
+  }
+  return found;
+}
+
+/**
+ * Returns the questions of the oldest `maxPageQuestions` tasks. The validators list only the oldest of all queues, so
+ * if others fill that list, the queues are read one by one. The query cannot take the prefix: it may be ordered, and
+ * validators of a release that refuses the field would then store another reply.
+ */
+export async function listQuestions(
+  client: CommandClient,
+  prefix: string,
+  options?: ReadOptions,
+): Promise<TaskQuestion[]> {
+  const oldest = understood(openQuestions, accepted(await client.query({ kind: 'tasks.questions' }, options)));
+  const wanted = oldest.filter(({ queue }) => queue.startsWith(prefix));
+  const isComplete = oldest.length < maxPageQuestions || wanted.length === oldest.length;
+  if (!isComplete) return questionsByQueue(client, prefix, options);
+  return wanted.map(({ holder, ...question }) => ({ ...question, holder: holder && { agent: undefined, ...holder } }));
+}
+
+async function questionsByQueue(client: CommandClient, prefix: string, options?: ReadOptions): Promise<TaskQuestion[]> {
+  // By the task's number. A task that changes while its queue is read comes twice.
+  const found = new Map<number, TaskQuestion>();
+  for (const { queue, tasks: counts } of await listQueues(client, prefix, options)) {
+    if (counts.asking === 0) continue;
+    const query = { kind: 'tasks.page', queue, state: 'asking' };
+    for await (const { tasks } of client.pages(query, taskPage, ({ next }) => next, options)) {
+      for (const { number, key, question, holder, changedAt } of tasks) {
+        if (question === undefined) continue;
+        found.set(number, {
+          queue,
+          key,
+          question,
+          changedAt,
+          holder: holder && { node: holder.node, agent: holder.agent },
+        });
+      }
+    }
+  }
+  return [...found]
+    .sort(([a], [b]) => a - b)
+    .slice(0, maxPageQuestions)
+    .map(([, question]) => question);
+}

@@ -1,0 +1,12 @@
+import { byPrefix, handleByName } from '../../client/scope-rules.ts';
+import { definePrimitive } from '../primitive.ts';
+import { OrderedTasks } from './ordered-tasks.ts';
+import { TasksReducer } from './reducer.ts';
+import type { TaskQueues } from './tasks.ts';
+
+/** Task queues. */
+export const tasks = definePrimitive<TaskQueues, OrderedTasks>({
+  reducers: () => [new TasksReducer()],
+  client: ({ tools }) => new OrderedTasks(tools),
+  scopes: { tasks: handleByName, openQuestions: byPrefix, queues: byPrefix },
+});
