@@ -77,7 +77,9 @@ export function flowOver(execution: Execution, { version, startChild, executionO
       },
       errorOf: () =>
         new QuorateError('TIMED_OUT', `Run '${id}' has waited ${duration(timeoutMs ?? 0)} for the ${label}.`, {
-          ...{ id, name: label, afterMs: timeoutMs },
+          id,
+          name: label,
+          afterMs: timeoutMs,
         }),
     });
   }

@@ -208,7 +208,10 @@ export class MeshWorkflows implements Workflows {
       );
       if (signal.aborted) return;
       this.#lease = new KeptLease({
-        ...{ tools: this.#tools, leaseMs, lease, what: 'the workflows of this node' },
+        tools: this.#tools,
+        leaseMs,
+        lease,
+        what: 'the workflows of this node',
         renew: async (within) => void (await this.#attend(within)),
         onLost: () => {
           this.#end();
@@ -293,7 +296,12 @@ export class MeshWorkflows implements Workflows {
       executionOf: (run) => this.#executions.get(run),
     };
     const execution = new Execution({
-      ...{ tools: this.#tools, id, workflow, token, slots: definition.slots, leaseMs },
+      tools: this.#tools,
+      id,
+      workflow,
+      token,
+      slots: definition.slots,
+      leaseMs,
       context: this.#context,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${id}`),
       code: (self, input) => definition.code(flowOver(self, parts), input as never),

@@ -20,7 +20,7 @@ import type { OrderingOptions } from '../../protocols/coordination/client/orderi
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { decoded, type Failure, type Obstacle } from './failures.ts';
-import { entriesSchema, foundSchema, type Head, runTopic, type Telling } from './journal/commands.ts';
+import { type Control, entriesSchema, foundSchema, type Head, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import type { Approval, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
@@ -44,12 +44,12 @@ export function runHandle<Result>(
   const find = async (options: OrderingOptions | undefined): Promise<v.InferOutput<typeof foundSchema>> =>
     understood(foundSchema, accepted(await client.query({ kind: 'journal.get', id }, options), sentences));
 
-  async function tell(what: Telling, options: OrderingOptions | undefined, name?: string, value?: unknown) {
+  async function control(what: Control, options: OrderingOptions | undefined, name?: string, value?: unknown) {
     checkCall(what, orderingArguments, options);
     const bytes =
       value === undefined ? undefined : encodedWithin(maxValueBytes, 'The value of a signal or approval', value);
-    const told = { ...(name !== undefined && { name }), ...(bytes !== undefined && { value: bytes }) };
-    accepted(await client.submit({ kind: 'journal.tell', id, what, ...told }, options), sentences);
+    const payload = { ...(name !== undefined && { name }), ...(bytes !== undefined && { value: bytes }) };
+    accepted(await client.submit({ kind: 'journal.tell', id, what, ...payload }, options), sentences);
   }
 
   return {
@@ -62,7 +62,8 @@ export function runHandle<Result>(
           'TIMED_OUT',
           `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. Raise timeoutMs, or check its status.`,
           {
-            ...{ id, afterMs: timeoutMs },
+            id,
+            afterMs: timeoutMs,
           },
         );
       const found = await client.until({
@@ -107,17 +108,17 @@ export function runHandle<Result>(
         return { at, what: kind, node: node as NodeId, name: named, tries, value: decoded(value) };
       });
     },
-    pause: (options) => tell('pause', options),
-    resume: (options) => tell('resume', options),
-    cancel: (options) => tell('cancel', options),
+    pause: (options) => control('pause', options),
+    resume: (options) => control('resume', options),
+    cancel: (options) => control('cancel', options),
     async signal(event, value, options) {
       checkNames({ event });
-      await tell('signal', options, event, value);
+      await control('signal', options, event, value);
     },
     async approve(name, decision, options) {
       checkNames({ name });
       const approval: Approval = typeof decision === 'boolean' ? { approved: decision } : decision;
-      await tell('approve', options, name, checked(approvalSchema, approval));
+      await control('approve', options, name, checked(approvalSchema, approval));
     },
   };
 }
@@ -159,6 +160,9 @@ function resultOf({ id, workflow, state }: Head, outcome: Value): Value {
   const failure = outcome as unknown as Failure | undefined;
   const why = state === 'cancelled' ? 'was cancelled' : `failed: ${failure?.message}`;
   throw new QuorateError('WORKFLOW_FAILED', `Run '${id}' of workflow '${workflow}' ${why}`, {
-    ...{ id, workflow, state, error: failure },
+    id,
+    workflow,
+    state,
+    error: failure,
   });
 }

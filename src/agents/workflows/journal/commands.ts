@@ -33,8 +33,8 @@ const written = v.variant('kind', [
 ]);
 export type Written = v.InferOutput<typeof written>;
 
-const tellings = ['signal', 'approve', 'cancel', 'pause', 'resume'] as const;
-export type Telling = (typeof tellings)[number];
+const controls = ['signal', 'approve', 'cancel', 'pause', 'resume'] as const;
+export type Control = (typeof controls)[number];
 
 export const journalCommands = v.variant('kind', [
   v.strictObject({
@@ -69,7 +69,7 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({
     kind: v.literal('journal.tell'),
     id: name,
-    what: v.picklist(tellings),
+    what: v.picklist(controls),
     name: v.optional(name),
     value,
   }),

@@ -123,7 +123,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
       case 'journal.append':
         return this.#append(command, context);
       case 'journal.tell':
-        return this.#tell(command, context);
+        return this.#onControl(command, context);
     }
   }
 
@@ -227,7 +227,7 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
     return done([from, run.entries.length, context.time]);
   }
 
-  #tell({ id, what, name, value }: JournalCommand & { kind: 'journal.tell' }, context: CommandContext): Answer {
+  #onControl({ id, what, name, value }: JournalCommand & { kind: 'journal.tell' }, context: CommandContext): Answer {
     const run = this.#runs.get(id);
     if (run === undefined) return refused('NOT_FOUND', { id });
     if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
@@ -520,8 +520,8 @@ export class JournalReducer implements Reducer<JournalCommand, JournalQuery> {
       workers: workers.map(([node, { session, serves, name }]) => [node, session, serves, name]),
       runs: [...this.#runs.values()].map((run) => {
         const { id, workflow, starter, number, parent, version, token, owner, entries, signals } = run;
-        const told = [entries.map(entryRow.pack), signals.map(signalRow.pack)];
-        return [id, workflow, starter, number, parent?.number, version, token, owner, ...told];
+        const rows = [entries.map(entryRow.pack), signals.map(signalRow.pack)];
+        return [id, workflow, starter, number, parent?.number, version, token, owner, ...rows];
       }),
     };
   }

@@ -41,18 +41,20 @@ export interface Run {
 
 export const newRun = (given: Pick<Run, 'id' | 'workflow' | 'starter' | 'number'>): Run => ({
   ...given,
-  ...{
-    parent: undefined,
-    children: new Set(),
-    entries: [],
-    signals: [],
-    version: 0,
-    token: 0,
-    owner: undefined,
-    isPaused: false,
-    isRefused: false,
-  },
-  ...{ undoing: undefined, ended: undefined, settled: new Set(), undone: new Set(), waits: new Map() },
+  parent: undefined,
+  children: new Set(),
+  entries: [],
+  signals: [],
+  version: 0,
+  token: 0,
+  owner: undefined,
+  isPaused: false,
+  isRefused: false,
+  undoing: undefined,
+  ended: undefined,
+  settled: new Set(),
+  undone: new Set(),
+  waits: new Map(),
 });
 
 /** Appends an entry and updates the derived state. */

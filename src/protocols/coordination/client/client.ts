@@ -105,7 +105,7 @@ export class CommandClient {
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
   stop(): void {
     this.#hasStopped = true;
-    for (const tell of [...this.#followers]) tell();
+    for (const onStop of [...this.#followers]) onStop();
   }
 
   /** Throws `STOPPED` after `stop`. */

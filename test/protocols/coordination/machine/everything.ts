@@ -18,7 +18,7 @@ import { AuctionReducer } from '../../../../src/protocols/coordination/primitive
 import { commitmentOf } from '../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
 import { tagOf } from '../../../../src/protocols/coordination/primitives/barrier/commands.ts';
 import { BarrierReducer } from '../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
-import { claimsName } from '../../../../src/protocols/coordination/primitives/grants/area.ts';
+import { claimsName } from '../../../../src/protocols/coordination/primitives/grants/path-set.ts';
 import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
 import { NamesReducer } from '../../../../src/protocols/coordination/primitives/names/reducer.ts';
 import { ProposalsReducer } from '../../../../src/protocols/coordination/primitives/proposals/reducer.ts';

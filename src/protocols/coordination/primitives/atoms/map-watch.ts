@@ -37,30 +37,30 @@ export function watchMap<V>(target: WatchTarget): AsyncIterable<MapChange<V>> {
 
 async function* changesFrom<V>(source: MapSource, signal: AbortSignal): AsyncGenerator<MapChange<V>, void> {
   /** The version of each key that the reader has seen. */
-  const told = new Map<string, number>();
+  const yielded = new Map<string, number>();
   let skipped = false;
   try {
     for (;;) {
       const { entries, last } = await source.read();
-      for (const key of told.keys()) {
+      for (const key of yielded.keys()) {
         if (entries.has(key)) continue;
-        told.delete(key);
+        yielded.delete(key);
         yield { key, version: last, skipped, deleted: true, value: undefined };
       }
       for (const [key, { value, version }] of entries) {
-        if (told.get(key) === version) continue;
-        told.set(key, version);
+        if (yielded.get(key) === version) continue;
+        yielded.set(key, version);
         yield { key, version, skipped, deleted: false, value: decodeStored<V>(value) };
       }
       skipped = true;
       for (let change = await source.next(); change !== undefined; change = await source.next()) {
         const { key, version, value } = change;
         // Pages that were read after this change contain it already.
-        if (!source.concerns(key) || (told.get(key) ?? 0) >= version) continue;
+        if (!source.concerns(key) || (yielded.get(key) ?? 0) >= version) continue;
         if (value !== undefined) {
-          told.set(key, version);
+          yielded.set(key, version);
           yield { key, version, skipped: false, deleted: false, value: decodeStored<V>(value) };
-        } else if (told.delete(key)) yield { key, version, skipped: false, deleted: true, value };
+        } else if (yielded.delete(key)) yield { key, version, skipped: false, deleted: true, value };
       }
     }
   } catch (error) {
@@ -159,7 +159,7 @@ class MapSource {
       this.#letGo();
       this.#isBroken = true;
     }
-    this.#tell();
+    this.#wakeReaders();
   }
 
   #letGo(): void {
@@ -169,10 +169,10 @@ class MapSource {
 
   #break(): void {
     this.#isBroken = true;
-    this.#tell();
+    this.#wakeReaders();
   }
 
-  #tell(): void {
+  #wakeReaders(): void {
     this.#news.resolve();
     this.#news = Promise.withResolvers();
   }

@@ -12,10 +12,10 @@ import { isRetryable } from '../../client/client.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Counting } from './barrier.ts';
-import { Bell } from './bell.ts';
 import { type Announcement, endedOf, type GenerationRef, keyOf, maxReports, type Outcome } from './commands.ts';
 import type { ArrivalAnswer, GroupClient, Standing } from './group-client.ts';
 import type { KnownBarrier } from './known-barrier.ts';
+import { Mailbox } from './mailbox.ts';
 import type { ZoneParticipant } from './zone-participant.ts';
 
 /** How long a participant that gives up waits for its withdrawal to be confirmed, in milliseconds. */
@@ -109,7 +109,7 @@ export class Attendance {
     if (relayed === undefined) return undefined;
     try {
       for (;;) {
-        const heard = await relayed.bell.next(barrier.renewMs, this.#over.signal);
+        const heard = await relayed.mailbox.next(barrier.renewMs, this.#over.signal);
         if (heard === 'alone') return undefined;
         if (typeof heard === 'object') return heard;
         const standing = await this.#renew();
@@ -134,11 +134,11 @@ export class Attendance {
     const { group, barrier, zone } = this.#parts;
     // The relayed arrival may have been refused for its time.
     if (zone !== undefined) barrier.checkTime();
-    const bell = new Bell<Announcement | 'look'>(this.#parts.tools.clock);
+    const mailbox = new Mailbox<Announcement | 'look'>(this.#parts.tools.clock);
     // Subscribe before arriving, so that the outcome cannot be missed.
     const unsubscribe = group.hear(barrier.id, {
-      onEnd: (ended) => bell.ring(ended),
-      onDoubt: () => bell.ring('look'),
+      onEnd: (ended) => mailbox.put(ended),
+      onDoubt: () => mailbox.put('look'),
     });
     try {
       let standing: Standing | undefined = await this.#submit();
@@ -146,7 +146,7 @@ export class Attendance {
         const outcome = this.#outcomeOf(standing);
         if (outcome !== undefined) return outcome;
         if (standing?.state === 'absent') return undefined;
-        const heard = await bell.next(barrier.renewMs, this.#over.signal);
+        const heard = await mailbox.next(barrier.renewMs, this.#over.signal);
         if (typeof heard === 'object') {
           // The event may belong to an earlier generation.
           if (endedOf(heard) === keyOf(this.#place.at)) return heard.outcome;

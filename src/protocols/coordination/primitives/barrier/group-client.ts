@@ -124,12 +124,12 @@ export class GroupClient {
   }
 
   /** Submits several arrivals at once. `refused` holds the indexes of those that were not counted. */
-  async relay(told: {
+  async relay(batch: {
     readonly at: GenerationRef;
     readonly zone: string;
     readonly arrivals: readonly RelayedArrival[];
   }): Promise<{ readonly standing: Standing; readonly refused: readonly number[] }> {
-    const value = accepted(await this.#submit({ kind: 'barrier.relay', ...told }, {}), sentences);
+    const value = accepted(await this.#submit({ kind: 'barrier.relay', ...batch }, {}), sentences);
     return { standing: understood(standingSchema, value), refused: understood(relayedSchema, value).refused };
   }
 

@@ -44,7 +44,10 @@ export class NetworkZoneLink {
     this.self = network.self;
     this.#zonePeers = zonePeers;
     this.#channels = new PeerChannels({
-      ...{ network, clock, ensureConnected, maxQueuedBytes },
+      network,
+      clock,
+      ensureConnected,
+      maxQueuedBytes,
       protocol: zoneProtocol,
       maxFrameBytes: maxZoneMessageBytes,
       shared: true,

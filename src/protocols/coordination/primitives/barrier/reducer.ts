@@ -103,7 +103,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     } else {
       // A lost participant takes more space than a waiting one.
       context.grew(namesBytes(barrier.lapse(context.time)));
-      this.#settle(barrier, context);
+      this.#endOrSchedule(barrier, context);
     }
   }
 
@@ -187,7 +187,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       if (home === '' || !barrier.isNamed(agent)) continue;
       if (barrier.homes.witness(agent, client, [home, time], context)) barrier.confirmMove(agent, home);
     }
-    this.#settle(barrier, context);
+    this.#endOrSchedule(barrier, context);
     return done();
   }
 
@@ -205,7 +205,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     }
     const refusal = this.#admit(barrier, { node: client, as, zone, attempt }, context);
     if (refusal !== undefined) return refusal;
-    this.#settle(barrier, context);
+    this.#endOrSchedule(barrier, context);
     return stateOf(barrier, at.generation);
   }
 
@@ -223,7 +223,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
       const { node, as, attempt } = arrival;
       if (!signed || this.#admit(barrier, { node, as, zone, attempt }, context) !== undefined) turnedAway.push(index);
     }
-    this.#settle(barrier, context);
+    this.#endOrSchedule(barrier, context);
     return done({ ...stateValue(barrier, at.generation), refused: turnedAway });
   }
 
@@ -275,7 +275,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     if (arrival === undefined || arrival.attempt < attempt) return done({ state: 'absent' });
     arrival.until = context.time + barrier.terms.leaseMs;
     barrier.report(context.client, lost);
-    this.#settle(barrier, context);
+    this.#endOrSchedule(barrier, context);
     return done({
       ...stateValue(barrier, at.generation),
       ...(barrier.hasMovedSince(command.nonce) && { moved: true }),
@@ -286,7 +286,7 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     // Ignore reports until a participant is waiting.
     if (at.generation === barrier.generation && barrier.arrivals.size > 0) {
       barrier.report(context.client, lost);
-      this.#settle(barrier, context);
+      this.#endOrSchedule(barrier, context);
     }
     return stateOf(barrier, at.generation);
   }
@@ -297,11 +297,11 @@ export class BarrierReducer implements Reducer<BarrierCommand, BarrierQuery> {
     if (!barrier.withdraw(context.client, as, attempt, context.isFull)) {
       return refused('NOT_PERMITTED', { id: barrier.id, agent: as, reason: 'not-a-participant' });
     }
-    this.#settle(barrier, context);
+    this.#endOrSchedule(barrier, context);
     return done({ state: 'withdrawn' });
   }
 
-  #settle(barrier: Generations, context: Context): void {
+  #endOrSchedule(barrier: Generations, context: Context): void {
     scanned(barrier.arrivals.size + barrier.lapsed.size, context);
     const verdict = barrier.verdict();
     if (verdict !== undefined) {

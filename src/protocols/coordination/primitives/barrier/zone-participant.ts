@@ -12,7 +12,6 @@ import type { Certificate } from '../../certificates/certificate.ts';
 import { decodeCertificate } from '../../certificates/certificate-codec.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Counting } from './barrier.ts';
-import { Bell } from './bell.ts';
 import {
   arrivalBytes,
   arrivalTag,
@@ -26,6 +25,7 @@ import {
 } from './commands.ts';
 import type { AgreedTry, GroupClient, Try } from './group-client.ts';
 import type { KnownBarrier } from './known-barrier.ts';
+import { Mailbox } from './mailbox.ts';
 import type { OverFrame, ZoneFrame } from './zone-frames.ts';
 
 /**
@@ -48,7 +48,7 @@ export type ZoneNews = Outcome | 'taken' | 'alone';
 /** An attempt that was sent to an aggregator. */
 export interface RelayedTry extends Try {
   readonly by: NodeId;
-  readonly bell: Bell<ZoneNews>;
+  readonly mailbox: Mailbox<ZoneNews>;
   /** True once the aggregator has accepted the arrival. */
   isTaken: boolean;
 }
@@ -95,13 +95,13 @@ export class ZoneParticipant {
   async arrive(arrival: AgreedTry, barrier: KnownBarrier, signal: AbortSignal): Promise<RelayedTry | undefined> {
     const by = this.#parts.aggregator(arrival.at.id);
     if ((this.#distrusted.get(by) ?? 0) > this.#clock.now()) return undefined;
-    const relayed: RelayedTry = { ...arrival, by, bell: new Bell(this.#clock), isTaken: false };
+    const relayed: RelayedTry = { ...arrival, by, mailbox: new Mailbox(this.#clock), isTaken: false };
     this.#waiting.add(relayed);
     let isTaken = false;
     try {
       const isSent = this.#parts.send(by, this.#frame(arrival, barrier));
-      const news = isSent ? await relayed.bell.next(answerMs, signal) : undefined;
-      if (typeof news === 'object') relayed.bell.ring(news);
+      const news = isSent ? await relayed.mailbox.next(answerMs, signal) : undefined;
+      if (typeof news === 'object') relayed.mailbox.put(news);
       isTaken = news !== undefined && news !== 'alone';
       return isTaken ? relayed : undefined;
     } finally {
@@ -118,7 +118,7 @@ export class ZoneParticipant {
       if (waiting.by !== from || waiting.as !== as || waiting.attempt !== attempt || keyOf(waiting.at) !== keyOf(at))
         continue;
       waiting.isTaken = t === 'taken';
-      waiting.bell.ring(t === 'taken' ? 'taken' : 'alone');
+      waiting.mailbox.put(t === 'taken' ? 'taken' : 'alone');
       // An outcome that follows is for the node's other participants. It must not replace the refusal.
       if (t === 'refused') this.leave(waiting);
     }
@@ -133,7 +133,7 @@ export class ZoneParticipant {
     // If this node is the aggregator, the outcome came directly from the validators.
     if (from === this.#parts.tools.self) {
       this.#doubted.delete(from);
-      for (const { bell } of concerned) bell.ring(frame.outcome);
+      for (const { mailbox } of concerned) mailbox.put(frame.outcome);
       return;
     }
     const ended = this.#certified(frame);
@@ -142,11 +142,11 @@ export class ZoneParticipant {
       return;
     }
     this.#doubted.delete(from);
-    this.#tell(concerned, ended);
+    this.#deliverOutcome(concerned, ended);
   }
 
   onGone(node: NodeId): void {
-    for (const { by, bell } of this.#waiting) if (by === node) bell.ring('alone');
+    for (const { by, mailbox } of this.#waiting) if (by === node) mailbox.put('alone');
   }
 
   #frame(arrival: AgreedTry, barrier: KnownBarrier): ZoneFrame {
@@ -180,16 +180,16 @@ export class ZoneParticipant {
     this.#asking.add(key);
     const ended = await this.#parts.group.counted(at);
     this.#asking.delete(key);
-    if (ended !== undefined) this.#tell(concerned, ended);
+    if (ended !== undefined) this.#deliverOutcome(concerned, ended);
   }
 
   /** An arrival that was not counted goes to the validators directly, and so to a later generation. */
-  #tell(concerned: readonly RelayedTry[], { outcome, counted }: Counted): void {
+  #deliverOutcome(concerned: readonly RelayedTry[], { outcome, counted }: Counted): void {
     const tags = new Set(counted);
     for (const waiting of concerned) {
       if (!this.#waiting.has(waiting)) continue;
       const tag = arrivalTag(participantOf(this.#parts.tools.self, waiting.as), waiting.attempt);
-      waiting.bell.ring(tags.has(tag) ? outcome : 'alone');
+      waiting.mailbox.put(tags.has(tag) ? outcome : 'alone');
     }
   }
 }

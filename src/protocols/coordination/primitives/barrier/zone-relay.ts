@@ -30,7 +30,11 @@ export class ZoneRelay {
     this.#link = link;
     const send = (to: NodeId, frame: ZoneFrame): boolean => this.#send(to, frame);
     this.participant = new ZoneParticipant({
-      ...{ tools, group, counters, send, check },
+      tools,
+      group,
+      counters,
+      send,
+      check,
       aggregator: (barrier) => link.aggregator(barrier),
     });
     this.#aggregator = new ZoneAggregator({ tools, group, counters, send });

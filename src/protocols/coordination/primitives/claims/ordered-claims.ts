@@ -5,11 +5,11 @@ import { maxPatterns, parsePatterns } from '../../../../base/checks/path-pattern
 import { encodedWithin, givenName, readOptions, waitingOptions } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxNameLength } from '../../machine/limits.ts';
-import { type ClaimTerms, claimsName, maxClaimBytes, termsIn } from '../grants/area.ts';
 import { claimsPage } from '../grants/commands.ts';
 import { grantError } from '../grants/grant-errors.ts';
 import type { HeldGrant } from '../grants/held-grant.ts';
 import { leaseOption, type OrderedGrants } from '../grants/ordered-grants.ts';
+import { type ClaimTerms, claimsName, maxClaimBytes, termsIn } from '../grants/path-set.ts';
 import type { ClaimOptions, ClaimStatus, Claims } from './claims.ts';
 
 type Waiting = Pick<ClaimOptions, 'leaseMs' | 'timeoutMs' | 'wait' | 'signal'>;
@@ -39,7 +39,8 @@ export function claimsOver(tools: CoordinationTools, grants: OrderedGrants): Cla
       const whose = { ...(agent === undefined ? {} : { agent }), ...(owner === undefined ? {} : { owner }) };
       const grant = await acquire({ paths, purpose, ...whose }, waiting);
       const claim = Object.assign(grant, {
-        ...{ paths, purpose },
+        paths,
+        purpose,
         async add(more: readonly string[], within: Omit<Waiting, 'leaseMs'> = {}): Promise<void> {
           const added = checkCall('claim.add', addArguments, within, { paths: more });
           grant.assertHeld();

@@ -1,7 +1,7 @@
 /** The commands, queries and answers of the grant reducer. */
 import * as v from 'valibot';
 import { bytes, name, knownNode as node, whole } from '../../machine/shapes.ts';
-import { maxClaimBytes } from './area.ts';
+import { maxClaimBytes } from './path-set.ts';
 
 /** A shorter lease could expire from ordinary scheduler jitter. */
 export const minLeaseMs = 100;

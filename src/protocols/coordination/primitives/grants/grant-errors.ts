@@ -5,8 +5,8 @@ import { duration } from '../../../../base/reporting/duration.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { Sentences } from '../../client/answers.ts';
 import type { Answer } from '../../machine/context.ts';
-import { type ClaimTerms, termsIn } from './area.ts';
 import { holderSchema, type KnownHolder } from './commands.ts';
+import { type ClaimTerms, termsIn } from './path-set.ts';
 import { refusalError } from './refusals.ts';
 
 type Refusal = Extract<Answer, { ok: false }>;
@@ -15,7 +15,7 @@ type NameOf = (node: string) => string;
 
 export function timedOut(name: string, afterMs: number, holder: KnownHolder | undefined, nameOf: NameOf): QuorateError {
   const claim = holder?.value && termsIn(holder.value);
-  const taken = `${holder?.token === 0 ? 'requested earlier' : 'held'} by ${holder === undefined ? 'another node' : told(holder, claim, nameOf)}`;
+  const taken = `${holder?.token === 0 ? 'requested earlier' : 'held'} by ${holder === undefined ? 'another node' : describeHolder(holder, claim, nameOf)}`;
   const message =
     afterMs === 0
       ? `'${name}' is ${taken}, and this call does not wait. Leave out wait: false to wait for it.`
@@ -28,7 +28,7 @@ export function timedOut(name: string, afterMs: number, holder: KnownHolder | un
   });
 }
 
-function told({ node, token }: KnownHolder, claim: ClaimTerms | undefined, nameOf: NameOf): string {
+function describeHolder({ node, token }: KnownHolder, claim: ClaimTerms | undefined, nameOf: NameOf): string {
   if (claim === undefined) return `${nameOf(node)} (token ${token})`;
   return `${claim.agent === undefined ? '' : `${claim.agent} on `}${nameOf(node)} (${claim.purpose})`;
 }

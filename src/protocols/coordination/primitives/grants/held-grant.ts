@@ -44,7 +44,9 @@ export class HeldGrant implements Permit, Leadership {
     this.value = parts.value;
     const { tools, leaseMs, lease } = parts;
     this.#lease = new KeptLease({
-      ...{ tools, leaseMs, lease },
+      tools,
+      leaseMs,
+      lease,
       what: `'${parts.name}'`,
       renew: (options) => this.#renew(options),
       onLost: (reason) => this.#lose(reason),

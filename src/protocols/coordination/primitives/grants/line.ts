@@ -8,19 +8,19 @@
 
 import { overlap, type Pattern } from '../../../../base/checks/path-patterns.ts';
 import { byText, Sorted } from '../../machine/sorted.ts';
-import type { Area } from './area.ts';
+import type { PathSet } from './path-set.ts';
 
 export interface InLine {
-  readonly area: Area | undefined;
+  readonly pathSet: PathSet | undefined;
   /** 0 while waiting. */
   readonly token: number;
   /** Higher than that of each claim that came before it. */
   readonly place: number;
 }
 
-const patternsOf = ({ area }: InLine): readonly Pattern[] => area?.patterns ?? [];
-const sizeOf = ({ area }: InLine): number => area?.size ?? 0;
-const isSameOwner = (one: InLine, other: InLine): boolean => one.area?.owner === other.area?.owner;
+const patternsOf = ({ pathSet }: InLine): readonly Pattern[] => pathSet?.patterns ?? [];
+const sizeOf = ({ pathSet }: InLine): number => pathSet?.size ?? 0;
+const isSameOwner = (one: InLine, other: InLine): boolean => one.pathSet?.owner === other.pathSet?.owner;
 const order = (one: InLine, other: InLine): number =>
   Number(one.token === 0) - Number(other.token === 0) || one.token - other.token || one.place - other.place;
 
@@ -35,7 +35,7 @@ export class ClaimLine<T extends InLine> {
 
   add(claim: T): void {
     this.#all.add(claim);
-    addTo(this.#byOwner, claim.area?.owner, claim);
+    addTo(this.#byOwner, claim.pathSet?.owner, claim);
     for (const { head } of patternsOf(claim)) {
       this.#heads.add(head);
       addTo(this.#byHead, head, claim);
@@ -44,7 +44,7 @@ export class ClaimLine<T extends InLine> {
 
   delete(claim: T): void {
     this.#all.delete(claim);
-    deleteFrom(this.#byOwner, claim.area?.owner, claim);
+    deleteFrom(this.#byOwner, claim.pathSet?.owner, claim);
     for (const { head } of patternsOf(claim)) {
       if (deleteFrom(this.#byHead, head, claim)) this.#heads.delete(head);
     }
@@ -60,7 +60,7 @@ export class ClaimLine<T extends InLine> {
     const near = this.#near(patternsOf(claim));
     const first = firstBefore(claim, near);
     if (first === undefined || first.token > 0) return first;
-    const others = [...(this.#byOwner.get(claim.area?.owner) ?? [])].filter((other) => other !== claim);
+    const others = [...(this.#byOwner.get(claim.pathSet?.owner) ?? [])].filter((other) => other !== claim);
     if (others.length === 0) return first;
     for (const passed of this.#waitingFor(others, claim)) near.delete(passed);
     return firstBefore(claim, near);

@@ -4,10 +4,10 @@ import { parsePatterns } from '../../../../base/checks/path-patterns.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import { byText, type Sorted } from '../../machine/sorted.ts';
-import type { Claim, Resource } from './claims.ts';
 import { type GrantQuery, maxListedOfEach, namesInPage } from './commands.ts';
 import type { ClaimLine } from './line.ts';
 import { refused } from './refusals.ts';
+import type { Claim, Resource } from './state.ts';
 
 /** The most bytes of claims in a page, well below the answer limit. The first claim is always included. */
 const maxPageBytes = 64 * 1024;

@@ -116,7 +116,11 @@ export class OrderedGrants implements Grants {
     const acquired = await acquisition.run().finally(() => this.#waiting.delete(acquisition));
     const grant = new HeldGrant({
       ...acquired,
-      ...{ tools: this.#tools, name: wanted.title ?? wanted.name, count: wanted.count, value, leaseMs },
+      tools: this.#tools,
+      name: wanted.title ?? wanted.name,
+      count: wanted.count,
+      value,
+      leaseMs,
       onEnd: (ended) => void this.#held.delete(ended),
     });
     this.#held.add(grant);

@@ -22,8 +22,6 @@ import { type Answer, type CommandContext, type Context, done } from '../../mach
 import type { Reducer } from '../../machine/reducer.ts';
 import { bytes, knownNode, row } from '../../machine/shapes.ts';
 import { byKey, byText, Sorted } from '../../machine/sorted.ts';
-import { type Area, areaOf, claimsName, joinedValue, maxClaimBytes } from './area.ts';
-import { type Claim, claimKey, EndedClaims, type NodeClaims, type Resource } from './claims.ts';
 import {
   type AcquireCommand,
   type Ending,
@@ -43,7 +41,9 @@ import {
 } from './commands.ts';
 import { ClaimLine } from './line.ts';
 import { inspected, listClaims, listGrants } from './list.ts';
+import { claimsName, joinedValue, maxClaimBytes, type PathSet, pathSetOf } from './path-set.ts';
 import { type Reason, refused, tooMany } from './refusals.ts';
+import { type Claim, claimKey, EndedClaims, type NodeClaims, type Resource } from './state.ts';
 
 /** The most claims, waiting or held, in total and per node. A guess. */
 const maxClaims = 50_000;
@@ -129,7 +129,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     const own = this.#claimsOf.get(node);
     if (own === undefined || own.epoch > epoch) return;
     this.#endAll(
-      [...own.claims].filter(({ token, area }) => token === 0 || area !== undefined),
+      [...own.claims].filter(({ token, pathSet }) => token === 0 || pathSet !== undefined),
       context,
     );
   }
@@ -156,7 +156,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     }
     const { leaseMs } = command;
     const value = command.value?.slice(); // Copy it: a view would retain the whole command.
-    const area = sort === 'claim' && value !== undefined ? areaOf(value, id, maxPatterns) : undefined;
+    const pathSet = sort === 'claim' && value !== undefined ? pathSetOf(value, id, maxPatterns) : undefined;
     const claim: Claim = {
       key,
       node,
@@ -165,7 +165,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
       count,
       leaseMs,
       value,
-      area,
+      pathSet,
       place: ++this.#places,
       token: 0,
       until: 0,
@@ -190,18 +190,18 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
   }
 
   /** Returns a refusal if one more claim would exceed a limit. */
-  #tooMuch({ name, node, area }: Claim, { holders, waiters }: Resource): Answer | undefined {
+  #tooMuch({ name, node, pathSet }: Claim, { holders, waiters }: Resource): Answer | undefined {
     const own = this.#claimsOf.get(node)?.claims ?? new Set();
     if (own.size >= maxClaimsPerNode) return tooMany('grants-per-node', maxClaimsPerNode, { name });
     if (this.#claims.size >= maxClaims) return tooMany('grants', maxClaims, { name });
-    if (area === undefined) return undefined;
-    const onPaths = [...own].filter((other) => other.area !== undefined);
+    if (pathSet === undefined) return undefined;
+    const onPaths = [...own].filter((other) => other.pathSet !== undefined);
     const waiting = onPaths.filter(({ token }) => token === 0).length;
     if (onPaths.length >= maxPathClaimsPerNode) return tooMany('claims-per-node', maxPathClaimsPerNode, { name });
     if (waiting >= maxPathWaitersPerNode) return tooMany('waiting-claims-per-node', maxPathWaitersPerNode, { name });
-    if (area.size + sizeOf(own) > maxPatternSizePerNode)
+    if (pathSet.size + sizeOf(own) > maxPatternSizePerNode)
       return tooMany('pattern-size-per-node', maxPatternSizePerNode, { name });
-    const inAll = area.size + sizeOf(holders.values()) + sizeOf(waiters.values());
+    const inAll = pathSet.size + sizeOf(holders.values()) + sizeOf(waiters.values());
     return inAll > maxPatternSize ? tooMany('pattern-size', maxPatternSize, { name }) : undefined;
   }
 
@@ -248,7 +248,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     const [claim, heir] = [this.#held(key, 1), this.#held(into, 1)];
     if (heir === undefined) return this.#notHeld(into, 0);
     if (claim === undefined) return this.#notHeld(key, 0);
-    if (claim === heir || claim.area === undefined || claim.area.owner !== heir.area?.owner) {
+    if (claim === heir || claim.pathSet === undefined || claim.pathSet.owner !== heir.pathSet?.owner) {
       return refused('INVALID_ARGUMENT', { reason: 'other-owner' });
     }
     const value = joinedValue(heir.value, claim.value);
@@ -256,7 +256,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     this.#line.delete(heir);
     heir.token = Math.max(heir.token, claim.token);
     heir.value = value;
-    heir.area = areaOf(value, heir.id, Number.POSITIVE_INFINITY);
+    heir.pathSet = pathSetOf(value, heir.id, Number.POSITIVE_INFINITY);
     this.#line.add(heir);
     this.#end(claim, 'released', context);
     return done();
@@ -296,7 +296,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
   }
 
   #promote(resource: Resource, ended: Claim, context: Context): void {
-    const next = ended.area === undefined ? resource.waiters.values() : this.#nextOnPaths(ended.area, context);
+    const next = ended.pathSet === undefined ? resource.waiters.values() : this.#nextOnPaths(ended.pathSet, context);
     for (const claim of next) {
       if (claim.until <= context.time) {
         // Its wait has expired too, but its deadline has not been handled yet.
@@ -305,7 +305,7 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
         continue;
       }
       if (this.#obstacleOf(claim, resource) !== undefined) {
-        if (claim.area === undefined) return; // No waiter overtakes the first.
+        if (claim.pathSet === undefined) return; // No waiter overtakes the first.
         continue;
       }
       resource.waiters.delete(claim.key);
@@ -314,14 +314,14 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     }
   }
 
-  /** Returns the waiters that this area may have blocked. Expired waiters are left to their deadlines. */
-  #nextOnPaths({ patterns }: Area, { time }: Context): readonly Claim[] {
+  /** Returns the waiters that this path set may have blocked. Expired waiters are left to their deadlines. */
+  #nextOnPaths({ patterns }: PathSet, { time }: Context): readonly Claim[] {
     return this.#line.meeting(patterns).filter(({ token, until }) => token === 0 && until > time);
   }
 
   /** Returns a claim that this one must wait for. */
   #obstacleOf(claim: Claim, { permits, used, holders, waiters }: Resource): Claim | undefined {
-    if (claim.area !== undefined) return this.#line.obstacleOf(claim);
+    if (claim.pathSet !== undefined) return this.#line.obstacleOf(claim);
     const [next = claim] = waiters.values();
     if (next === claim && used + claim.count <= permits) return undefined;
     const [holder = next] = holders.values();
@@ -338,13 +338,13 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
     const own = this.#claimsOf.get(claim.node) ?? { epoch, claims: new Set() };
     this.#claimsOf.set(claim.node, own);
     own.claims.add(claim);
-    if (claim.area !== undefined) this.#line.add(claim);
+    if (claim.pathSet !== undefined) this.#line.add(claim);
   }
 
   #remove(resource: Resource, claim: Claim, how: Ending, context: Context): void {
     context.schedule(claim.key, undefined);
     this.#claims.delete(claim.key);
-    if (claim.area !== undefined) this.#line.delete(claim);
+    if (claim.pathSet !== undefined) this.#line.delete(claim);
     const own = this.#claimsOf.get(claim.node)?.claims;
     own?.delete(claim);
     if (own?.size === 0) this.#claimsOf.delete(claim.node);
@@ -401,8 +401,9 @@ export class GrantReducer implements Reducer<GrantCommand, GrantQuery> {
       this.#addResource(resource);
       for (const stored of claims) {
         const { node, id, value } = stored;
-        const area = sort === 'claim' && value !== undefined ? areaOf(value, id, Number.POSITIVE_INFINITY) : undefined;
-        const claim: Claim = { ...stored, value, key: claimKey(node, id), name, area, place: ++this.#places };
+        const pathSet =
+          sort === 'claim' && value !== undefined ? pathSetOf(value, id, Number.POSITIVE_INFINITY) : undefined;
+        const claim: Claim = { ...stored, value, key: claimKey(node, id), name, pathSet, place: ++this.#places };
         this.#add(claim, epochs.get(node) ?? 0);
         if (claim.token === 0) resource.waiters.set(claim.key, claim);
         else {
@@ -423,18 +424,18 @@ function wrongTerms({ name, id, sort, permits, count, value }: AcquireCommand): 
   if (count > permits) return 'count-above-permits';
   if (sort !== 'semaphore' && permits !== 1) return 'one-permit';
   if ((sort === 'claim') !== (name === claimsName)) return 'reserved-name';
-  if (sort === 'claim') return value && areaOf(value, id, maxPatterns) ? undefined : 'invalid-claim';
+  if (sort === 'claim') return value && pathSetOf(value, id, maxPatterns) ? undefined : 'invalid-claim';
   if ((sort === 'election') !== (value !== undefined)) return 'misplaced-value';
   if (value !== undefined && value.length > maxLeaderValueBytes) return 'value-too-large';
   return undefined;
 }
 
 const sizeOf = (claims: Iterable<Claim>): number =>
-  Iterator.from(claims).reduce((sum, { area }) => sum + (area?.size ?? 0), 0);
+  Iterator.from(claims).reduce((sum, { pathSet }) => sum + (pathSet?.size ?? 0), 0);
 
 /** Describes the holder that others wait for. For a claim on paths, includes its terms. */
-const holderIn = ({ node, token, area, value }: Claim): { readonly holder: KnownHolder } => ({
-  holder: { node, token, ...(area === undefined || value === undefined ? {} : { value }) },
+const holderIn = ({ node, token, pathSet, value }: Claim): { readonly holder: KnownHolder } => ({
+  holder: { node, token, ...(pathSet === undefined || value === undefined ? {} : { value }) },
 });
 
 function setUntil(claim: Claim, until: number, context: Context): void {

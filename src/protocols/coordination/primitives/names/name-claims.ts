@@ -173,7 +173,9 @@ export class NameClaims {
     const session = understood(integer, accepted(answer));
     if (this.#session === undefined && nonce === this.#nonce) {
       const kept = new KeptLease({
-        ...{ tools, lease, leaseMs: usableMs },
+        tools,
+        lease,
+        leaseMs: usableMs,
         what: 'the names of this node',
         renew: (within) => this.#renew(session, within),
         onLost: (reason) => this.#lose(reason),

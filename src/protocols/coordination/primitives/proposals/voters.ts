@@ -177,7 +177,10 @@ export async function castBallot(
   const value = accept && ballot.value !== undefined ? encodeValue(ballot.value) : undefined;
   const reason = ballot.reason?.slice(0, maxReasonLength).toWellFormed();
   const command = {
-    ...{ kind: 'proposals.vote', id, agent, accept },
+    kind: 'proposals.vote',
+    id,
+    agent,
+    accept,
     ...(value === undefined ? {} : { value }),
     ...(reason === undefined ? {} : { reason }),
   };

@@ -85,7 +85,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     );
     this.trace = this.#activity?.trace ?? addedIn;
     this.#lease = new KeptLease({
-      ...{ tools, lease, leaseMs },
+      tools,
+      lease,
+      leaseMs,
       what: `task '${record.key}'`,
       renew: async (options) => {
         const answer = await tools.client.submit(this.#command('renew'), options);

@@ -34,7 +34,11 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
   const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
   compileCriteria(task.for);
   return {
-    ...{ key, priority, after: [...after], attempts, backoffMs },
+    key,
+    priority,
+    after: [...after],
+    attempts,
+    backoffMs,
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
     // The encoding is canonical, so that adding the same task again is recognized.
     input: encodedWithin(maxValueBytes, 'The input of a task', input),

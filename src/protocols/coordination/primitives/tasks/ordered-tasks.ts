@@ -42,7 +42,6 @@ import {
   taskRecord,
   taskStates,
 } from './commands.ts';
-import { rests, type TakeWork, workWithHands } from './hands.ts';
 import { HeldTask, workOn } from './held-task.ts';
 import { listQuestions, listQueues } from './lists.ts';
 import { firstPart, newTaskCommand } from './new-task.ts';
@@ -59,6 +58,7 @@ import type {
   Tasks,
   WorkerOptions,
 } from './tasks.ts';
+import { eventLoopYielder, runWorkerPool, type TakeWork } from './worker-pool.ts';
 
 const defaultLeaseMs = 10_000;
 /** Time that running tasks get to finish at shutdown. Workflow steps get the same. */
@@ -187,7 +187,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
         return this.#ended(task, finished);
       };
     };
-    await workWithHands(concurrency, take, { clock: this.#tools.clock, signal });
+    await runWorkerPool(concurrency, take, { clock: this.#tools.clock, signal });
   }
 
   worker(options: WorkerOptions = {}): AsyncIterable<Task<Input, Result>> {
@@ -282,7 +282,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const { concurrency = 1, signal, ...terms } = options;
     const either = firstOf(this.#draining, signal);
     const open = new Set<Promise<void>>();
-    const rest = rests(this.#tools.clock);
+    const rest = eventLoopYielder(this.#tools.clock);
     try {
       for (;;) {
         const task = (await this.#take(terms, either, undefined, true)) as Task<Input, Result>;
@@ -307,8 +307,8 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   /** Resolves when the worker is free to take another task. */
   #ended(task: Task<Input, Result>, finished: Promise<void>): Promise<void> {
-    const told = finished.catch((error: unknown) => this.#onError(error));
-    return hasLeft(this.#tools.clock, told, task.signal);
+    const reported = finished.catch((error: unknown) => this.#onError(error));
+    return hasLeft(this.#tools.clock, reported, task.signal);
   }
 
   /**
@@ -396,12 +396,12 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async *#list(state: string | undefined, options: ReadOptions): AsyncGenerator<TaskInfo<Input, Result>, void> {
     const query = { kind: 'tasks.page', queue: this.name, state };
-    const told = new Set<string>();
+    const yielded = new Set<string>();
     for await (const { tasks } of this.#tools.client.pages(query, taskPage, ({ next }) => next, options)) {
       for (const record of tasks) {
         // A task that changes during the listing appears again on a later page.
-        if (!told.has(record.key)) yield infoOf(record);
-        told.add(record.key);
+        if (!yielded.has(record.key)) yield infoOf(record);
+        yielded.add(record.key);
       }
     }
   }

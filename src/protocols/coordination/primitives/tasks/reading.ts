@@ -38,7 +38,15 @@ export function infoOf<Input, Result>(record: TaskRecord): TaskInfo<Input, Resul
   const { key, state, priority, after, notBefore, failures, error, question, holder, addedBy, addedAt, changedAt } =
     record;
   return {
-    ...{ key, state, priority, after, failures, question, addedBy, addedAt, changedAt },
+    key,
+    state,
+    priority,
+    after,
+    failures,
+    question,
+    addedBy,
+    addedAt,
+    changedAt,
     error: typeof error === 'object' ? worded(error) : error,
     input: decodeStored(record.input),
     notBefore: notBefore === 0 ? undefined : notBefore,

@@ -278,7 +278,11 @@ const snapshotSchema = v.strictObject({
 });
 
 export const newQueue = (name: string): Queue => ({
-  ...{ name, tasks: new Map(), changes: new Map(), ready: new Map(), line: new Set() },
+  name,
+  tasks: new Map(),
+  changes: new Map(),
+  ready: new Map(),
+  line: new Set(),
   heads: new Sorted(byTurn),
 });
 

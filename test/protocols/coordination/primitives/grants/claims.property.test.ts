@@ -5,7 +5,7 @@ import { overlap, parsePatterns } from '../../../../../src/base/checks/path-patt
 import { encodeValue } from '../../../../../src/base/encoding/codec.ts';
 import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../../src/base/value.ts';
-import { claimsName, termsIn } from '../../../../../src/protocols/coordination/primitives/grants/area.ts';
+import { claimsName, termsIn } from '../../../../../src/protocols/coordination/primitives/grants/path-set.ts';
 import { runs } from '../../../../simulation/seeds.ts';
 import { alice, bob, carol, idOf, Log, type Told } from './log.ts';
 

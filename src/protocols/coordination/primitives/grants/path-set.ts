@@ -22,18 +22,18 @@ export type ClaimTerms = v.InferOutput<typeof claimTerms>;
 export const termsIn = (value: Uint8Array): ClaimTerms | undefined => decodedAs(claimTerms, value, maxClaimBytes);
 
 /** The paths that a claim covers, and its owner. */
-export interface Area {
+export interface PathSet {
   readonly patterns: readonly Pattern[];
   readonly owner: string;
-  /** The cost of comparing this area with others. */
+  /** The cost of comparing this path set with others. */
   readonly size: number;
 }
 
 /**
- * Returns the area of a claim. The owner defaults to `id`. Returns undefined if `value` is not a valid claim with at
+ * Returns the path set of a claim. The owner defaults to `id`. Returns undefined if `value` is not a valid claim with at
  * most `most` patterns.
  */
-export function areaOf(value: Uint8Array, id: string, most: number): Area | undefined {
+export function pathSetOf(value: Uint8Array, id: string, most: number): PathSet | undefined {
   const terms = termsIn(value);
   const patterns = terms && parsePatterns(terms.paths, most);
   if (patterns === undefined) return undefined;

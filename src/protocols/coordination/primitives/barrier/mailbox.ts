@@ -3,17 +3,17 @@
 import type { Clock } from '../../../../base/runtime/clock.ts';
 import { untilAborted, within } from '../../../../base/runtime/waiting.ts';
 
-export class Bell<T> {
+export class Mailbox<T> {
   readonly #clock: Clock;
-  #heard: { readonly value: T } | undefined;
+  #unread: { readonly value: T } | undefined;
   #wake: (() => void) | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  ring(value: T): void {
-    this.#heard = { value };
+  put(value: T): void {
+    this.#unread = { value };
     this.#wake?.();
   }
 
@@ -21,14 +21,14 @@ export class Bell<T> {
   async next(ms: number, signal: AbortSignal): Promise<T | undefined> {
     const woken = Promise.withResolvers<void>();
     this.#wake = woken.resolve;
-    if (this.#heard !== undefined) woken.resolve();
+    if (this.#unread !== undefined) woken.resolve();
     try {
       await within(this.#clock, ms, untilAborted(woken.promise, signal));
     } finally {
       this.#wake = undefined;
     }
-    const heard = this.#heard;
-    this.#heard = undefined;
-    return heard?.value;
+    const unread = this.#unread;
+    this.#unread = undefined;
+    return unread?.value;
   }
 }

@@ -13,14 +13,14 @@ import { untilAborted } from '../../../../base/runtime/waiting.ts';
 export type TakeWork = (waits: boolean, signal: AbortSignal) => Promise<(() => Promise<void>) | undefined>;
 
 /** Runs `count` loops until `signal` aborts or the mesh stops, and their tasks have ended. Rejects if taking fails. */
-export async function workWithHands(
+export async function runWorkerPool(
   count: number,
   take: TakeWork,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal | undefined },
 ): Promise<void> {
   const failed = new AbortController();
   const over = AbortSignal.any([failed.signal, ...(signal === undefined ? [] : [signal])]);
-  const rest = rests(clock);
+  const rest = eventLoopYielder(clock);
   const idle: (() => void)[] = [];
   let isWaiting = false;
   const work = async (): Promise<never> => {
@@ -36,8 +36,8 @@ export async function workWithHands(
       } else if (isWaiting) await untilAborted(new Promise<void>((resolve) => idle.push(resolve)), over);
     }
   };
-  const hands = Array.from({ length: count }, () => work().catch((error: unknown) => failed.abort(error)));
-  await Promise.all(hands);
+  const loops = Array.from({ length: count }, () => work().catch((error: unknown) => failed.abort(error)));
+  await Promise.all(loops);
   if (!endsNormally(failed.signal.reason, signal)) throw failed.signal.reason;
 }
 
@@ -45,7 +45,7 @@ export async function workWithHands(
  * Returns a function that yields to the event loop at most every 10 ms. In a single-process mesh a worker never waits
  * for I/O, so it would otherwise starve timers and sockets.
  */
-export function rests(clock: Clock): () => Promise<void> {
+export function eventLoopYielder(clock: Clock): () => Promise<void> {
   let restedAt = clock.now();
   return async () => {
     if (clock.now() - restedAt <= 10) return;

@@ -1,7 +1,7 @@
 /** The state of the grant reducer: claims, their resources, and how recent claims ended. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Area } from './area.ts';
 import type { AcquireCommand, Ending } from './commands.ts';
+import type { PathSet } from './path-set.ts';
 
 /** One acquisition, waiting or holding. */
 export interface Claim {
@@ -14,7 +14,7 @@ export interface Claim {
   readonly leaseMs: number;
   value: Uint8Array | undefined;
   /** Set for claims on paths; derived from `value`. */
-  area: Area | undefined;
+  pathSet: PathSet | undefined;
   /** The arrival number. Only the order is part of the state, not the number. */
   readonly place: number;
   /** 0 while waiting. */

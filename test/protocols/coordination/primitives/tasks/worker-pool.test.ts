@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { workWithHands } from '../../../../../src/protocols/coordination/primitives/tasks/hands.ts';
+import { runWorkerPool } from '../../../../../src/protocols/coordination/primitives/tasks/worker-pool.ts';
 import { ManualClock, settle } from '../../local-tools.ts';
 
 /** A queue of which the test sees who waits in line, and what is worked on. */
@@ -37,7 +37,7 @@ class Queue {
 
 it('one hand waits in line, and all work when there is enough to do', async () => {
   const queue = new Queue();
-  const working = workWithHands(4, queue.take, { clock: new ManualClock(), signal: queue.over.signal });
+  const working = runWorkerPool(4, queue.take, { clock: new ManualClock(), signal: queue.over.signal });
   await settle();
   expect([queue.line.length, queue.open.size]).toEqual([1, 0]);
   queue.taken = 0;
@@ -62,7 +62,7 @@ it('one hand waits in line, and all work when there is enough to do', async () =
 it('what ends one hand ends all, once their tasks have ended', async () => {
   const queue = new Queue();
   const reason = new Error('the mesh has stopped');
-  const working = workWithHands(3, queue.take, { clock: new ManualClock(), signal: undefined });
+  const working = runWorkerPool(3, queue.take, { clock: new ManualClock(), signal: undefined });
   queue.add(1);
   await settle();
   queue.line[0]?.reject(reason);
