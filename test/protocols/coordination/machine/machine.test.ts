@@ -131,7 +131,7 @@ describe('the machine', () => {
   });
 
   test('a snapshot of another version is refused, and the error names both formats', () => {
-    expect(() => fresh().restore(bytes({ format: 1 }))).toThrow(/in format 1, and this one reads formats \d/);
+    expect(() => fresh().restore(bytes({ format: 3 }))).toThrow(/in format 3, and this one reads formats \d/);
   });
 
   test('a snapshot with a reducer that is unknown here is refused', () => {
