@@ -81,7 +81,7 @@ const moveArguments = v.object({ to: v.optional(v.string('must be the id of a no
 const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
 /** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
-const usualPatienceMs = 60_000;
+const defaultTimeoutMs = 60_000;
 /** Encoded bytes. Input and state together fit into one entry. */
 const maxInputBytes = 8_192;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
@@ -223,7 +223,7 @@ export class MeshAgents implements Agents, AgentKeeper {
       options?.timeoutMs === undefined
         ? options
         : { ...options, timeoutMs: Math.max(1, Math.ceil(beganAt + options.timeoutMs - clock.now())) };
-    const lastTryAt = beganAt + (options?.timeoutMs ?? usualPatienceMs) - againMs;
+    const lastTryAt = beganAt + (options?.timeoutMs ?? defaultTimeoutMs) - againMs;
     for (let misses = 0; ; misses++) {
       const waits = misses > 0 || !this.#mayStart(id);
       if (waits) await this.#untilStartable(id, (rest() ?? {}) as Patience);
@@ -431,7 +431,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
   async #until(id: AgentId, test: () => boolean, options: Patience): Promise<void> {
     const { registry, entries, clock, resumption } = this.#parts;
-    const { signal, timeoutMs = usualPatienceMs } = options;
+    const { signal, timeoutMs = defaultTimeoutMs } = options;
     signal?.throwIfAborted();
     if (test()) return;
     const over = new AbortController();

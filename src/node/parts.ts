@@ -172,8 +172,8 @@ const drainMs = 5_000;
 
 /** Rejects new calls, waits up to `drainMs` for running ones, and then aborts them. */
 export async function drainAndStop(messaging: LocalMessaging, clock: Clock): Promise<void> {
-  using patience = new Deadline(clock, drainMs);
-  await messaging.drain(patience.signal);
+  using deadline = new Deadline(clock, drainMs);
+  await messaging.drain(deadline.signal);
   messaging.stop();
 }
 

@@ -113,7 +113,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['the same, burst', 'packetBurst'],
     ['broadcasts of unknown versions per second and neighbour', 'unreadablePerSecond'],
     ['the same, burst', 'unreadableBurst'],
-    ['wait before a node asks for a missing envelope', 'gapPatienceMs'],
+    ['wait before a node asks for a missing envelope', 'gapWaitMs'],
   ],
   'docs/protocol/sync.md': [
     ['buckets', 'bucketCount'],
@@ -124,7 +124,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['exchanges served per second and peer', 'servedPerSecond'],
     ['bytes per second and peer: served, and received', 'servedBytesPerSecond'],
     ['wait before a node compares feeds because digests differ', 'graceMs', 'PeerDigests'],
-    ['silence after which a `zone-only` node drops a source', 'patienceMs', 'Sources'],
+    ['silence after which a `zone-only` node drops a source', 'idleTimeoutMs', 'Sources'],
     ['nodes of other zones whose agents it holds, for each source', 'maxAsked', 'HeldPart'],
     ['feeds that it may request from a source', 'maxNamed', 'Subscriptions'],
     ['ids in one question for agents', 'maxIds'],

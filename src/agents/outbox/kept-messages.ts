@@ -144,9 +144,9 @@ export class KeptMessages<Item> {
     await this.#removing;
   }
 
-  /** Stops, after waiting up to `patienceMs` for the removal of ended messages. */
-  async stop(patienceMs: number): Promise<void> {
-    await within(this.#parts.tools.clock, patienceMs, this.removed());
+  /** Stops, after waiting up to `graceMs` for the removal of ended messages. */
+  async stop(graceMs: number): Promise<void> {
+    await within(this.#parts.tools.clock, graceMs, this.removed());
     this.#stopping.abort(stopped());
     for (const { reject } of this.#additions.splice(0)) reject(stopped());
   }

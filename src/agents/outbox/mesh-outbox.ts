@@ -228,12 +228,12 @@ export class MeshOutbox implements Outbox {
   }
 
   /**
-   * Starts no more deliveries, and waits up to `patienceMs` until those in flight have ended and the zone has removed
+   * Starts no more deliveries, and waits up to `graceMs` until those in flight have ended and the zone has removed
    * them. Otherwise the next sender would repeat them.
    */
-  async finish(patienceMs: number): Promise<void> {
+  async finish(graceMs: number): Promise<void> {
     this.#isFinishing = true;
-    await within(this.#parts.tools.clock, patienceMs, Promise.all(this.#senders));
+    await within(this.#parts.tools.clock, graceMs, Promise.all(this.#senders));
   }
 
   async stop(): Promise<void> {

@@ -198,10 +198,10 @@ export class Run {
 
   async #end(reason: Error): Promise<void> {
     const { clock, hold } = this.#tools;
-    using patience = new Deadline(clock, this.#port.terms.stopTimeoutMs);
+    using stopDeadline = new Deadline(clock, this.#port.terms.stopTimeoutMs);
     const waitFor = (work: Promise<void>): Promise<void> =>
-      untilAborted(work, patience.signal).catch((error: unknown) => {
-        if (!patience.signal.aborted) this.#report(error);
+      untilAborted(work, stopDeadline.signal).catch((error: unknown) => {
+        if (!stopDeadline.signal.aborted) this.#report(error);
       });
     if (this.#registration?.active === true) await waitFor(hold(this.id));
     this.#over.abort(reason);

@@ -103,7 +103,7 @@ const input = {
 type Options = Input<typeof input>;
 
 /** If startup takes longer than this, the command prints what it is waiting for. */
-const patienceMs = 1_000;
+const slowStartMs = 1_000;
 
 export const up = command({
   name: 'up',
@@ -178,7 +178,7 @@ async function run(options: Options, { terminal, interrupted, json }: CommandCon
   const quiet = setTimeout(() => {
     if (bootstrap.length > 0)
       report('joining', { bootstrap }, () => `waiting for an answer from ${bootstrap.join(' or ')}`);
-  }, patienceMs);
+  }, slowStartMs);
   const { telemetry } = measured ?? {};
   const starting = started({ ...settings, coordination, ...given({ telemetry }), signal: interrupted });
   const mesh = await starting.finally(() => clearTimeout(quiet));

@@ -19,7 +19,7 @@ const leftOut = ['members', 'feeds', 'limits'];
 /** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
 const manyBatches = 64;
 /** How long a wait must last to count as stuck. The value is an estimate. */
-const patienceMs = 10_000;
+const stuckAfterMs = 10_000;
 
 const order: readonly Concern['sort'][] = ['broken', 'decide', 'doubtful', 'stuck'];
 
@@ -229,7 +229,7 @@ function* ofAgents({ agents }: Work): Generator<Concern> {
 /** Reports long waits for a lock or claim. */
 function* ofWaiting({ holds, members }: Parts, now: number): Generator<Concern> {
   const nameOf = (node: string): string => members.find(({ id }) => id === node)?.name ?? node.slice(-8);
-  const waiting = holds.filter(({ isHeld, since }) => !isHeld && (since === undefined || now - since > patienceMs));
+  const waiting = holds.filter(({ isHeld, since }) => !isHeld && (since === undefined || now - since > stuckAfterMs));
   for (const { name, node, agent, purpose, since } of waiting.slice(0, maxEach)) {
     const holder = holds.find((other) => other.isHeld && other.name === name);
     const by =

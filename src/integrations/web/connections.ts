@@ -16,8 +16,12 @@ const maxWaiting = 8;
 const freePieces = 64;
 const pieceBytes = 256;
 
-export function limitedServer(patienceMs: number): Server {
-  const times = { headersTimeout: patienceMs, requestTimeout: patienceMs, connectionsCheckingInterval: patienceMs / 4 };
+export function limitedServer(clientTimeoutMs: number): Server {
+  const times = {
+    headersTimeout: clientTimeoutMs,
+    requestTimeout: clientTimeoutMs,
+    connectionsCheckingInterval: clientTimeoutMs / 4,
+  };
   // Node.js would answer requests without `Host` or with `Expect` by itself, and no limit would count them.
   const server = new LimitedServer({ ...times, IncomingMessage: LimitedRequest, requireHostHeader: false });
   server.on('checkExpectation', (request, answer) => server.emit('request', request, answer));
@@ -41,7 +45,7 @@ export function limitedServer(patienceMs: number): Server {
       if (!request.complete && 'transfer-encoding' in request.headers) socket.destroy();
     });
     // A streamed response may be idle for a long time, but the client must read what was sent.
-    answer.setTimeout(patienceMs, () => {
+    answer.setTimeout(clientTimeoutMs, () => {
       if (answer.writableLength > 0) socket.destroy();
     });
   });

@@ -34,7 +34,7 @@ export interface WebOptions {
   /** Default: 64 KiB. */
   readonly maxBodyBytes?: number;
   /** How long a client may take to send a request, or to read a response. Default: 30 s. */
-  readonly patienceMs?: number;
+  readonly clientTimeoutMs?: number;
 }
 
 export interface WebServer {
@@ -49,8 +49,8 @@ export interface WebServer {
 export async function serveWeb(options: WebOptions): Promise<WebServer> {
   // Loaded when used: importing node:http would slow down the start of every command.
   const { limitedServer } = await import('./connections.ts');
-  const { port, host = '127.0.0.1', patienceMs = 30_000 } = options;
-  const server = limitedServer(patienceMs);
+  const { port, host = '127.0.0.1', clientTimeoutMs = 30_000 } = options;
+  const server = limitedServer(clientTimeoutMs);
   server.on('request', (incoming, outgoing) => {
     if (incoming.socket.destroyed) return;
     // A client may disconnect at any time, or send a request that is not valid.

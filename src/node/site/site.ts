@@ -34,7 +34,7 @@ const lockRetryMs = 20;
 /** A start takes less time than this, even on a busy machine, unless its process is suspended. */
 const lockSilenceMs = 15_000;
 /** A start that hangs must not block all others for ever. */
-const lockPatienceMs = 120_000;
+const lockTimeoutMs = 120_000;
 
 export interface Site {
   /** The data directory of this node, locked until `close`. */
@@ -179,7 +179,7 @@ async function lockWhenFree(
       const holder = String(error.data['holder']);
       if (holder !== latest.holder) latest = { holder, since: realClock.now(), isTold: false };
       const waitedMs = realClock.now() - latest.since;
-      if (waitedMs > lockPatienceMs) {
+      if (waitedMs > lockTimeoutMs) {
         const message = `No node can start here: ${holder} has been starting one for two minutes. End it, and try again.`;
         throw new QuorateError('DATA_DIR_LOCKED', message, error.data);
       }
@@ -228,7 +228,7 @@ const isAvailable = async (root: string, seat: string): Promise<boolean> =>
 const keptName = 'kept';
 const wantedName = 'wanted';
 /** How long to wait for the keeping process to stop its second node. */
-const backPatienceMs = 30_000;
+const handBackTimeoutMs = 30_000;
 /** How long to wait otherwise. Other processes briefly take a lock to test whether it is free. */
 const glanceMs = 500;
 
@@ -246,8 +246,8 @@ async function takeBack(
     for (const since = realClock.now(); ; ) {
       const taken = await takeIfFree(path);
       if (taken !== undefined) return taken;
-      const patienceMs = path === seat && (await isLocked(join(root, keptName))) ? backPatienceMs : glanceMs;
-      if (realClock.now() - since > patienceMs) return await take(path);
+      const maxWaitMs = path === seat && (await isLocked(join(root, keptName))) ? handBackTimeoutMs : glanceMs;
+      if (realClock.now() - since > maxWaitMs) return await take(path);
       await pause(realClock, lockRetryMs, signal);
     }
   } finally {

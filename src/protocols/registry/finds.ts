@@ -31,7 +31,7 @@ const maxLookMs = 20;
 /** The sustained rate and burst size of queries from one node. A slow query counts once per millisecond. */
 const perSecond = 20;
 const burst = 200;
-const patienceMs = 5_000;
+const answerTimeoutMs = 5_000;
 /** How often a node checks whether others claim its ids, and how soon it does so after a registration. */
 const ownEveryMs = 60_000;
 const ownSoonMs = 1_000;
@@ -199,14 +199,14 @@ export class Finds {
         { bytes: frame.length, limit: maxCriteriaBytes },
       );
     }
-    using patience = new Deadline(clock, patienceMs, () => new Error('No answer.'));
+    using deadline = new Deadline(clock, answerTimeoutMs, () => new Error('No answer.'));
     const most = 'ids' in asked ? asked.ids.length : maxNodes;
     const ask = async (source: NodeId): Promise<void> => {
-      const nodes = await this.#askOne(source, frame, patience.signal);
+      const nodes = await this.#askOne(source, frame, deadline.signal);
       if (nodes.length > most) throw new Error('More nodes than were asked for.');
       const others = nodes.filter((node) => node !== self);
       // A node whose agents do not arrive in time is ignored.
-      await Promise.allSettled(others.map((node) => hold(node, source, patience.signal)));
+      await Promise.allSettled(others.map((node) => hold(node, source, deadline.signal)));
     };
     // Ask the sources concurrently, so that a silent one does not delay the others.
     const answers = await Promise.allSettled(sources().map(ask));

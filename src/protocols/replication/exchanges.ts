@@ -174,8 +174,8 @@ export class Exchanges {
 
   async #open(peer: NodeId): Promise<Channel> {
     const { network, clock } = this.#parts;
-    using patience = new Deadline(clock, idleMs, () => new Error('No answer.'));
-    return await network.open(peer, syncProtocol, { signal: patience.signal });
+    using deadline = new Deadline(clock, idleMs, () => new Error('No answer.'));
+    return await network.open(peer, syncProtocol, { signal: deadline.signal });
   }
 
   #takeWaiters(peer: NodeId): readonly Waiter[] {

@@ -55,9 +55,9 @@ export interface ReplicationLag {
 }
 
 /** How long an early envelope waits for its predecessor. Gossip reaches 100 nodes in 50 ms, and reorders by less. */
-const gapPatienceMs = 25;
+const gapWaitMs = 25;
 /** How long `waitFor` waits for the broadcast before it requests the envelope. About one gossip hop. */
-const waitPatienceMs = 10;
+const broadcastWaitMs = 10;
 /** The interval at which `waitFor` repeats its request. A lost connection is detected by then. */
 const waitRetryMs = 250;
 /** The rate and burst of broadcasts with an unknown version that one neighbour may send. */
@@ -222,7 +222,7 @@ export class Replication {
       if (this.#sources === undefined) this.#exchanges.askFor(author);
       timer = this.#parts.clock.after(waitRetryMs, ask);
     };
-    timer = this.#parts.clock.after(waitPatienceMs, ask);
+    timer = this.#parts.clock.after(broadcastWaitMs, ask);
     try {
       await this.#waiters.wait(author, store, position, signal);
     } finally {
@@ -301,7 +301,7 @@ export class Replication {
     this.#held.hold(author, store, epoch, seq, bytes);
     if (this.#gaps.size >= maxGaps) return;
     this.#gaps.set(`${author}/${store}`, { author, store, position: { epoch, seq }, from });
-    this.#gapTimer ??= this.#parts.clock.after(gapPatienceMs, () => this.#onGapTimer());
+    this.#gapTimer ??= this.#parts.clock.after(gapWaitMs, () => this.#onGapTimer());
   }
 
   #onGapTimer(): void {

@@ -47,7 +47,7 @@ export interface SourcesParts {
 }
 
 /** How long a source may be silent while it has an unfinished request. */
-const patienceMs = 5_000;
+const idleTimeoutMs = 5_000;
 /** How long a new source may delay the subscription to the next one. A malicious source would never finish. */
 const headStartMs = 10_000;
 /** How often to look for better sources. Lost sources are replaced immediately. */
@@ -182,8 +182,8 @@ export class Sources {
     const { network, clock } = this.#parts;
     this.#opening = peer;
     try {
-      using patience = new Deadline(clock, patienceMs, () => new Error('No answer.'));
-      const channel = await network.open(peer, partProtocol, { signal: patience.signal });
+      using deadline = new Deadline(clock, idleTimeoutMs, () => new Error('No answer.'));
+      const channel = await network.open(peer, partProtocol, { signal: deadline.signal });
       this.#opening = undefined; // Clear it now, because `#listen` runs until the channel ends.
       if (this.#hasStopped) channel.abort(new Error('This node is stopping.'));
       else await this.#listen(channel);
@@ -233,7 +233,7 @@ export class Sources {
 
   #restartSilenceTimer({ channel, silence }: Source): void {
     silence.timer?.cancel();
-    silence.timer = this.#parts.clock.after(patienceMs, () => channel.abort(new Error('The source went silent.')));
+    silence.timer = this.#parts.clock.after(idleTimeoutMs, () => channel.abort(new Error('The source went silent.')));
   }
 
   #onEnd(source: Source): void {

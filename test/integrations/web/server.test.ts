@@ -175,7 +175,7 @@ it('waits only so long for a request, and for a client that does not read', asyn
     });
     return new Response(new Uint8Array(16 * 1024 * 1024));
   };
-  server = await serveWeb({ port: 0, patienceMs: 100, routes: { '/': { answer: large } } });
+  server = await serveWeb({ port: 0, clientTimeoutMs: 100, routes: { '/': { answer: large } } });
   expect(await text(await stranger('GET / HTTP/1.1\r\n'))).toMatch(/^HTTP\/1.1 408/);
   const deaf: Socket[] = [];
   // On a busy machine a request may come too late.
@@ -234,7 +234,7 @@ it('passes a large body on unchanged', async () => {
 });
 
 it('takes a body in a few pieces, but not in a flood of tiny ones', async () => {
-  server = await serveWeb({ port: 0, routes, token: 'secret', patienceMs: 3_600_000 });
+  server = await serveWeb({ port: 0, routes, token: 'secret', clientTimeoutMs: 3_600_000 });
   const post = (path: string, pieces: number): string =>
     `POST ${path} HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\na\r\n'.repeat(pieces)}`;
   const [answer] = await once(await stranger(`${post('/open', 20)}0\r\n\r\n`), 'data');

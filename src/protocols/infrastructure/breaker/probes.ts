@@ -1,7 +1,7 @@
 /**
  * Tracks which node may probe an agent whose breaker is open in the whole scope, and whether a probe is running. Pure.
  *
- * A node that wants to call becomes a candidate for the round. `Rota` assigns each time slot to one candidate.
+ * A node that wants to call becomes a candidate for the round. `ProbeSchedule` assigns each time slot to one candidate.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { ownerOf } from '../../sharing/owner.ts';
@@ -30,7 +30,7 @@ export class Probes {
   #generation = 0;
   #round = 0;
   /** Undefined while the breaker is closed. */
-  #rota: Rota | undefined;
+  #schedule: ProbeSchedule | undefined;
   #wants: Report['wants'];
   #probe: Probe | undefined;
 
@@ -39,7 +39,7 @@ export class Probes {
   }
 
   get startsAt(): number | undefined {
-    return this.#rota?.startsAt;
+    return this.#schedule?.startsAt;
   }
 
   get said(): Pick<Report, 'wants' | 'probe'> {
@@ -49,25 +49,28 @@ export class Probes {
   /** Records that the breaker has closed, which invalidates all earlier candidacies. */
   close(generation: number): void {
     this.#generation = generation;
-    this.#rota = undefined;
+    this.#schedule = undefined;
     this.#wants = undefined;
   }
 
   open(round: number, at: number): void {
-    if (this.#rota === undefined || round !== this.#round) this.#wants = undefined;
+    if (this.#schedule === undefined || round !== this.#round) this.#wants = undefined;
     this.#round = round;
-    this.#rota = new Rota(`${this.#options.name} ${this.#generation} ${round}`, at + recoveryMs(round, this.#options));
+    this.#schedule = new ProbeSchedule(
+      `${this.#options.name} ${this.#generation} ${round}`,
+      at + recoveryMs(round, this.#options),
+    );
   }
 
   /** Returns a probe if it is this node's turn. Either way, it registers this node as a candidate. */
   take(wall: number, until: number): Probe | undefined {
-    const rota = this.#rota;
-    if (rota === undefined) return undefined;
+    const schedule = this.#schedule;
+    if (schedule === undefined) return undefined;
     this.#wants ??= { round: this.#round, at: wall };
-    if (wall < rota.startsAt || this.#isUnderWay(rota, wall)) return undefined;
-    const slot = rota.slotAt(wall);
-    if (!this.#isMyTurn(rota, slot, wall)) return undefined;
-    const latest = rota.startOf(slot) + longestProbeMs(this.#options);
+    if (wall < schedule.startsAt || this.#isUnderWay(schedule, wall)) return undefined;
+    const slot = schedule.slotAt(wall);
+    if (!this.#isMyTurn(schedule, slot, wall)) return undefined;
+    const latest = schedule.startOf(slot) + longestProbeMs(this.#options);
     const { round, at: since } = this.#wants;
     this.#probe = { generation: this.#generation, round, slot, since, until: Math.min(until, latest) };
     return this.#probe;
@@ -80,16 +83,16 @@ export class Probes {
   /** Reports whether the slot belonged to `node`. `since` gives its candidacy if it has moved on to the next round. */
   wasTurnOf(node: NodeId, slot: number, since?: number): boolean {
     const former = since === undefined ? undefined : { node, since };
-    return slot >= 0 && this.#rota?.prober(slot, this.#candidates(former)) === node;
+    return slot >= 0 && this.#schedule?.prober(slot, this.#candidates(former)) === node;
   }
 
   mayHaveBegun(slot: number, wall: number): boolean {
-    return this.#rota !== undefined && slot <= this.#rota.slotAt(wall + settleMs);
+    return this.#schedule !== undefined && slot <= this.#schedule.slotAt(wall + settleMs);
   }
 
   /** Clamps the reported end of a probe to the interval that is possible for its slot. */
   clampEnd(slot: number, at: number): number {
-    const start = this.#rota?.startOf(slot) ?? at;
+    const start = this.#schedule?.startOf(slot) ?? at;
     return Math.min(Math.max(at, start), start + longestProbeMs(this.#options));
   }
 
@@ -101,9 +104,9 @@ export class Probes {
   }
 
   nextSlotMs(wall: number): number {
-    const rota = this.#rota;
-    if (rota === undefined) return 0;
-    return (wall < rota.startsAt ? rota.startsAt : rota.startOf(rota.slotAt(wall) + 1)) - wall;
+    const schedule = this.#schedule;
+    if (schedule === undefined) return 0;
+    return (wall < schedule.startsAt ? schedule.startsAt : schedule.startOf(schedule.slotAt(wall) + 1)) - wall;
   }
 
   *#candidates(former?: Candidate): Iterable<Candidate> {
@@ -115,20 +118,20 @@ export class Probes {
     }
   }
 
-  #isMyTurn(rota: Rota, slot: number, wall: number): boolean {
+  #isMyTurn(schedule: ProbeSchedule, slot: number, wall: number): boolean {
     const { self, others } = this.#options;
     if (others().size === 0) return true;
     if (!this.wasTurnOf(self, slot)) return false;
     // A probe started in the second half of a slot might not be visible to other nodes before the next slot begins.
-    return wall < rota.startOf(slot) + slotMs - settleMs || this.wasTurnOf(self, slot + 1);
+    return wall < schedule.startOf(slot) + slotMs - settleMs || this.wasTurnOf(self, slot + 1);
   }
 
   /** Reports whether any node is probing. Another node's probe counts only in its own slot, and for a bounded time. */
-  #isUnderWay(rota: Rota, wall: number): boolean {
+  #isUnderWay(schedule: ProbeSchedule, wall: number): boolean {
     if (this.#probe !== undefined && wall < this.#probe.until) return true;
     for (const [node, { probe, generation }] of this.#options.others()) {
       if (probe === undefined || generation < this.#generation || probe.round !== this.#round) continue;
-      const until = Math.min(probe.until, rota.startOf(probe.slot) + longestProbeMs(this.#options));
+      const until = Math.min(probe.until, schedule.startOf(probe.slot) + longestProbeMs(this.#options));
       if (wall < until && this.mayHaveBegun(probe.slot, wall) && this.wasTurnOf(node, probe.slot)) return true;
     }
     return false;
@@ -153,7 +156,7 @@ export interface Candidate {
  * Invariant: two honest nodes probe concurrently only if clock skew plus replication delay exceeds `settleMs`, or
  * during a partition. Each side of a partition has its own probe.
  */
-export class Rota {
+export class ProbeSchedule {
   readonly startsAt: number;
   readonly name: string;
 

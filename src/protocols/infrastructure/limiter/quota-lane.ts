@@ -31,7 +31,7 @@ const shortestAnswerMs = 10;
  */
 const answerWithinMs = 2_000;
 /** Healthy validators respond within this time. */
-const patienceMs = 250;
+const healthyReplyMs = 250;
 /** A large request that competes with other nodes waits up to this many times as long as it would alone. */
 const maxStretch = 8;
 /** The wait shrinks slowly. Otherwise the node that has just passed would always come first. */
@@ -140,7 +140,7 @@ export class QuotaLane extends Lane {
   }
 
   protected override obstacle(now: number): string | undefined {
-    if (!this.#failing && !(this.#asking && now - this.#askedAt >= patienceMs)) return undefined;
+    if (!this.#failing && !(this.#asking && now - this.#askedAt >= healthyReplyMs)) return undefined;
     return 'the validators that grant its quotas do not answer';
   }
 
@@ -172,7 +172,7 @@ export class QuotaLane extends Lane {
     if (now < refilledAt) this.#missed = 0;
     if (now < Math.max(this.#notBefore, refilledAt)) {
       // Look again soon, because the large request may be withdrawn, and the next one may be small.
-      this.#alarm.set(Math.max(this.#notBefore, Math.min(refilledAt, now + patienceMs)));
+      this.#alarm.set(Math.max(this.#notBefore, Math.min(refilledAt, now + healthyReplyMs)));
       return;
     }
     void this.#ask(quotas, Math.min(this.#quota.capacity, Math.max(1, Math.ceil(need - atHand))));

@@ -23,7 +23,7 @@ const askAgainMs = 500;
 /** How long tokens stay reserved for a rejected non-waiting request, which should retry after `askAgainMs`. */
 const keptMs = 4 * askAgainMs;
 /** Healthy validators respond within this time. */
-const patienceMs = 250;
+const healthyReplyMs = 250;
 /** The allowance for rounding errors, in tokens. */
 const tolerance = 1e-6;
 
@@ -139,7 +139,7 @@ export class TotalLane extends Lane {
   }
 
   protected override obstacle(now: number): string | undefined {
-    if (!this.#isReporting || now - this.#reportedAt < patienceMs) return undefined;
+    if (!this.#isReporting || now - this.#reportedAt < healthyReplyMs) return undefined;
     return 'the validators that count its total do not answer';
   }
 
