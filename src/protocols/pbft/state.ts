@@ -24,7 +24,8 @@ import type { ValidationContext } from './validate.ts';
 /** Local options. They may differ between replicas. */
 export interface ReplicaOptions {
   /**
-   * This replica suspects the primary if a request waits longer than this. A slow group gets more time (adaptive-timeout.ts).
+   * This replica suspects the primary if a request waits longer than this. A slow group gets more time
+   * (adaptive-timeout.ts).
    * A guess: 20 times a slow commit.
    */
   readonly requestTimeoutMs: number;

@@ -11,9 +11,8 @@
  *
  * Invariants. Up to `liars` malicious nodes can neither open the breaker for others nor keep it closed. Only one probe
  * runs at a time (see `ProbeSchedule`). A malicious node can waste its own slots (1/n, with n calling nodes) and fail
- * its probe.
- * It can also close the breaker, after which calls fail and reopen it. A closing without a probe is accepted only once
- * per node and recovery time.
+ * its probe. It can also close the breaker, after which calls fail and reopen it. A closing without a probe is accepted
+ * only once per node and recovery time.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { forgottenAfterMs, type RecoveryOptions } from './node-breaker.ts';
