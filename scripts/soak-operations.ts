@@ -35,7 +35,7 @@ for (const option of ['seeds', 'first', 'threads'] as const) {
   if (!/^[1-9]\d{0,8}$/.test(values[option]))
     refuse(`--${option} must be a positive integer, not '${values[option]}'.`);
 }
-if (!existsSync(join(values.source, 'src/node/mesh.ts')))
+if (!existsSync(join(values.source, 'src/index.ts')))
   refuse(`--source must be a checkout of Quorate, not '${values.source}'.`);
 const known = Object.keys(scenarios);
 const chosen = values.scenario === 'all' ? known : values.scenario?.split(',');

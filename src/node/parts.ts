@@ -145,7 +145,10 @@ export interface Assembly<Custom> {
   readonly founding?: { readonly founder: NodeId | undefined } | undefined;
   /** Whether the caller holds the data directory's lock, and releases it after the mesh stops. Default false. */
   readonly isDataDirLocked?: boolean;
-  /** Reads the disks of stopped nodes that take turns with this one on its machine. Default: there are none. */
+  /**
+   * Reads the disks of stopped nodes that take turns with this one on its machine. Default: there are none.
+   * @internal Its type would lead the published declarations to valibot.
+   */
   readonly stoppedBeside?: (() => Promise<readonly StoppedNode[]>) | undefined;
   /** Stops the mesh after a fatal error. */
   readonly fail: (error: QuorateError) => void;
