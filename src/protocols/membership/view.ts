@@ -125,6 +125,11 @@ export class MembershipView {
     return [...this.#verdicts.unanswering];
   }
 
+  /** Returns the members that count as unreachable only because they were accused when this node joined. */
+  believed(): NodeId[] {
+    return [...this.#hearsay.keys()].filter((id) => this.#entries.get(id)?.verdict === 'hearsay');
+  }
+
   undecided(): Undecided[] {
     return this.#pending().map((id) => this.#verdicts.undecided(id));
   }

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest';
+import { pause } from '../../../src/base/runtime/clock.ts';
 import { seeds } from '../seeds.ts';
 import { MembersWorld } from './members-world.ts';
 
@@ -22,6 +23,21 @@ describe.each(seeds(3))('seed %i', (seed) => {
     expect(mesh.seenAs(others, victim!, 'removed')).toBe(true);
     expect(mesh.falseVerdicts(others, [victim!], before)).toEqual([]);
     expect(others.some(({ membership }) => membership.accusations(victim!.identity.id).length > 0)).toBe(true);
+  });
+
+  test.each([3, 5])('a dead node stays dead among %i when its accusers restart one after the other', async (count) => {
+    mesh = new MembersWorld({ seed });
+    const [first, victim, ...others] = await mesh.formed(count);
+    mesh.crash(victim!);
+    await mesh.world.until(() => mesh.seenAs([first!, ...others], victim!, 'unreachable'), 5_000);
+    for (const node of others) {
+      mesh.crash(node);
+      // As in a mesh, it believes the accusations that its first exchange of feeds brings.
+      await mesh.start({ before: node, synced: () => pause(mesh.world.clock, 100) });
+      await mesh.world.run(10_000);
+    }
+    await mesh.world.run(60_000);
+    expect(first!.membership.get(victim!.identity.id)?.state).toBe('removed');
   });
 
   test.each([3, 5, 20])(
