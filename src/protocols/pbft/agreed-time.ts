@@ -7,7 +7,8 @@
  *
  * At every replica, a view starts from the last agreed time. So a malicious primary can gain the skew that backups
  * tolerate only once, not with each batch, and a new primary continues from the time of the previous one.
- * A replica that has just started uses the later of its wall clock and the time in its log.
+ * A replica that has just started uses the later of its wall clock and the time in its log, unless it
+ * leads a new epoch (`takeOverClock`).
  */
 import type { Now } from './effects.ts';
 import type { Batch } from './messages.ts';
@@ -31,6 +32,8 @@ export interface Timekeeping {
 const slew = 0.1;
 /** A clock that lags the wall clock by more than this jumps to it: the machine slept, or started with a wrong time. */
 const stepMs = 3_600_000;
+/** An older state shows that the group stood still meanwhile, so a new primary starts from its wall clock. */
+const maxTakenLagMs = 60_000;
 
 export function readClock({ time, at }: ClockReading, { monotonicMs, wallMs }: Now): ClockReading {
   const passed = Math.max(0, monotonicMs - at);
@@ -53,6 +56,15 @@ export function isTimely(known: Timekeeping, time: number, now: Now, skewMs: num
   // Measure from the clock. The agreed time may be ahead of it already, and each batch would add the skew again.
   const latest = Math.max(own, (known.clock?.time ?? own) + skewMs);
   return time >= own - skewMs && time <= latest;
+}
+
+/**
+ * Continues from the last agreed time, in a new primary that has seen no batch being decided. Agreed time may lag after
+ * an outage, and a jump to the wall clock would end leases that their holders still count on.
+ */
+export function takeOverClock(known: Timekeeping, { monotonicMs, wallMs }: Now): void {
+  const { time } = known.replicated;
+  if (wallMs - time < maxTakenLagMs) known.agreed ??= { time, at: monotonicMs };
 }
 
 /** Records the agreed time. Call it for each executed batch that was proposed in this view, and seen at `seenAt`. */

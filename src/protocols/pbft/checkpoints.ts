@@ -9,6 +9,7 @@
  *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { takeOverClock } from './agreed-time.ts';
 import { encodeMessage, encodeStable, headDigest } from './encoding.ts';
 import { accuse } from './evidence.ts';
 import { type Group, isValidator, quorumOf } from './group.ts';
@@ -20,6 +21,7 @@ import {
   broadcast,
   forgetDoubts,
   inWindow,
+  isPrimary,
   parametersOf,
   type ReplicaState,
   report,
@@ -177,6 +179,7 @@ function enterEpoch(turn: Turn, group: Group): void {
   state.log.highest = low;
   state.group = group;
   Object.assign(state, { view: 0, active: true, attempt: 0, clock: undefined });
+  if (isPrimary(state)) takeOverClock(state, now);
   forgetDoubts(state);
   Object.assign(state, { newView: undefined, reProposed: new Map(), viewFloor: low, nextSeq: low + 1, promised: low });
   state.viewSince = now.monotonicMs;
