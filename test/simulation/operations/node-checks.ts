@@ -21,6 +21,8 @@ export type CheckedHost = Subject['host'];
 export const longestStopMs = 60_000;
 /** A stop among hosts that all answer has nothing to wait for so long. */
 const promptStopMs = 8_000;
+/** A hand-over that follows another change of validators may lose a contest of votes, which lasts this long. */
+const contestMs = 5_000;
 
 export function checkRefusal(record: Record, { name, host }: Subject, error: unknown): void {
   const isFair = isQuorateError(error, 'DATA_DIR_UNUSABLE') && record.now <= host.diskFullUntil + 1_000;
@@ -56,7 +58,9 @@ export function checkHealth(record: Record, { name }: Subject, mesh: Mesh, { rea
 export function checkStop(record: Record, { name }: Subject, askedAt: number): void {
   const tookMs = record.now - askedAt;
   record.say(`  ${name} has stopped`);
-  if (tookMs >= (record.wasAtRisk(askedAt, 'split') ? longestStopMs : promptStopMs)) {
+  const isContested = record.validatorChanges.filter((at) => at >= askedAt).length > 1;
+  const allowedMs = promptStopMs + (isContested ? contestMs : 0);
+  if (tookMs >= (record.wasAtRisk(askedAt, 'split') ? longestStopMs : allowedMs)) {
     record.violated('stop', `${name} took ${seconds(tookMs)} to stop`);
   }
 }

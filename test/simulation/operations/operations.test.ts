@@ -14,7 +14,7 @@ async function holds(job: Job): Promise<void> {
   expect(outcome.counts['counter']).toBeGreaterThan(0);
 }
 
-test.each(seeds(20))('seed %i', (seed) => holds({ seed }));
+test.each(seeds(20, [361, 507, 541]))('seed %i', (seed) => holds({ seed }));
 
 test.each(Object.keys(scenarios).flatMap((scenario) => seeds(2).map((seed) => ({ scenario, seed }))))(
   '$scenario, seed $seed',

@@ -20,6 +20,8 @@ export class Record {
   readonly counts: { [what: string]: number } = {};
   /** The host of each node that has run. */
   readonly hosts = new Map<string, string>();
+  /** When each change of validators took effect. */
+  readonly validatorChanges: number[] = [];
   readonly #told = new Set<string>();
   readonly #periods: Period[] = [];
   readonly #world: World;
@@ -49,8 +51,9 @@ export class Record {
   /** Each node reports the change, and the transcript has it once. */
   sawValidators(epoch: number, validators: readonly string[]): void {
     const key = `${epoch} ${validators}`;
-    if (!this.#told.has(key))
-      this.say(`  validators of epoch ${epoch}: ${validators.map((id) => this.hostOf(id)).join(', ')}`);
+    if (this.#told.has(key)) return;
+    this.say(`  validators of epoch ${epoch}: ${validators.map((id) => this.hostOf(id)).join(', ')}`);
+    this.validatorChanges.push(this.now);
     this.#told.add(key);
   }
 

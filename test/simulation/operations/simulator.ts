@@ -8,6 +8,9 @@ import { Worker } from 'node:worker_threads';
 
 const root = join(import.meta.dirname, '../../..');
 
+/** A thread's heap grows with each run, and is full after some hundreds. */
+const runsPerThread = 100;
+
 export interface Job {
   readonly seed: number;
   /** A name in scenarios.ts. Without it, the seed draws the hosts and what happens to them. */
@@ -27,25 +30,30 @@ export interface Outcome {
 }
 
 export class Simulator implements AsyncDisposable {
-  readonly #worker: Worker;
+  readonly #checkout: string;
+  #worker: Worker | undefined;
+  #runs = 0;
 
   /** `checkout` holds the `src` to run, which may be that of another commit. */
   constructor(checkout = root) {
-    this.#worker = new Worker(join(import.meta.dirname, 'simulation-worker.ts'), {
-      workerData: { checkout: realpathSync(checkout) },
-      env: { QUORATE_STATE_DIR: '/var/lib/quorate' },
-      resourceLimits: { maxYoungGenerationSizeMb: 192 },
-    });
+    this.#checkout = realpathSync(checkout);
   }
 
   /** Runs one job. Wait for it before the next. */
   async run(job: Job): Promise<Outcome> {
+    if (++this.#runs % runsPerThread === 0) await this[Symbol.asyncDispose]();
+    this.#worker ??= new Worker(join(import.meta.dirname, 'simulation-worker.ts'), {
+      workerData: { checkout: this.#checkout },
+      env: { QUORATE_STATE_DIR: '/var/lib/quorate' },
+      resourceLimits: { maxYoungGenerationSizeMb: 192 },
+    });
     this.#worker.postMessage(job);
     return (await once(this.#worker, 'message'))[0];
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#worker.terminate();
+    await this.#worker?.terminate();
+    this.#worker = undefined;
   }
 }
 
