@@ -115,7 +115,9 @@ describe('claims', () => {
       attacker.publishTo(id, attacker.seal({ seq: 2, payload, store: 'entries' }).bytes);
     await honest.isWell();
     for (const { mesh: node } of honest.nodes) {
-      expect(node.status().feeds.some(({ store }) => store === 'counters')).toBe(false);
+      expect(node.status().feeds.some(({ author, store }) => author === attacker.id && store === 'counters')).toBe(
+        false,
+      );
     }
     await leaves(attacker);
   });

@@ -116,8 +116,10 @@ async function isHeard(attacker: Attacker): Promise<void> {
   for (const store of ['variables', 'entries'] as const) {
     const head = attacker.store.head(attacker.id, store);
     if (head === undefined) continue;
+    // The status has the released name of that store.
+    const name = store === 'entries' ? 'counters' : store;
     const reached = ({ mesh: node }: (typeof honest.nodes)[number]): boolean =>
-      node.status().feeds.some((feed) => feed.author === attacker.id && feed.store === store && feed.seq === head.seq);
+      node.status().feeds.some((feed) => feed.author === attacker.id && feed.store === name && feed.seq === head.seq);
     await pollUntil(() => honest.nodes.every(reached));
   }
 }
