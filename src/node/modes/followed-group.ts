@@ -1,6 +1,7 @@
 /** Connects one group of validators to the rest of a node. A cluster node follows one group, and a hybrid node two. */
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
 import { verifyCertificate } from '../../protocols/coordination/certificates/verify.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { FoundingRole } from '../../protocols/coordination/group/founding-driver.ts';
@@ -35,7 +36,7 @@ import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
 import { declare, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
 import { createMachine } from '../wiring/machine.ts';
-import { reportGroupEvent } from './group-events.ts';
+import { lastingRivalryMs, reportGroupEvent, reportLastingRivalry } from './group-events.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
   readonly ordering: GroupOrdering;
@@ -86,6 +87,7 @@ export class FollowedGroup<Custom> {
   readonly #promotion: ReturnType<typeof promote>;
   readonly #stopping = new AbortController();
   #stopWitnessing: (() => void) | undefined;
+  #rivalryTimer: Timer | undefined;
 
   /** Must be called before the network starts. */
   constructor(assembly: Assembly<Custom>, host: Host, parts: GroupParts) {
@@ -140,6 +142,7 @@ export class FollowedGroup<Custom> {
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
     await this.#ordering.stop();
+    this.#rivalryTimer?.cancel();
   }
 
   readonly #nameOf = (node: string): string => this.#parts.membership.nameOf(node);
@@ -238,6 +241,13 @@ export class FollowedGroup<Custom> {
       const { onError } = this.#assembly;
       this.#reportFormerProcess().catch((error: unknown) =>
         onError(error, 'reporting the former process of this node'),
+      );
+    }
+    if (event.kind === 'rivalry') {
+      const { clock, options } = this.#assembly;
+      this.#rivalryTimer?.cancel();
+      this.#rivalryTimer = clock.after(lastingRivalryMs, () =>
+        reportLastingRivalry(options.logger, this.#ordering.rivalry, this.#parts.name),
       );
     }
     reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);

@@ -1,4 +1,5 @@
 /** Reports changes in the group of validators to the log and as mesh events. */
+import type { Logger } from '../../base/reporting/log.ts';
 import type { GroupEvent } from '../../protocols/coordination/group/group-ordering.ts';
 import type { Rivalry } from '../../protocols/coordination/group/rivals.ts';
 import type { SwitchReason } from '../../protocols/coordination/group/switching.ts';
@@ -28,7 +29,7 @@ export function reportGroupEvent<Custom>(
   } else if (event.kind === 'switched') {
     const { former, group, reason } = event;
     const message = `From now on this node follows another group of validators for '${name}': ${whySwitched[reason]}`;
-    logger[reason === 'blank' ? 'info' : 'warn'](message, { former, group });
+    logger[reason === 'blank' || reason === 'moved' ? 'info' : 'warn'](message, { former, group });
   } else if (event.kind === 'group') {
     logger.info('The validators of this mesh have changed.', {
       epoch: event.group.epoch,
@@ -56,19 +57,26 @@ function reportRivalry<Custom>(
   rivalry: Rivalry | undefined,
   name: string,
 ): void {
-  const { logger } = options;
   if (rivalry === undefined) {
-    logger.info(`There is one group of validators for '${name}' again.`);
+    options.logger.info(`There is one group of validators for '${name}' again.`);
     return;
   }
+  const { other, givesWay } = rivalry;
+  options.logger.info(`There are two groups of validators for '${name}'.`, { other: other.group });
+  events.emit('rivalValidators', { group: other.group, validators: other.validators, stands: givesWay });
+}
+
+/** Two groups that meet are an error only after this many milliseconds. A blank one leaves by itself before that. */
+export const lastingRivalryMs = 15_000;
+
+export function reportLastingRivalry(logger: Logger, rivalry: Rivalry | undefined, name: string): void {
+  if (rivalry === undefined || (rivalry.other.isBlank && !rivalry.givesWay)) return;
   const { other, givesWay } = rivalry;
   const outcome = givesWay
     ? 'The group that this node follows gives way and orders nothing more: locks, votes and writes are refused here.'
     : 'The other one gives way and orders nothing more; the group that this node follows keeps deciding.';
-  // A blank group leaves by itself, and the health checks report any rivalry that lasts.
-  logger[other.isBlank && !givesWay ? 'info' : 'error'](
-    `There are two groups of validators for '${name}'. ${outcome} If this lasts, 'quorate doctor' says how to join them.`,
-    { other: other.group, validators: other.validators },
-  );
-  events.emit('rivalValidators', { group: other.group, validators: other.validators, stands: givesWay });
+  logger.error(`There are two groups of validators for '${name}'. ${outcome} 'quorate doctor' says how to join them.`, {
+    other: other.group,
+    validators: other.validators,
+  });
 }
