@@ -116,7 +116,7 @@ step('the first program of README.md runs in that folder, and goes on where it e
 step('stack traces name lines of the sources', () => {
   const program = `require('quorate').createMesh({ zone: 1 }).catch((error) => console.log(error.stack));`;
   const stack = run('node', ['--enable-source-maps', '-e', program], folder);
-  const [, file = ''] = /\((.*\/src\/options\.ts):\d+:\d+\)/.exec(stack) ?? [];
+  const [, file = ''] = /\((.*\/src\/node\/options\.ts):\d+:\d+\)/.exec(stack) ?? [];
   if (!existsSync(file)) throw new Error(`No source is named in: ${stack}`);
 });
 
