@@ -143,11 +143,13 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
     const filled = await old[1].call('fill', 'all');
     for (const id of ids.slice(1, 3)) await old[0].call('addValidator', id);
     await old[3].call('count', 10);
-    const { group, epoch } = await old[0].call('status');
+    await expect.poll(async () => (await old[0].call('status')).validators.length).toBe(3);
+    const { group, epoch, replica } = await old[0].call('status');
+    // The checkpoint moves on, so a later one counts too.
     for (const node of old.slice(1, 3)) {
       await expect
-        .poll(async () => (await node.call('status')).replica?.stable)
-        .toBe((await old[0].call('status')).replica?.stable);
+        .poll(async () => (await node.call('status')).replica?.stable ?? -1)
+        .toBeGreaterThanOrEqual(replica?.stable ?? Number.POSITIVE_INFINITY);
     }
     await Promise.all(old.map((node) => node.kill()));
 
