@@ -31,7 +31,7 @@ async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
   return [...findings, warn('work', `tasks and workflow runs were not checked: ${held}`, advice)];
 }
 
-/** Reads the tasks and workflow runs. Rejects at once if there is no quorum, instead of waiting for a timeout. */
+/** Reads the tasks and workflow runs. Rejects at once if there is not a quorum, instead of waiting for a timeout. */
 async function readWork(mesh: Mesh, signal: AbortSignal): ReturnType<typeof readHeld> {
   const { present, quorum } = mesh.coordination.status();
   if (present.length < Math.max(1, quorum)) throw new Error('too few validators are reachable');

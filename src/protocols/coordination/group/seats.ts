@@ -100,7 +100,7 @@ export async function giveUpSeat(parts: SeatsParts): Promise<void> {
   stopIfDeserted();
 }
 
-/** Returns true if so many validators have exited that the rest are no quorum. */
+/** Returns true if so many validators have exited that the rest are not a quorum. */
 function isDeserted({ group }: GroupOrdering, membership: Membership): boolean {
   return group !== undefined && group.validators.filter((id) => !isGone(membership, id)).length < quorumOf(group);
 }

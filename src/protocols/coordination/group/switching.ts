@@ -36,7 +36,7 @@ export interface SwitchFacts {
   readonly absentMs: number;
   /** The last sequence of this node's group that the rival was recovered from, if it was. */
   readonly recoveredAt: number | undefined;
-  /** True if so many of this node's validators follow the rival that the others are no quorum. */
+  /** True if so many of this node's validators follow the rival that the others are not a quorum. */
   readonly haveMoved: boolean;
   /** True if an operator has asked for the rival, at any member. */
   readonly isAsked: boolean;

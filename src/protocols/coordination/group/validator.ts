@@ -95,7 +95,7 @@ export class Validator {
     this.#events.forget(peer);
   }
 
-  /** Returns false if this replica is no validator of `group`, or has not reached its epoch. It then answers no query. */
+  /** Returns false if this replica is not a validator of `group`, or has not reached its epoch. It then answers no query. */
   servesIn(group: Group): boolean {
     return this.group.epoch >= group.epoch && isValidator(this.group, this.#parts.tools.identity.id);
   }

@@ -151,7 +151,7 @@ export interface Auction {
    */
   bid(amount: number, options: BidOptions): Promise<BidReceipt>;
   /**
-   * Waits for the result, even while there is no quorum. The default timeout is the auction's maximum length plus
+   * Waits for the result, even while there is not a quorum. The default timeout is the auction's maximum length plus
    * `coordination.timeoutMs`. Rejects with `TIMED_OUT`, `NOT_FOUND` (the auction is no longer stored), or the reason of
    * `signal`.
    */
