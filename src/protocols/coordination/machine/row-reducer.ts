@@ -1,0 +1,68 @@
+/** A part of the coordination machine whose state is rows. */
+import type * as v from 'valibot';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Answer, Context } from './context.ts';
+import type { Payer, RowReader, Rows } from './rows.ts';
+
+/**
+ * How far a command may fill the quota, if it adds bytes.
+ * - `new`: it begins work, or stores data. Refused at the quota.
+ * - `open`: it continues work that was accepted. Refused only when the reserve beyond the quota is used up too.
+ * - `end`: it ends work. Never refused, so it must add little, and only once for each piece of work.
+ */
+export type Need = 'new' | 'open' | 'end';
+
+export interface RowDeadline {
+  /** Agreed time, in whole milliseconds. */
+  readonly at: number;
+  readonly key: string | number;
+  /**
+   * - `timer`: a lease or a delay. These are handled first.
+   * - `retention`: the end of a retention that the user chose.
+   * - `spare`: the end of a default retention. It may come early, when the space is needed.
+   */
+  readonly kind: 'timer' | 'retention' | 'spare';
+}
+
+export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'> {
+  readonly rows: Rows;
+  /** Calls `expire` once, at or after that time. To cancel it, the reducer must remember it. */
+  schedule(deadline: RowDeadline, payer: Payer): void;
+  unschedule(deadline: RowDeadline): void;
+}
+
+export interface RowCommandContext extends RowContext {
+  /** The node that submitted the command. */
+  readonly client: NodeId;
+}
+
+/**
+ * Must be deterministic, and keep all of its state in rows. A command that is refused or throws leaves no trace: the
+ * machine takes back its rows, deadlines, tokens and events. So a reducer may write first, and need not count bytes.
+ *
+ * No call may touch more than about a thousand rows. Longer work continues at a deadline that is due at once.
+ */
+export interface RowReducer<Command extends { kind: string } = never, Query extends { kind: string } = never> {
+  /** Routes commands and queries, whose kinds are `<name>.<verb>`. */
+  readonly name: string;
+  /** A command or query of another shape is answered with `INVALID_ARGUMENT`. */
+  readonly commands: v.GenericSchema<unknown, Command>;
+  readonly queries: v.GenericSchema<unknown, Query>;
+  needOf(command: Command): Need;
+  apply(command: Command, context: RowCommandContext): Answer;
+  query(query: Query, rows: RowReader): Answer;
+  /**
+   * Each batch handles a limited number of deadlines, so this may come late. A `spare` one may come early: then
+   * `deadline.at` is after `context.time`.
+   */
+  expire?(deadline: RowDeadline, context: RowContext): void;
+  /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
+  lost?(node: NodeId, epoch: number, context: RowContext): void;
+  /** Returns true if the rows hold no data of users, although the machine has granted no token. Default: true. */
+  isBlank?(rows: RowReader): boolean;
+  /** Writes the rows for what the reducer of this name held in format 5: its snapshot, and its deadlines by key. */
+  convert?(snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext): void;
+}
+
+export type AnyRowReducer = RowReducer<{ kind: string }, { kind: string }>;

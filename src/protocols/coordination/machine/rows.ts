@@ -1,0 +1,61 @@
+/** Tables of rows: the state of the reducers that may outgrow memory. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+
+/** Keys sort part by part: numbers by value, and text like `<`. Numbers must be safe integers. */
+export type Key = readonly (string | number)[];
+
+/** The first parts of a key, or none. */
+export type Prefix<K extends Key> = K extends readonly [...infer Start extends Key, unknown] ? K | Prefix<Start> : K;
+
+export interface Table<K extends Key, V> {
+  /** Part of every stored key, so it must never change. By convention, the reducer's name, a dot and a word. */
+  readonly name: string;
+  /** Never set: it only carries the types. */
+  readonly types?: readonly [K, V];
+}
+
+/** Declares a table. `V` must be a `Value`; it is not checked when read. An index has the value `true`. */
+export const table = <K extends Key, V = true>(name: string): Table<K, V> => ({ name });
+
+/** Whom a row is charged to. */
+export interface Payer {
+  readonly node: NodeId;
+  /** The queue, workflow or map. Users see the space by this name. */
+  readonly name: string;
+}
+
+export interface RangeOptions<K extends Key> {
+  /** Starts at the first key that begins with these parts, or that comes after them in the direction of the range. */
+  readonly from?: Prefix<K> | undefined;
+  /** Starts behind all keys that begin with these parts. */
+  readonly after?: Prefix<K> | undefined;
+  readonly reverse?: boolean | undefined;
+}
+
+export interface RowReader {
+  /** Returns a fresh copy: a change counts only when it is `put`. */
+  get<K extends Key, V>(table: Table<K, V>, key: NoInfer<K>): V | undefined;
+  has<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): boolean;
+  /** Yields the rows whose keys begin with `prefix`, in order. It reads one at a time, so rows may change meanwhile. */
+  range<K extends Key, V>(
+    table: Table<K, V>,
+    prefix: NoInfer<Prefix<K>>,
+    options?: NoInfer<RangeOptions<K>>,
+  ): IteratorObject<readonly [key: K, value: V], undefined>;
+  /** Returns the first row of `range`. */
+  first<K extends Key, V>(
+    table: Table<K, V>,
+    prefix: NoInfer<Prefix<K>>,
+    options?: NoInfer<RangeOptions<K>>,
+  ): readonly [key: K, value: V] | undefined;
+}
+
+/**
+ * The store counts the bytes of each row, and the references to large values anywhere in it. A large value lives as long
+ * as a row refers to it. A command that writes a reference to an unknown value is refused.
+ */
+export interface Rows extends RowReader {
+  put<K extends Key, V>(table: Table<K, V>, key: NoInfer<K>, value: NoInfer<V>, payer: Payer): void;
+  /** Returns false if there was no such row. */
+  delete<K extends Key>(table: Table<K, unknown>, key: NoInfer<K>): boolean;
+}
