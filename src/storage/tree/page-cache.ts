@@ -1,0 +1,51 @@
+/** Decoded pages by hash, within a limit of memory. */
+import type { Hash } from '../chunk-store.ts';
+import { isLeaf, type Page } from './page.ts';
+
+/** Estimates the memory of a decoded page. */
+function weightOf(page: Page): number {
+  let bytes = 400 + (isLeaf(page) ? page.heap.length : 96 * page.children.length);
+  for (const key of page.keys) bytes += 48 + key.length;
+  return bytes;
+}
+
+/** Two generations come close to "least recently used", and a hit in the young one costs a single lookup. */
+export class PageCache {
+  readonly #maxBytes: number;
+  #young = new Map<Hash, Page>();
+  #old = new Map<Hash, Page>();
+  #youngBytes = 0;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  get(hash: Hash): Page | undefined {
+    const young = this.#young.get(hash);
+    if (young !== undefined) return young;
+    const old = this.#old.get(hash);
+    if (old === undefined) return undefined;
+    this.#old.delete(hash);
+    this.add(hash, old);
+    return old;
+  }
+
+  add(hash: Hash, page: Page): void {
+    this.delete(hash);
+    if (this.#youngBytes > this.#maxBytes / 2) {
+      this.#old = this.#young;
+      this.#young = new Map();
+      this.#youngBytes = 0;
+    }
+    this.#young.set(hash, page);
+    this.#youngBytes += weightOf(page);
+  }
+
+  /** Call it before the page changes. */
+  delete(hash: Hash): void {
+    const young = this.#young.get(hash);
+    if (young !== undefined) this.#youngBytes -= weightOf(young);
+    this.#young.delete(hash);
+    this.#old.delete(hash);
+  }
+}
