@@ -2,7 +2,7 @@
 import { messageOf, QuorateError } from '../base/errors.ts';
 
 const name = 'quorate';
-/** `values` is keyed by path. `pieces` holds the chunks of logs, keyed by log id and sequence number. */
+/** `values` is keyed by path. `pieces` is keyed by log id and sequence number, or by chunk file and name. */
 const stores = ['values', 'pieces'] as const;
 type Stores = Readonly<Record<(typeof stores)[number], IDBObjectStore>>;
 

@@ -1,5 +1,6 @@
 /** Where pages of the agreed state and chunks of large values are kept: bytes by name, read at once and written behind. */
 import { hash } from 'node:crypto';
+import { QuorateError } from '../base/errors.ts';
 
 /** SHA-256, as 64 hexadecimal digits. */
 export type Hash = string;
@@ -28,9 +29,16 @@ export interface ChunkStore {
   readonly queuedBytes: number;
   /** The space that the store takes now. */
   readonly bytes: number;
-  /** Flushes and closes the store. Idempotent. */
+  /** Flushes and closes the store. It rejects only with a failure that no other call has reported. Idempotent. */
   close(): Promise<void>;
 }
+
+/** A store's content at one moment. It stays the same while the store's owner writes. */
+export type ChunkView = Pick<ChunkStore, 'get' | 'has' | 'names' | 'close'>;
+
+/** Returns whether a store failed because its file is damaged. Its owner may remove it, and copy the content from peers. */
+export const isDamage = (error: unknown): boolean =>
+  error instanceof QuorateError && error.code === 'DATA_DIR_UNUSABLE' && error.data['reason'] === 'damaged';
 
 /** A store that is lost with the process. */
 export class MemoryChunkStore implements ChunkStore {

@@ -6,7 +6,7 @@
  * Nothing else in this process may open the file, because closing it would release the lock (POSIX).
  */
 import type * as Sqlite from 'node:sqlite';
-import { oldestNode } from '../base/version.ts';
+import { sqlite } from './sqlite.ts';
 
 const sqliteBusy = 5;
 
@@ -38,20 +38,4 @@ export function lockFile(file: string): FileLock | undefined {
       locked.close();
     },
   };
-}
-
-/** Loads SQLite and suppresses the "experimental" warning of older Node.js versions, which users cannot act on. */
-function sqlite(): typeof Sqlite {
-  const { emitWarning } = process;
-  process.emitWarning = () => undefined;
-  let found: typeof Sqlite | undefined;
-  try {
-    found = process.getBuiltinModule('node:sqlite');
-  } finally {
-    process.emitWarning = emitWarning;
-  }
-  if (found !== undefined) return found;
-  throw new Error(
-    `this Node.js, ${process.version}, has no SQLite to lock it with. Use Node.js ${oldestNode} or newer`,
-  );
 }

@@ -52,7 +52,8 @@ export async function openLogFiles(directory: string): Promise<LogFiles> {
   };
 }
 
-async function makeDirectory(path: string): Promise<void> {
+/** Creates a directory (0700) and its parents, durably. */
+export async function makeDirectory(path: string): Promise<void> {
   const first = await mkdir(path, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   for (let made = path; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));

@@ -1,4 +1,6 @@
 /** The thread of `Simulator`. It substitutes the machine before it loads any source, then runs one job at a time. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import { fileLock, fs, fsPromises } from './machine/files.ts';
 import { loadSourcesFrom, substitute } from './machine/hooks.ts';
@@ -13,6 +15,10 @@ substitute('node:crypto', crypto);
 substitute('node:zlib', zlib);
 substitute('src/storage/file-lock.ts', fileLock);
 loadSourcesFrom(workerData.checkout);
+// Earlier commits have no chunk files.
+if (existsSync(join(workerData.checkout, 'src/storage/chunk-file.ts'))) {
+  substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
+}
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.
 await import('../../../src/node/site/on-site.ts');

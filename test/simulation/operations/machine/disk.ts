@@ -12,6 +12,8 @@ export class File {
   bytes: Buffer = Buffer.alloc(0);
   size = 0;
   isLocked = false;
+  /** The content of a chunk file, in place of `bytes`. Without it, such a file is damaged. */
+  chunks: Map<string, Uint8Array> | undefined;
 
   constructor(mode: number, now: number) {
     this.mode = mode;

@@ -8,10 +8,10 @@ import { current } from './running.ts';
 const { O_CREAT, O_EXCL, O_TRUNC, O_DSYNC } = realFs.constants;
 const flagsOf: Record<string, number> = { r: 0, 'r+': 0, w: O_CREAT | O_TRUNC, wx: O_CREAT | O_EXCL };
 const callMs = 0.2;
-const syncMs = 4;
+export const syncMs = 4;
 
 /** Runs a system call. It takes time, and a process that is killed meanwhile may or may not have made it. */
-function call<T>(work: (disk: Disk) => T, longestMs = callMs): Promise<T> {
+export function call<T>(work: (disk: Disk) => T, longestMs = callMs): Promise<T> {
   const process = current();
   const { disk, world } = process.machine;
   const attempt = async (): Promise<T> => work(disk);
@@ -67,7 +67,7 @@ function handleOf(entry: Entry, path: string) {
 }
 
 /** Returns the first directory that it made. */
-function makeDirectories(disk: Disk, path: string): string | undefined {
+export function makeDirectories(disk: Disk, path: string): string | undefined {
   if (disk.find(path) instanceof Directory) return undefined;
   const first = makeDirectories(disk, dirname(path));
   disk.makeDirectory(path);

@@ -1,0 +1,227 @@
+/**
+ * A `ChunkStore` in an SQLite file. The main thread only reads, and in SQLite's write-ahead mode a reader waits for no
+ * writer. Nothing else in this process may open the file, because closing it would release SQLite's locks (POSIX).
+ */
+import { rmSync, writeFileSync } from 'node:fs';
+import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { messageOf, QuorateError } from '../base/errors.ts';
+import type { ChunkStore, ChunkView } from './chunk-store.ts';
+import { ChunkWriter } from './chunk-writer.ts';
+import { makeDirectory } from './log-files.ts';
+import { sqlite } from './sqlite.ts';
+import { ifThere, syncDirectory, unusable } from './whole-file.ts';
+import { type Changes, type ChunkMedium, WriteBehindStore } from './write-behind.ts';
+
+/**
+ * Opens the store. The file (0600) and its folder are created at the first write. Only one store may have a file open.
+ * Failures are `DATA_DIR_UNUSABLE`: with the system's error as the cause, or with `data.reason` 'damaged'.
+ */
+export async function openChunkFile(file: string): Promise<ChunkStore> {
+  const path = resolve(file);
+  try {
+    const found = await ifThere(stat(path));
+    if (found === undefined) return new WriteBehindStore(new ChunkFile(path, undefined, 0));
+    // A killed process may have left a write that can be read, but would not survive a power cut.
+    const logBytes = (await ifThere(sync(`${path}-wal`))) ?? 0;
+    return new WriteBehindStore(new ChunkFile(path, new Reader(path), found.size + logBytes));
+  } catch (error) {
+    throw explain(path, error);
+  }
+}
+
+/**
+ * Opens what has been written to the file so far, in any process. A missing file is an empty store.
+ * Close the view soon: while it is open, everything that the owner writes adds to the file's log.
+ */
+export async function viewChunkFile(file: string): Promise<ChunkView> {
+  const path = resolve(file);
+  try {
+    return (await ifThere(stat(path))) === undefined ? nothing : new Reader(path, true);
+  } catch (error) {
+    throw explain(path, error);
+  }
+}
+
+/** Deletes the file of a closed store, if it exists. */
+export async function removeChunkFile(file: string): Promise<void> {
+  try {
+    // The file goes first, because without its log it would be an older store.
+    for (const end of ['', '-wal', '-shm']) await rm(file + end, { force: true });
+    await ifThere(syncDirectory(dirname(file)));
+  } catch (error) {
+    throw unusable(file, error);
+  }
+}
+
+const nothing: ChunkView = { get: () => undefined, has: () => false, names: () => [], close: async () => undefined };
+
+class ChunkFile implements ChunkMedium {
+  bytes: number;
+  readonly #path: string;
+  #reader: ChunkView;
+  #writer: ChunkWriter | undefined;
+
+  constructor(path: string, reader: Reader | undefined, bytes: number) {
+    this.#path = path;
+    this.#reader = reader ?? nothing;
+    this.bytes = bytes;
+  }
+
+  get(name: string): Uint8Array | undefined {
+    return this.#reader.get(name);
+  }
+
+  has(name: string): boolean {
+    return this.#reader.has(name);
+  }
+
+  names(after: string, limit: number): string[] {
+    return this.#reader.names(after, limit);
+  }
+
+  async write(changes: Changes): Promise<void> {
+    try {
+      if (this.#reader === nothing) {
+        if (changes.values().every((bytes) => bytes === undefined)) return;
+        await create(this.#path);
+        this.#reader = new Reader(this.#path);
+      }
+      this.#writer ??= new ChunkWriter(this.#path, (bytes) => {
+        this.bytes = bytes;
+      });
+      await this.#writer.write(changes);
+    } catch (error) {
+      throw explain(this.#path, error);
+    }
+  }
+
+  async close(): Promise<void> {
+    // The last connection copies the log into the file. That is work for the writer's thread.
+    await this.#reader.close();
+    await this.#writer?.close();
+  }
+}
+
+/** Creates the file under another name, so that a file without its table is damaged, and never merely new. */
+async function create(path: string): Promise<void> {
+  const next = `${path}.next`;
+  await makeDirectory(dirname(path));
+  for (const file of [path, next]) await removeChunkFile(file);
+  await writeFile(next, '', { mode: 0o600, flag: 'wx' });
+  const database = new (sqlite().DatabaseSync)(next);
+  try {
+    // The table has row ids, so the chunks are in the order of writing, and only the small index is in that of names.
+    database.exec(`PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; PRAGMA page_size = 4096;
+      PRAGMA auto_vacuum = INCREMENTAL; CREATE TABLE chunks (name TEXT NOT NULL UNIQUE, bytes BLOB);
+      PRAGMA journal_mode = WAL`);
+  } finally {
+    database.close();
+  }
+  await sync(next);
+  await rename(next, path);
+  await syncDirectory(dirname(path));
+}
+
+/** Returns the file's size. */
+async function sync(file: string): Promise<number> {
+  const handle = await open(file, 'r+');
+  try {
+    await handle.sync();
+    return (await handle.stat()).size;
+  } finally {
+    await handle.close();
+  }
+}
+
+class Reader implements ChunkView {
+  readonly #path: string;
+  readonly #database: DatabaseSync;
+  readonly #get: StatementSync;
+  readonly #has: StatementSync;
+  readonly #names: StatementSync;
+  #isOpen = true;
+
+  constructor(path: string, isSnapshot = false) {
+    const database = new (sqlite().DatabaseSync)(path, { readOnly: true });
+    this.#path = path;
+    this.#database = database;
+    try {
+      // Only opening can meet a lock: that of another process which replays the log or closes the file just then.
+      database.exec('PRAGMA busy_timeout = 5000; PRAGMA cache_size = -2048');
+      this.#get = database.prepare('SELECT bytes FROM chunks WHERE name = ?');
+      this.#has = database.prepare('SELECT 1 FROM chunks WHERE name = ?');
+      this.#names = database.prepare('SELECT name FROM chunks WHERE name > ? ORDER BY name LIMIT ?');
+      if (isSnapshot) database.exec('BEGIN');
+      this.#has.get(''); // A snapshot begins with the first read.
+    } catch (error) {
+      database.close();
+      throw error;
+    }
+  }
+
+  get(name: string): Uint8Array | undefined {
+    const row = this.#read(() => this.#get.get(name));
+    return row && ((row['bytes'] as Uint8Array | null) ?? new Uint8Array());
+  }
+
+  has(name: string): boolean {
+    return this.#read(() => this.#has.get(name)) !== undefined;
+  }
+
+  names(after: string, limit: number): string[] {
+    const rows = this.#read(() => this.#names.all(after, Math.min(limit, Number.MAX_SAFE_INTEGER)));
+    return rows.map((row) => row['name'] as string);
+  }
+
+  async close(): Promise<void> {
+    if (this.#isOpen) this.#database.close();
+    this.#isOpen = false;
+  }
+
+  #read<T>(read: () => T): T {
+    try {
+      return read();
+    } catch (error) {
+      throw explain(this.#path, error);
+    }
+  }
+}
+
+/** SQLite's result codes. `error` is what a missing table or column gives. */
+const results = { error: 1, readOnly: 8, io: 10, corrupt: 11, full: 13, cannotOpen: 14, notADatabase: 26 };
+
+function explain(path: string, error: unknown): QuorateError {
+  switch (Number((error as { readonly errcode?: number }).errcode) & 0xff) {
+    case results.error:
+    case results.corrupt:
+    case results.notADatabase: {
+      const message = `The file ${path} is damaged: ${messageOf(error)}. Check the disk. If no other node has its content, restore a backup.`;
+      return new QuorateError('DATA_DIR_UNUSABLE', message, { path, reason: 'damaged' }, { cause: error });
+    }
+    case results.full:
+      return unusable(path, Object.assign(new Error(messageOf(error), { cause: error }), { code: 'ENOSPC' }));
+    case results.readOnly:
+    case results.io:
+    case results.cannotOpen:
+      return unusable(path, probe(path) ?? error);
+    default:
+      return unusable(path, error);
+  }
+}
+
+/** Returns the error of a small write beside the file. SQLite does not tell the system's error, such as EDQUOT. */
+function probe(path: string): unknown {
+  const file = `${path}.${process.pid}.00000000.tmp`;
+  try {
+    try {
+      writeFileSync(file, new Uint8Array(64 << 10), { mode: 0o600, flag: 'wx' });
+    } finally {
+      rmSync(file, { force: true });
+    }
+    return undefined;
+  } catch (error) {
+    return error;
+  }
+}

@@ -1,0 +1,147 @@
+/** The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. */
+import { type MessagePort, Worker } from 'node:worker_threads';
+import type { Changes } from './write-behind.ts';
+
+/** `lengths` has -1 for a delete. `bytes` holds the new chunks one after another. */
+interface Request {
+  readonly names: readonly string[];
+  readonly lengths: readonly number[];
+  readonly bytes: ArrayBuffer;
+}
+
+interface Report {
+  readonly kind: 'written' | 'tidied';
+  /** The size of the file and its log. */
+  readonly bytes: number;
+}
+
+const tuning = {
+  /** A longer log is copied into the file. */
+  logBytes: 8 << 20,
+  /** A busy file keeps this many free pages, and a quarter of its size. */
+  sparePages: 2048,
+  /** The pages that are returned at a time. A write may have to wait for one such step. */
+  stepPages: 256,
+  /** After this time without a write, all free space is returned. */
+  idleMs: 2_000,
+};
+
+export class ChunkWriter {
+  readonly #worker: Worker;
+  readonly #ended: Promise<void>;
+  #answer: PromiseWithResolvers<void> | undefined;
+  #failure: unknown;
+
+  /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
+  constructor(file: string, onSize: (bytes: number) => void) {
+    this.#worker = new Worker(`(${writeChunks})()`, {
+      eval: true,
+      workerData: { file, ...tuning },
+      // The application's flags and preloaded modules are not meant for this thread.
+      execArgv: ['--no-warnings'],
+      env: {},
+      resourceLimits: { maxYoungGenerationSizeMb: 1 },
+    });
+    this.#worker.on('message', (report: Report) => {
+      onSize(report.bytes);
+      if (report.kind === 'written') this.#answer?.resolve();
+    });
+    this.#worker.on('error', (error) => this.#fail(error));
+    this.#ended = new Promise((resolve) => {
+      this.#worker.once('exit', () => resolve(this.#fail(new Error('the thread that writes it has ended'))));
+    });
+  }
+
+  async write(changes: Changes): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure;
+    // Posting the chunks themselves would copy the whole buffer behind each of them.
+    const lengths = Array.from(changes.values(), (chunk) => chunk?.length ?? -1);
+    const bytes = new Uint8Array(lengths.reduce((sum, length) => sum + Math.max(length, 0), 0));
+    let at = 0;
+    for (const chunk of changes.values()) {
+      if (chunk === undefined) continue;
+      bytes.set(chunk, at);
+      at += chunk.length;
+    }
+    this.#answer = Promise.withResolvers();
+    this.#worker.ref();
+    this.#worker.postMessage({ names: [...changes.keys()], lengths, bytes: bytes.buffer } satisfies Request, [
+      bytes.buffer,
+    ]);
+    await this.#answer.promise.finally(() => this.#worker.unref());
+  }
+
+  close(): Promise<void> {
+    this.#worker.ref();
+    this.#worker.postMessage('close');
+    return this.#ended;
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= error;
+    this.#answer?.reject(this.#failure);
+  }
+}
+
+/**
+ * The thread's program. It runs from its source text, so that it needs no file of its own in an application's bundle.
+ * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
+ */
+function writeChunks(): void {
+  const { parentPort, workerData } = process.getBuiltinModule('node:worker_threads');
+  const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
+  const { statSync } = process.getBuiltinModule('node:fs');
+  const port = parentPort as MessagePort;
+  const { file, logBytes, sparePages, stepPages, idleMs } = workerData as typeof tuning & { file: string };
+  const database = new DatabaseSync(file);
+  database.exec(`PRAGMA busy_timeout = 5000; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -4096;
+    PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${logBytes}`);
+  const put = database.prepare('INSERT INTO chunks VALUES (?, ?) ON CONFLICT DO UPDATE SET bytes = excluded.bytes');
+  const remove = database.prepare('DELETE FROM chunks WHERE name = ?');
+  const pages = database.prepare('SELECT * FROM pragma_freelist_count, pragma_page_count');
+  let timer: NodeJS.Timeout | undefined;
+  let checkpointAt = logBytes;
+  const thread = {
+    write({ names, lengths, bytes }: Request): void {
+      database.exec('BEGIN IMMEDIATE');
+      let at = 0;
+      for (const [index, name] of names.entries()) {
+        const length = lengths[index] as number;
+        if (length < 0) remove.run(name);
+        else put.run(name, length === 0 ? null : new Uint8Array(bytes, at, length));
+        at += Math.max(length, 0);
+      }
+      database.exec('COMMIT');
+      bytes.transfer(0); // Frees the memory now. This thread makes too little garbage for a timely collection.
+      thread.report('written');
+      thread.tidy(false);
+    },
+    /** Does one short step of returning free pages and emptying the log, and plans the next. */
+    tidy(isIdle: boolean): void {
+      const { freelist_count: free, page_count: all } = pages.get() as { freelist_count: number; page_count: number };
+      // A busy file soon uses its free pages again.
+      const shrinks = free > (isIdle ? 0 : sparePages + all / 4);
+      if (shrinks) database.exec(`PRAGMA incremental_vacuum(${stepPages})`);
+      const isLast = isIdle && !shrinks;
+      if (isLast || statSync(`${file}-wal`).size > checkpointAt) {
+        // This waits for a read of the main thread, but not for a view. The log grows while a view is open.
+        database.exec('PRAGMA busy_timeout = 20');
+        const { busy } = database.prepare(`PRAGMA wal_checkpoint(${isLast ? 'TRUNCATE' : 'RESTART'})`).get() ?? {};
+        database.exec('PRAGMA busy_timeout = 5000');
+        checkpointAt = logBytes + (busy === 0 ? 0 : statSync(`${file}-wal`).size);
+        thread.report('tidied');
+      }
+      clearTimeout(timer);
+      if (isLast && checkpointAt === logBytes) return;
+      timer = setTimeout(() => thread.tidy(isIdle || !shrinks), shrinks ? 0 : idleMs);
+    },
+    report(kind: Report['kind']): void {
+      port.postMessage({ kind, bytes: statSync(file).size + statSync(`${file}-wal`).size } satisfies Report);
+    },
+  };
+  port.on('message', (request: Request | 'close') => {
+    if (request !== 'close') return thread.write(request);
+    database.close();
+    process.exit();
+  });
+}

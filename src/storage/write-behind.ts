@@ -1,0 +1,148 @@
+/** A `ChunkStore` on a medium that reads at once and writes slowly. Writes stay readable in memory until they are done. */
+import { QuorateError } from '../base/errors.ts';
+import type { ChunkStore } from './chunk-store.ts';
+
+/** The new bytes by name. `undefined` deletes. */
+export type Changes = ReadonlyMap<string, Uint8Array | undefined>;
+
+/** Every error of a medium is `DATA_DIR_UNUSABLE`. */
+export interface ChunkMedium extends Pick<ChunkStore, 'get' | 'has' | 'names' | 'bytes' | 'close'> {
+  /** Makes all changes durable, or none. One write runs at a time, and reads may see its changes before it resolves. */
+  write(changes: Changes): Promise<void>;
+}
+
+/** Changes that are written together. */
+class Batch {
+  readonly changes = new Map<string, Uint8Array | undefined>();
+  /** Resolves when the write has succeeded or failed. */
+  readonly over = Promise.withResolvers<void>();
+  bytes = 0;
+
+  set(name: string, bytes: Uint8Array | undefined): void {
+    this.bytes +=
+      (bytes?.length ?? 0) + (this.changes.has(name) ? -(this.changes.get(name)?.length ?? 0) : name.length);
+    this.changes.set(name, bytes);
+  }
+}
+
+export class WriteBehindStore implements ChunkStore {
+  readonly #medium: ChunkMedium;
+  #writing: Batch | undefined;
+  #waiting: Batch | undefined;
+  #failure: { readonly error: unknown; isReported: boolean } | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(medium: ChunkMedium) {
+    this.#medium = medium;
+  }
+
+  get queuedBytes(): number {
+    return (this.#writing?.bytes ?? 0) + (this.#waiting?.bytes ?? 0);
+  }
+
+  get bytes(): number {
+    return this.#medium.bytes + this.queuedBytes;
+  }
+
+  get(name: string): Uint8Array | undefined {
+    return this.#read(() => (this.#changesOf(name) ?? this.#medium).get(name));
+  }
+
+  has(name: string): boolean {
+    return this.#read(() => {
+      const changes = this.#changesOf(name);
+      return changes === undefined ? this.#medium.has(name) : changes.get(name) !== undefined;
+    });
+  }
+
+  put(name: string, bytes: Uint8Array): void {
+    this.#batch().set(name, bytes);
+  }
+
+  delete(name: string): void {
+    this.#batch().set(name, undefined);
+  }
+
+  names(after: string, limit: number): string[] {
+    return this.#read(() => {
+      const found: string[] = [];
+      for (let from: string | undefined = after; from !== undefined && found.length < limit; ) {
+        const stored = this.#medium.names(from, limit);
+        for (const name of stored) if (this.#changesOf(name) === undefined) found.push(name);
+        from = stored[limit - 1];
+      }
+      for (const batch of [this.#writing, this.#waiting]) {
+        for (const [name, bytes] of batch?.changes ?? []) {
+          if (name > after && bytes !== undefined && this.#changesOf(name) === batch?.changes) found.push(name);
+        }
+      }
+      return found.sort().slice(0, limit);
+    });
+  }
+
+  async flush(): Promise<void> {
+    await (this.#waiting ?? this.#writing)?.over.promise;
+    this.#throwFailure();
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    await (this.#waiting ?? this.#writing)?.over.promise;
+    await this.#medium.close();
+    if (this.#failure?.isReported === false) this.#throwFailure();
+  }
+
+  #changesOf(name: string): Changes | undefined {
+    if (this.#waiting?.changes.has(name)) return this.#waiting.changes;
+    return this.#writing?.changes.has(name) ? this.#writing.changes : undefined;
+  }
+
+  #read<T>(read: () => T): T {
+    this.#check();
+    try {
+      return read();
+    } catch (error) {
+      this.#failure = { error, isReported: true };
+      throw error;
+    }
+  }
+
+  #batch(): Batch {
+    this.#check();
+    if (this.#waiting === undefined) {
+      this.#waiting = new Batch();
+      // A microtask runs after the caller's synchronous code, whose writes must stay together.
+      if (this.#writing === undefined) queueMicrotask(() => void this.#writeAll());
+    }
+    return this.#waiting;
+  }
+
+  async #writeAll(): Promise<void> {
+    for (let batch = this.#waiting; batch !== undefined; batch = this.#waiting) {
+      this.#writing = batch;
+      this.#waiting = undefined;
+      try {
+        if (this.#failure === undefined) await this.#medium.write(batch.changes);
+      } catch (error) {
+        this.#failure ??= { error, isReported: false };
+      }
+      this.#writing = undefined;
+      batch.over.resolve();
+    }
+  }
+
+  #check(): void {
+    this.#throwFailure();
+    if (this.#closing !== undefined) throw new QuorateError('STOPPED', 'This node has stopped, and closed its files.');
+  }
+
+  #throwFailure(): void {
+    if (this.#failure === undefined) return;
+    this.#failure.isReported = true;
+    throw this.#failure.error;
+  }
+}
