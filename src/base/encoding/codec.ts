@@ -4,8 +4,9 @@
  */
 
 import type { Value } from '../value.ts';
-import { MalformedFrame, PayloadReader } from './payload-reader.ts';
+import { MalformedFrame, maxStored, PayloadReader } from './payload-reader.ts';
 import { PayloadWriter } from './payload-writer.ts';
+import { maxLargeValueBytes } from './value-reference.ts';
 
 const reader = new PayloadReader();
 const writer = new PayloadWriter();
@@ -22,13 +23,13 @@ export function encodeValue(value: unknown, limit: number = Number.POSITIVE_INFI
 }
 
 /** Encodes a value, sorting its keys only if `sorted` is true. Shared with `payload.ts`. */
-export function encoded(value: unknown, limit: number, sorted: boolean, trusted = false): Uint8Array {
+export function encoded(value: unknown, limit: number, sorted: boolean, trusted = false, subject?: string): Uint8Array {
   // A getter in the application's object may call this function again while that object is being written.
   const out = writing ? new PayloadWriter() : writer;
   const outermost = !writing;
   writing = true;
   try {
-    out.begin(limit, sorted, trusted);
+    out.begin(limit, sorted, trusted, subject);
     out.value(value);
     return out.finish();
   } finally {
@@ -55,8 +56,8 @@ export function decodeMeasured(
 }
 
 /** Decodes a value of at most `maxItems` items. Shared with `payload.ts`. */
-export function decoded(bytes: Uint8Array, maxItems: number, trusted = false): Decoded {
-  reader.begin(bytes, maxItems, trusted);
+export function decoded(bytes: Uint8Array, maxItems: number, trusted = false, maxObjects = maxItems): Decoded {
+  reader.begin(bytes, maxItems, trusted, maxObjects);
   try {
     return { ok: true, value: reader.value() };
   } catch (error) {
@@ -64,6 +65,16 @@ export function decoded(bytes: Uint8Array, maxItems: number, trusted = false): D
     throw error;
   }
 }
+
+/**
+ * Encodes a user's value that may be large: canonically, or with its keys in insertion order. Throws
+ * `PAYLOAD_TOO_LARGE`, with a message that starts with `subject`, as soon as it is known to exceed the limit.
+ */
+export const encodeLarge = (subject: string, value: unknown, keys: 'sorted' | 'as-given' = 'sorted'): Uint8Array =>
+  encoded(value, maxLargeValueBytes, keys === 'sorted', false, subject);
+
+/** Decodes whatever `encodeLarge` accepts. */
+export const decodeLarge = (bytes: Uint8Array): Decoded => decoded(bytes, maxStored.items, false, maxStored.objects);
 
 /**
  * Encodes application state, with keys in insertion order. State must always be storable, so Maps with colliding keys

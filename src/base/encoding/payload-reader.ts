@@ -20,6 +20,11 @@ export class MalformedFrame extends Error {
 
 /** Maximum number of values (arrays, maps, strings and so on) per message. 4 MiB of ordinary records have fewer. */
 export const maxItems = 500_000;
+/**
+ * The most values in a stored value, and the most lists, records, maps, dates and byte strings among them. They bound
+ * the memory of a decoded value. 64 MiB of embeddings or of ordinary records have fewer.
+ */
+export const maxStored = { items: 2 ** 25, objects: 2 ** 22 } as const;
 /** A byte string shorter than `below` counts as `items` items, because allocating it is much slower than a number. */
 export const shortBytes = { below: 16, items: 4 } as const;
 
@@ -85,11 +90,13 @@ export class PayloadReader {
   #end = 0;
   #items = 0;
   #mostItems = 0;
+  #objects = 0;
   #heavyBytes = 0;
   #trusted = false;
 
   /** Starts reading a frame. A reader handles one frame at a time. If `trusted`, maps may have colliding keys. */
-  begin(frame: Uint8Array, items: number = maxItems, trusted = false): void {
+  begin(frame: Uint8Array, items: number = maxItems, trusted = false, objects = items): void {
+    this.#objects = objects;
     this.#trusted = trusted;
     names.begin();
     this.#bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength);
@@ -205,6 +212,7 @@ export class PayloadReader {
       case 1:
         return -1 - this.#argument(minor);
       case 2: {
+        if (--this.#objects < 0) throw tooMany();
         const bytes = this.#byteString(minor);
         this.#heavyBytes += sizeOf.bytes;
         if (bytes.length < shortBytes.below) {
@@ -255,7 +263,7 @@ export class PayloadReader {
   #array(minor: number, depth: number): Value[] {
     const length = this.#argument(minor);
     this.#need(length);
-    this.#checkDepth(depth);
+    this.#enter(depth);
     const list: Value[] = [];
     for (let index = 0; index < length; index++) list.push(this.#item(depth));
     return list;
@@ -264,7 +272,7 @@ export class PayloadReader {
   #record(minor: number, depth: number): Value {
     const length = this.#argument(minor);
     this.#need(length * 2);
-    this.#checkDepth(depth);
+    this.#enter(depth);
     this.#heavyBytes += sizeOf.record;
     let record: Record<string, Value> = {};
     let numbered = false;
@@ -286,7 +294,7 @@ export class PayloadReader {
 
   #tagged(minor: number, depth: number): Value {
     const tag = this.#argument(minor);
-    this.#checkDepth(depth);
+    this.#enter(depth);
     if (tag === 259) return this.#map(depth);
     if (tag === 1) {
       const seconds = this.#item(depth);
@@ -345,7 +353,8 @@ export class PayloadReader {
     }
   }
 
-  #checkDepth(depth: number): void {
+  #enter(depth: number): void {
+    if (--this.#objects < 0) throw tooMany();
     if (depth > maxDepth) throw new MalformedFrame(`A message nests deeper than ${maxDepth} levels.`);
   }
 }

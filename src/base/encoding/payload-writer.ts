@@ -8,7 +8,7 @@
 import { QuorateError } from '../errors.ts';
 import { maxDepth } from '../value.ts';
 import { collide } from './map-keys.ts';
-import { maxItems, shortBytes } from './payload-reader.ts';
+import { maxItems, maxStored, shortBytes } from './payload-reader.ts';
 
 /** A buffer that grew beyond this size for one large message is released afterwards. */
 const keptBytes = 256 * 1024;
@@ -23,14 +23,19 @@ export class PayloadWriter {
   #at = 0;
   #limit = 0;
   #items = 0;
+  #objects = 0;
+  #subject: string | undefined;
   #sorted = false;
   #trusted = false;
 
   /**
    * Starts a new frame of at most `limit` bytes, and discards any unfinished one. If `sorted`, equal values give equal
-   * bytes. If `trusted`, Maps may have colliding keys, and the reader must also be in trusted mode.
+   * bytes. If `trusted`, Maps may have colliding keys, and the reader must also be in trusted mode. With a
+   * `subject`, which errors name, the frame is a stored value and has the limits of `maxStored`.
    */
-  begin(limit: number, sorted = false, trusted = false): void {
+  begin(limit: number, sorted = false, trusted = false, subject?: string): void {
+    this.#subject = subject;
+    this.#objects = 0;
     this.#trusted = trusted;
     this.#at = 0;
     this.#limit = limit;
@@ -51,9 +56,11 @@ export class PayloadWriter {
     return frame;
   }
 
-  #room(bytes: number): void {
+  /** Makes room for up to `bytes`, of which `least` will certainly be written. */
+  #room(bytes: number, least = 0): void {
     const needed = this.#at + bytes;
     if (needed <= this.#bytes.length) return;
+    if (this.#subject !== undefined && this.#at + least > this.#limit) this.#tooLarge(this.#at + least);
     // A string reserves three bytes per character, hence the factor. The exact length is checked at the end.
     if (needed > this.#limit * 3 + 1024) this.#tooLarge(needed);
     const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2));
@@ -62,11 +69,12 @@ export class PayloadWriter {
   }
 
   #tooLarge(bytes: number): never {
-    throw new QuorateError(
-      'PAYLOAD_TOO_LARGE',
-      `The message takes more than the ${this.#limit} bytes allowed; stream it in pieces, or raise calls.maxMessageBytes on every node.`,
-      { bytes, limit: this.#limit },
-    );
+    const limit = this.#limit;
+    const message =
+      this.#subject === undefined
+        ? `The message takes more than the ${limit} bytes allowed; stream it in pieces, or raise calls.maxMessageBytes on every node.`
+        : `${this.#subject} can have at most ${limit / 2 ** 20} MiB (${limit} bytes), encoded; this has at least ${bytes}. Split it into several values.`;
+    throw new QuorateError('PAYLOAD_TOO_LARGE', message, { bytes, limit });
   }
 
   u8(value: number): void {
@@ -111,9 +119,21 @@ export class PayloadWriter {
   value(value: unknown): void {
     this.#item(value, 0);
     if (this.#at > this.#limit) this.#tooLarge(this.#at);
-    // The item limit applies only to messages, not to stored values.
-    const isMessage = !this.#sorted && !this.#trusted;
-    if (isMessage && this.#items > maxItems) this.#tooMany();
+    if (this.#subject !== undefined) this.#checkStored(this.#subject);
+    else if (!this.#sorted && !this.#trusted && this.#items > maxItems) this.#tooMany();
+  }
+
+  #checkStored(subject: string): void {
+    const [items, limit, what] =
+      this.#objects > maxStored.objects
+        ? [this.#objects, maxStored.objects, 'arrays and objects']
+        : [this.#items, maxStored.items, 'numbers, texts and other values'];
+    if (items <= limit) return;
+    throw new QuorateError(
+      'PAYLOAD_TOO_LARGE',
+      `${subject} can hold at most ${limit} ${what}; this has ${items}. Split it into several values, or pack numbers into a Uint8Array.`,
+      { items, limit },
+    );
   }
 
   #tooMany(): never {
@@ -169,7 +189,7 @@ export class PayloadWriter {
 
   #string(value: string): void {
     const length = value.length;
-    this.#room(9 + length * 3);
+    this.#room(9 + length * 3, length);
     // Size the head for one byte per character. If the real head is longer, write the text again.
     const start = this.#at;
     const width = length < 24 ? 1 : length < 0x100 ? 2 : length < 0x1_0000 ? 3 : 5;
@@ -234,6 +254,7 @@ export class PayloadWriter {
 
   #object(value: object, depth: number): void {
     if (depth > maxDepth) throw tooDeep();
+    this.#objects++;
     if (Array.isArray(value)) {
       this.#room(9);
       this.#head(0x80, value.length);
@@ -261,7 +282,7 @@ export class PayloadWriter {
   #instance(value: object, depth: number): void {
     if (value instanceof Uint8Array) {
       if (value.length < shortBytes.below) this.#items += shortBytes.items - 1;
-      this.#room(9 + value.length);
+      this.#room(9 + value.length, value.length);
       this.#head(0x40, value.length);
       this.#bytes.set(value, this.#at);
       this.#at += value.length;
@@ -305,6 +326,7 @@ export class PayloadWriter {
   }
 
   #bigint(value: bigint): void {
+    this.#objects++;
     const negative = value < 0n;
     const magnitude = negative ? -1n - value : value;
     let hex = magnitude.toString(16);

@@ -1,6 +1,6 @@
 /** Interprets the machine's answers: checks the shape of values, and turns refusals into errors. */
 import * as v from 'valibot';
-import { decodePayload } from '../../../base/encoding/payload.ts';
+import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { type ErrorCode, type ErrorData, QuorateError } from '../../../base/errors.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../machine/context.ts';
@@ -45,7 +45,7 @@ export function understood<S extends v.GenericSchema>(schema: S, value: unknown)
 
 /** Decodes a stored value; validators store only decodable values. The type `V` is not checked. */
 export function decodeStored<V>(bytes: Uint8Array): V {
-  const decoded = decodePayload(bytes);
+  const decoded = decodeLarge(bytes);
   if (decoded.ok) return decoded.value as V;
   throw otherVersion();
 }

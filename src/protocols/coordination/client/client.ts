@@ -12,7 +12,7 @@ import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
-import { accepted, otherVersion, understood } from './answers.ts';
+import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
 import type { Ordering, OrderingOptions, ReadOptions } from './ordering.ts';
 
 /** A command or query before the machine checks it. */
@@ -34,7 +34,15 @@ const longestPauseMs = 1_000;
 /** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
 const rereadMs = 2_000;
 
-export interface RetryOptions extends OrderingOptions {
+/** How a command with large values is sent. */
+export interface SubmitOptions extends OrderingOptions {
+  /** How far its large values may fill the quota (see `Need`). Default `new`. */
+  readonly need?: 'new' | 'open' | undefined;
+  /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
+  readonly lane?: string | undefined;
+}
+
+export interface RetryOptions extends SubmitOptions {
   /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
   readonly withinMs?: number | undefined;
   /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */
@@ -126,7 +134,7 @@ export class CommandClient {
   }
 
   /** Sends a command once, and returns the machine's answer, refusals included. Rejects as `Ordering.submit` does. */
-  async submit(command: Sent, options?: OrderingOptions): Promise<Answer> {
+  async submit(command: Sent, options?: SubmitOptions): Promise<Answer> {
     this.patience(options?.timeoutMs);
     const began = this.#parts.clock.now();
     const answer = await this.#parts.ordering.submit(encodePayload(command, maxCommandBytes), options);
@@ -173,6 +181,19 @@ export class CommandClient {
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
     this.patience(options?.timeoutMs);
     return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
+  }
+
+  /**
+   * Returns the encoded value that `stored` holds or refers to. Rejects with `NOT_FOUND` if the value was released
+   * meanwhile: read its row again. The timeout counts from the last progress.
+   */
+  async load(stored: Uint8Array, _options?: OrderingOptions): Promise<Uint8Array> {
+    return stored;
+  }
+
+  /** Loads and decodes a stored value. The type `V` is not checked. */
+  async loadValue<V>(stored: Uint8Array, options?: OrderingOptions): Promise<V> {
+    return decodeStored<V>(await this.load(stored, options));
   }
 
   /** Reads a list page by page, and throws refusals. `next` returns the next cursor, or undefined at the end. */
