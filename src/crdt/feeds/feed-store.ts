@@ -395,8 +395,9 @@ export class FeedStore implements Feeds {
    * Publishes this node's feeds again. Nodes that have forgotten this node hide its feeds until they receive
    * a newer envelope, which this provides.
    */
-  refresh(): void {
+  refresh(only?: StoreName): void {
     for (const [store, feed] of this.#own) {
+      if (only !== undefined && store !== only) continue;
       const wasDirty = feed.dirty;
       feed.refresh();
       if (feed.dirty && !wasDirty) this.#events.emit('dirty', { store });

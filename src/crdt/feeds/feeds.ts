@@ -41,6 +41,8 @@ export interface Feeds {
   set(store: StoreName, key: string, value: Value): void;
   /** Deletes from this node's own feed. A missing key is not an error. */
   delete(store: StoreName, key: string): void;
+  /** Publishes this node's feed anew, without its history. A node that catches up then sees only the present entries. */
+  refresh(store: StoreName): void;
   get(author: NodeId, store: StoreName, key: string): Value;
   entries(author: NodeId, store: StoreName): ReadonlyMap<string, Value>;
   /** Returns the authors that have a feed in `store`, except quarantined ones. */

@@ -60,6 +60,7 @@ export function entriesOf(entries: SharedEntries, zone: string): GroupEntries {
   return {
     set: (key, value) => entries.set(keyOf(key), value),
     delete: (key) => entries.delete(keyOf(key)),
+    dropHistory: () => entries.dropHistory(),
     of: (key) => new Map([...entries.of(keyOf(key))].filter(isHere)),
     onKey: (key, listener) => entries.onKey(keyOf(key), () => listener(key)),
   };

@@ -79,6 +79,10 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     return this.#feeds.get(this.self, this.#store, key);
   }
 
+  override dropHistory(): void {
+    this.#feeds.refresh(this.#store);
+  }
+
   override holdAll(): void {
     this.#onHoldAll?.(this.#store);
   }

@@ -34,6 +34,11 @@ export interface SharedEntries {
    */
   set(key: string, value: Value): void;
   delete(key: string): void;
+  /**
+   * A node that catches up sees an author's earlier values for a moment, in order. After this call it sees none from
+   * before it. It sends all of this node's entries again, so use it only for rare changes.
+   */
+  dropHistory(): void;
   own(key: string): Value;
   /** Returns the entries of this node and of all live nodes. The result is valid only until the next change. */
   of(key: string): ReadonlyMap<NodeId, Value>;
@@ -87,6 +92,8 @@ export abstract class ViewedEntries extends EntriesView {
   countMalformed(): void {
     this.#malformed += 1;
   }
+
+  dropHistory(): void {}
 
   holdAll(): void {}
 

@@ -60,6 +60,8 @@ export class MemoryFeeds implements Feeds {
     this.#write(store, key, undefined);
   }
 
+  refresh(): void {}
+
   get(author: NodeId, _store: StoreName, key: string): Value {
     return this.#feeds.get(author)?.entries.get(key);
   }

@@ -76,7 +76,7 @@ function inOrder(a: PresentGroup, b: PresentGroup): number {
 }
 
 /** The shared entries in which validators and candidates announce themselves. */
-export type GroupEntries = Pick<SharedEntries, 'set' | 'delete' | 'of' | 'onKey'>;
+export type GroupEntries = Pick<SharedEntries, 'set' | 'delete' | 'dropHistory' | 'of' | 'onKey'>;
 
 export interface RivalsParts {
   readonly entries: GroupEntries;
@@ -95,6 +95,8 @@ export class Rivals {
   readonly #unsubscribe: () => void;
   #rivalry: Rivalry | undefined;
   #holding: Timer | undefined;
+  /** This node's claim, as text. */
+  #claimed: string | undefined;
   /** The group that each live validator announces. Undefined until it is needed after a change. */
   #announced: ReadonlyMap<NodeId, string> | undefined;
 
@@ -130,10 +132,12 @@ export class Rivals {
   claim({ group, validators, f, since, isBlank }: PresentGroup): void {
     const g = new Uint8Array(Buffer.from(group, 'hex'));
     this.#parts.entries.set(entriesKey, { g, v: validators, f, s: since, b: isBlank });
+    this.#supersede(JSON.stringify([group, validators, f, since, isBlank]));
   }
 
   withdraw(): void {
     this.#parts.entries.delete(entriesKey);
+    this.#supersede(undefined);
   }
 
   judge(): void {
@@ -162,6 +166,12 @@ export class Rivals {
   stop(): void {
     this.#unsubscribe();
     this.#holding?.cancel();
+  }
+
+  /** Nodes act on a claim at once. So one that catches up must not see a group as it was: blank, smaller or given up. */
+  #supersede(claim: string | undefined): void {
+    if (this.#claimed !== undefined && this.#claimed !== claim) this.#parts.entries.dropHistory();
+    this.#claimed = claim;
   }
 
   #change(rivalry: Rivalry | undefined): void {

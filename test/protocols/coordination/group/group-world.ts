@@ -162,6 +162,7 @@ export class GroupWorld {
     return {
       set: (key, value) => change(key, (said) => said.set(self, value)),
       delete: (key) => change(key, (said) => said.delete(self)),
+      dropHistory: () => undefined,
       of: (key) => this.#said.get(key) ?? new Map(),
       onKey: (_key, listener) => {
         this.#listeners.add(listener);

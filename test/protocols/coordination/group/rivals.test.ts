@@ -3,9 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { isQuorateError } from '../../../../src/base/errors.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
+import { realClock } from '../../../../src/base/runtime/clock.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { type PresentGroup, presentGroups } from '../../../../src/protocols/coordination/group/rivals.ts';
+import { type PresentGroup, presentGroups, Rivals } from '../../../../src/protocols/coordination/group/rivals.ts';
 import { CounterReducer } from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+import { FeedEntries } from '../../../../src/protocols/sharing/feed-entries.ts';
+import { exchange, storeOf } from '../../../crdt/feeds/feed-harness.ts';
+import { rethrow, ScriptedMembership } from '../../registry/harness.ts';
 import { clientOf, type GroupNode, GroupWorld } from './group-world.ts';
 
 const ids = Array.from({ length: 8 }, (_, index) => createIdentity(new Uint8Array(32).fill(index + 1)).id);
@@ -59,6 +63,44 @@ describe('which group stands', () => {
     );
     const [group] = presentGroups(new Map(entries)) as [PresentGroup];
     expect(group.since).toBe(200);
+  });
+});
+
+describe('a node that catches up with the feed of a rival', () => {
+  function validator(name: string, group: string, since: number) {
+    const feeds = storeOf(name);
+    const membership = new ScriptedMembership(feeds.self);
+    const entries = new FeedEntries({ store: 'entries', feeds, membership, clock: realClock, onError: rethrow });
+    const told: (boolean | undefined)[] = [];
+    const rivals = new Rivals({
+      entries,
+      clock: realClock,
+      own: () => group.repeat(32),
+      pinned: false,
+      onEntries: () => undefined,
+      onChange: (rivalry) => told.push(rivalry?.givesWay),
+    });
+    const claim = (isBlank: boolean): void => {
+      rivals.claim({ group: group.repeat(32), validators: [feeds.self], f: 0, since, isBlank });
+      feeds.flush();
+    };
+    return { feeds, membership, rivals, told, claim };
+  }
+
+  test.each([
+    { history: 'was blank at first', isGivenUp: false, told: [true] },
+    { history: 'has been given up', isGivenUp: true, told: [] },
+  ])('judges it as it is now, although it $history', ({ isGivenUp, told }) => {
+    const [older, younger] = [validator('older', '01', 1), validator('younger', '02', 2)];
+    younger.claim(false);
+    older.claim(!isGivenUp);
+    if (isGivenUp) older.rivals.withdraw();
+    else older.claim(false);
+    older.feeds.flush();
+    younger.membership.become(older.feeds.self, 'alive');
+    exchange(older.feeds, younger.feeds);
+    younger.rivals.stop();
+    expect(younger.told).toEqual(told);
   });
 });
 
