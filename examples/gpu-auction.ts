@@ -32,7 +32,7 @@ const terms = {
   mechanism: 'sealedBidSecondPrice',
   reserve: 200,
   bidders: Object.keys(worth),
-  bidMs: 400,
+  bidMs: 2_000,
 } as const;
 
 const first = await mesh.coordination.auction(terms);

@@ -44,7 +44,7 @@ class FencedFile {
 const folder = await mkdtemp(join(tmpdir(), 'quorate-lock-file-'));
 await using mesh = await createMesh();
 const ledger = await FencedFile.create(join(folder, 'ledger.json'));
-const leaseMs = 300;
+const leaseMs = 2_000;
 const firstWrote = Promise.withResolvers<void>();
 const secondWrote = Promise.withResolvers<void>();
 

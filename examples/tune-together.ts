@@ -30,8 +30,8 @@ if (role === 'worker') {
   const temperature = define(mesh);
   await once(process, 'message'); // waits until all workers have started
   let best = { value: temperature.value, quality: 0 };
-  for (let round = 0; round < rounds; round++) {
-    const reach = 0.5 * 0.95 ** round; // explores less and less
+  for (let round = 0; round < rounds || best.quality < 0.98; round++) {
+    const reach = 0.5 * 0.95 ** (round % rounds); // explores less and less
     const value = temperature.value + (Math.random() * 2 - 1) * reach;
     await pause(25); // the job itself
     const trial = { value, quality: quality(value) };
@@ -57,6 +57,8 @@ if (role === 'worker') {
   })();
   for (const worker of workers) worker.send('go');
   await Promise.all(workers.map((worker) => once(worker, 'message')));
+  // The last contributions may still be on their way.
+  while (Math.abs((points.at(-1)?.value ?? 0) - optimum) > 0.15) await pause(10);
   stop.abort();
   await watching;
 

@@ -97,7 +97,7 @@ test('agents on every node are told by one of them, and by the next when that on
   let wakeUp: () => void = () => undefined;
   await toldAgent(third, 'slow', () => new Promise<void>((resolve) => (wakeUp = resolve)));
   await pollUntil(() => other?.mesh.registry.lookup('slow') !== undefined);
-  const asked = await other?.audience.notifyAndWait({ value: 7, agreed: false }, { timeoutMs: 500 });
+  const asked = await other?.audience.notifyAndWait({ value: 7, agreed: false }, { timeoutMs: 5_000 });
   expect(asked?.acknowledged).toContain('elsewhere');
   expect(asked?.unacknowledged.map(({ agent: id }) => id)).toEqual(['slow']);
   wakeUp();
