@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { copyOf, keepCopy, temporaryFolder } from '../test/releases/folders.ts';
+import { changedValidators, hosts } from '../test/releases/hosts.ts';
 import { releasedPackage } from '../test/releases/releases.ts';
 import { stored } from '../test/releases/stored.ts';
 
@@ -13,4 +14,10 @@ for (const [name, { release, write }] of Object.entries(stored)) {
   const { folder } = place;
   keepCopy(name, folder, await write({ folder, from: await releasedPackage(release) }));
   console.log(`Wrote ${copyOf(name)}`);
+}
+
+if (!existsSync(copyOf(changedValidators.name))) {
+  await using site = await hosts(4);
+  keepCopy(changedValidators.name, site.folder, await changedValidators.write(site, await releasedPackage('d54ad5b0')));
+  console.log(`Wrote ${copyOf(changedValidators.name)}`);
 }

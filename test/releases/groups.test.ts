@@ -1,39 +1,12 @@
 /** Groups of validators are upgraded while clients work, and lose nothing that was acknowledged. */
-import { once } from 'node:events';
 import { readFileSync, truncateSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { ensureNodeKey } from '../../src/admin.ts';
 import { frameBytes, groupOfLog, headerBytes, readLog } from '../../src/protocols/pbft/driver/log-frames.ts';
-import { temporaryFolder } from './folders.ts';
+import { unpackCopy } from './folders.ts';
+import { changedValidators, hosts } from './hosts.ts';
 import { releasedPackage } from './releases.ts';
-import { RemoteNode } from './remote-node.ts';
-
-async function freeAddress(): Promise<string> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  return `/ip4/127.0.0.1/tcp/${port}`;
-}
-
-/** Hosts that list each other, each with a state directory of its own. */
-async function hosts(count: number) {
-  const stack = new AsyncDisposableStack();
-  const { folder } = stack.use(temporaryFolder());
-  const bootstrap = await Promise.all(Array.from({ length: count }, freeAddress));
-  const dataDirOf = (host: number) => join(folder, `data-${host}`);
-  return {
-    dataDirOf,
-    ids: () => Promise.all(bootstrap.map((_, host) => ensureNodeKey(dataDirOf(host)))),
-    start(host: number, from: string | undefined, options: object = {}) {
-      const own = { listen: [bootstrap[host]], bootstrap, membership: { joinTimeoutMs: 120_000 }, ...options };
-      return stack.use(new RemoteNode({ from, state: join(folder, `state-${host}`), options: own }));
-    },
-    [Symbol.asyncDispose]: () => stack.disposeAsync(),
-  };
-}
+import type { RemoteNode } from './remote-node.ts';
 
 const answersBy = (node: RemoteNode, more: number) =>
   expect.poll(() => node.answers.length).toBeGreaterThanOrEqual(node.answers.length + more);
@@ -131,36 +104,17 @@ describe('validators of d54ad5b0, all stopped and then all started', () => {
     await expectOneState(nodes);
   });
 
-  // In about half of the runs, the nodes of that release hang while they add validators, before today's code starts.
-  // Set QUORATE_OLD_CHANGES=1 to run it.
-  const runsOldChanges = process.env['QUORATE_OLD_CHANGES'] === '1';
-  test.runIf(runsOldChanges)('remember who has become a validator, also without the founder', async () => {
-    const from = await releasedPackage('d54ad5b0');
+  test('remember who has become a validator, also without the founder', async () => {
     await using site = await hosts(4);
-    const ids = await site.ids();
-    const start = (host: number, version?: string) => {
-      const coordination = { changes: 'trust', ...(host === 0 && { validators: ['self'] }) };
-      return site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
-    };
-    const old = [0, 1, 2, 3].map((host) => start(host, from)) as Four;
-    const filled = await old[1].call('fill', 'all');
-    for (const id of ids.slice(1, 3)) await old[0].call('addValidator', id);
-    await old[3].call('count', 10);
-    await expect.poll(async () => (await old[0].call('status')).validators.length).toBe(3);
-    const { group, epoch, replica } = await old[0].call('status');
-    // The checkpoint moves on, so a later one counts too.
-    for (const node of old.slice(1, 3)) {
-      await expect
-        .poll(async () => (await node.call('status')).replica?.stable ?? -1)
-        .toBeGreaterThanOrEqual(replica?.stable ?? Number.POSITIVE_INFINITY);
-    }
-    await Promise.all(old.map((node) => node.kill()));
-
-    const [second, third, member] = [1, 2, 3].map((host) => start(host)) as Four;
+    const { written, now } = unpackCopy(changedValidators.name, site.folder);
+    const { filled, group, epoch, added } = written as Awaited<ReturnType<typeof changedValidators.write>>;
+    const coordination = { changes: 'trust' };
+    const start = (host: number) => site.start(host, undefined, { dataDir: site.dataDirOf(host), coordination }, now);
+    const [second, third, member] = [1, 2, 3].map(start) as Four;
     expect(await member.call('count', 1)).toBe(11);
     await second.call('check', filled);
     const status = await third.call('status');
-    expect(status).toMatchObject({ group, validators: expect.arrayContaining(ids.slice(1, 3)) });
+    expect(status).toMatchObject({ group, validators: expect.arrayContaining(added) });
     expect(status.epoch).toBeGreaterThanOrEqual(epoch);
     await expectOneState([second, third]);
   });
