@@ -93,11 +93,16 @@ const withoutUnused: Plugin = {
   },
 };
 
+const pageEntries = { index: 'src/browser/index.ts', certificates: 'src/certificates.ts' };
+
 /** Writes the browser bundle to `folder`. Returns its size in bytes, compressed as a web server would send it. */
-export async function buildForBrowsers(folder: string): Promise<number> {
+export async function buildForBrowsers(
+  folder: string,
+  entryPoints: Record<string, string> = pageEntries,
+): Promise<number> {
   const { metafile } = await build({
     absWorkingDir: root,
-    entryPoints: { index: 'src/browser/index.ts', certificates: 'src/certificates.ts' },
+    entryPoints,
     outdir: folder,
     bundle: true,
     splitting: true,

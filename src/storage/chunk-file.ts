@@ -113,6 +113,7 @@ async function create(path: string): Promise<void> {
   const database = new (sqlite().DatabaseSync)(next);
   try {
     // The table has row ids, so the chunks are in the order of writing, and only the small index is in that of names.
+    // With chunks of 4 to 10 KiB, pages of 8 and 16 KiB take 9 and 24 % more space, and write up to 2.5 times as much.
     database.exec(`PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; PRAGMA page_size = 4096;
       PRAGMA auto_vacuum = INCREMENTAL; CREATE TABLE chunks (name TEXT NOT NULL UNIQUE, bytes BLOB);
       PRAGMA journal_mode = WAL`);

@@ -20,8 +20,8 @@ const tuning = {
   logBytes: 8 << 20,
   /** A busy file keeps this many free pages, and a quarter of its size. */
   sparePages: 2048,
-  /** The pages that are returned at a time. A write may have to wait for one such step. */
-  stepPages: 256,
+  /** Free pages are returned for this long at a time. A write may have to wait for one such step. */
+  stepMs: 10,
   /** After this time without a write, all free space is returned. */
   idleMs: 2_000,
 };
@@ -92,7 +92,7 @@ function writeChunks(): void {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
   const { statSync } = process.getBuiltinModule('node:fs');
   const port = parentPort as MessagePort;
-  const { file, logBytes, sparePages, stepPages, idleMs } = workerData as typeof tuning & { file: string };
+  const { file, logBytes, sparePages, stepMs, idleMs } = workerData as typeof tuning & { file: string };
   const database = new DatabaseSync(file);
   database.exec(`PRAGMA busy_timeout = 5000; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -4096;
     PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${logBytes}`);
@@ -121,7 +121,7 @@ function writeChunks(): void {
       const { freelist_count: free, page_count: all } = pages.get() as { freelist_count: number; page_count: number };
       // A busy file soon uses its free pages again.
       const shrinks = free > (isIdle ? 0 : sparePages + all / 4);
-      if (shrinks) database.exec(`PRAGMA incremental_vacuum(${stepPages})`);
+      if (shrinks) thread.shrink(free);
       const isLast = isIdle && !shrinks;
       if (isLast || statSync(`${file}-wal`).size > checkpointAt) {
         // This waits for a read of the main thread, but not for a view. The log grows while a view is open.
@@ -134,6 +134,17 @@ function writeChunks(): void {
       clearTimeout(timer);
       if (isLast && checkpointAt === logBytes) return;
       timer = setTimeout(() => thread.tidy(isIdle || !shrinks), shrinks ? 0 : idleMs);
+    },
+    /** The cost of returning a page grows with the number of free pages, so a step is bounded by time. */
+    shrink(free: number): void {
+      const until = performance.now() + stepMs;
+      database.exec('BEGIN IMMEDIATE');
+      let left = free;
+      do {
+        database.exec('PRAGMA incremental_vacuum(16)');
+        left -= 16;
+      } while (left > 0 && performance.now() < until);
+      database.exec('COMMIT');
     },
     report(kind: Report['kind']): void {
       port.postMessage({ kind, bytes: statSync(file).size + statSync(`${file}-wal`).size } satisfies Report);

@@ -6,6 +6,7 @@ import type { Mesh } from '../../src/node/mesh.ts';
 import type { MeshOptions } from '../../src/node/options.ts';
 import { beside, eventsOf, node } from '../mesh/mesh-nodes.ts';
 import { pollUntil } from '../mesh/poll.ts';
+import { followsContract } from '../storage/chunk-contract.ts';
 import { MeshProcess } from './mesh-process.ts';
 import { chromiumProgram, Pages } from './pages.ts';
 
@@ -197,6 +198,18 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     await page.evaluate(() => mesh.stop());
     await page.evaluate('database.close(); void indexedDB.deleteDatabase(database.name)');
     await expect(join(page, server)).rejects.toThrow('has deleted its data');
+  });
+
+  it('keeps chunks as a file does, apart from those of other files', async () => {
+    const page = await pages.part('storage/chunk-file.ts');
+    const follow = (file: string) => page.evaluate(`(${followsContract})(() => part.openChunkFile('${file}'), 1, 400)`);
+    const count = (file: string) =>
+      page.evaluate(`part.openChunkFile('${file}').then((it) => it.names('', 99).length)`);
+    const kept = await follow('a');
+    expect(kept).toBeGreaterThan(0);
+    expect(await follow('a/b')).toBe(kept);
+    await page.evaluate(`part.removeChunkFile('a')`);
+    expect([await count('a'), await count('a/b')]).toEqual([0, kept]);
   });
 
   it('joins with the network key only', async () => {

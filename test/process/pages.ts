@@ -115,6 +115,14 @@ export class Pages implements AsyncDisposable {
     return page;
   }
 
+  /** A page that has the exports of a file of src/browser in `part`. */
+  async part(file: string): Promise<Page> {
+    await buildForBrowsers(join(this.#folder, 'part'), { index: join('src/browser', file) });
+    const page = await this.page();
+    await page.evaluate(`import('/part/index.js').then((part) => void Object.assign(globalThis, { part }))`);
+    return page;
+  }
+
   /** Closes all pages. Their nodes would otherwise keep dialling. */
   async closeAll(): Promise<void> {
     await Promise.all(this.#browser.contexts().map((context) => context.close()));

@@ -1,9 +1,14 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, open, readdir, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { openChunkFile } from '../../src/storage/chunk-file.ts';
-import { MemoryChunkStore } from '../../src/storage/chunk-store.ts';
+import { openChunkFile, removeChunkFile, viewChunkFile } from '../../src/storage/chunk-file.ts';
+import { type ChunkStore, isDamage, MemoryChunkStore } from '../../src/storage/chunk-store.ts';
+import { pollUntil } from '../mesh/poll.ts';
 import { followsContract } from './chunk-contract.ts';
 
 let dir: string;
@@ -22,5 +27,166 @@ describe('the contract of chunk stores', () => {
 
   it('holds in a file', async () => {
     expect(await followsContract(() => openChunkFile(file), 1, 400)).toBeGreaterThan(0);
+  });
+});
+
+const chunk = (fill: number): Uint8Array => new Uint8Array(8_000).fill(fill);
+const sizeOf = async (path: string): Promise<number> => (await stat(path)).size;
+
+async function fill(store: ChunkStore, count: number, value = 1): Promise<void> {
+  for (let index = 0; index < count; index++) store.put(`c${index}`, chunk(value));
+  await store.flush();
+}
+
+/** Runs `body` in a process that has the file open as `store`. The program is bundled as an application might do it. */
+async function program(body: string): Promise<string[]> {
+  const contents = `import { openChunkFile } from '../../src/storage/chunk-file.ts';
+    const store = await openChunkFile(process.argv[2]);
+    ${body}`;
+  const outfile = join(dir, 'program.mjs');
+  const how = { bundle: true, minify: true, keepNames: true, format: 'esm', platform: 'node' } as const;
+  await build({ ...how, stdin: { contents, resolveDir: import.meta.dirname }, outfile });
+  return [outfile, file];
+}
+
+describe('a chunk file', () => {
+  it('creates nothing until a chunk is put, and then only private files', async () => {
+    const store = await openChunkFile(file);
+    store.delete('none');
+    await store.flush();
+    expect(await readdir(dir)).toEqual([]);
+    await fill(store, 1);
+    const names = await readdir(dirname(file));
+    const modes = await Promise.all(names.map(async (name) => (await stat(join(dirname(file), name))).mode & 0o777));
+    expect(modes).toEqual([0o600, 0o600, 0o600]);
+    await store.close();
+    expect(await readdir(dirname(file))).toEqual(['chunks.db']);
+    expect(() => store.get('c0')).toThrow(expect.objectContaining({ code: 'STOPPED' }));
+  });
+
+  it('keeps its process alive until all is written, and no longer', async () => {
+    const body = `store.put('a', Uint8Array.of(1)); await store.flush(); store.put('b', Uint8Array.of(2));`;
+    const ran = spawnSync(process.execPath, await program(body), { encoding: 'utf8', timeout: 25_000 });
+    expect(ran).toMatchObject({ status: 0, stderr: '' });
+    const view = await viewChunkFile(file);
+    expect(view.names('', 9)).toEqual(['a', 'b']);
+    await view.close();
+  });
+
+  it('is as it was between two runs of code, and has all that was flushed, after its process is killed', async () => {
+    const args = await program(`
+      for (let round = Number(store.names('round ', 1)[0]?.slice(6) ?? 0) + 1; ; round++) {
+        store.delete('round ' + (round - 1));
+        for (let index = 0; index < 100; index++) store.put('c' + index, new Uint8Array(8_000).fill(round));
+        store.put('round ' + round, new Uint8Array());
+        if (round % 2 === 0) await store.flush().then(() => console.log(round));
+        else await new Promise((resolve) => setImmediate(resolve));
+      }`);
+    for (const lines of [1, 4, 12]) {
+      const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+      const ended = once(child, 'exit');
+      const flushed: number[] = [];
+      for await (const line of createInterface(child.stdout)) {
+        if (flushed.push(Number(line)) === lines) setTimeout(() => child.kill('SIGKILL'), lines);
+      }
+      expect(await ended).toEqual([null, 'SIGKILL']);
+      const store = await openChunkFile(file);
+      const marks = store.names('round ', 9);
+      expect(marks).toHaveLength(1);
+      const round = Number(marks[0]!.slice(6));
+      expect(round).toBeGreaterThanOrEqual(flushed.at(-1)!);
+      for (let index = 0; index < 100; index++) expect(Buffer.compare(store.get(`c${index}`)!, chunk(round))).toBe(0);
+      await store.close();
+    }
+  });
+
+  it('keeps its log short while it is read, and returns the space of what is deleted', {
+    tags: ['large'],
+  }, async () => {
+    const store = await openChunkFile(file);
+    for (let round = 0; round < 60; round++) {
+      const written = fill(store, 250, round);
+      for (let index = 0; index < 250; index++) await Promise.resolve(store.has(`other${index}`));
+      await written;
+      expect(await sizeOf(`${file}-wal`)).toBeLessThan(30 << 20);
+    }
+    for (let index = 1; index < 250; index++) store.delete(`c${index}`);
+    await pollUntil(() => store.bytes < 50_000);
+    expect((await sizeOf(file)) + (await sizeOf(`${file}-wal`))).toBe(store.bytes);
+    expect(store.get('c0')).toEqual(chunk(59));
+    await store.close();
+  });
+
+  it('has views that stay the same, and do not hold up writes', async () => {
+    const store = await openChunkFile(file);
+    expect((await viewChunkFile(file)).names('', 9)).toEqual([]);
+    await fill(store, 2);
+    const view = await viewChunkFile(file);
+    for (const value of [2, 3]) await fill(store, 1_200, value);
+    store.delete('c0');
+    await store.close();
+    expect(view.names('', 9)).toEqual(['c0', 'c1']);
+    expect(view.get('c1')).toEqual(chunk(1));
+    await view.close();
+  });
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['empty', () => truncate(file, 0)],
+    ['cut short', () => truncate(file, 50_000)],
+    ['something else', () => writeFile(file, 'x'.repeat(10_000))],
+    [
+      'overwritten in the middle',
+      async () => {
+        await using handle = await open(file, 'r+');
+        await handle.write(chunk(255), 0, 8_000, 2 * 4_096);
+      },
+    ],
+  ])('says that it is damaged when it is %s, and can be replaced', async (_, damage) => {
+    let store = await openChunkFile(file);
+    await fill(store, 20);
+    await store.close();
+    await damage();
+    const read = async () => {
+      store = await openChunkFile(file);
+      store.get('c19');
+    };
+    await expect(read()).rejects.toSatisfy(isDamage);
+    await store.close();
+    await removeChunkFile(file);
+    store = await openChunkFile(file);
+    await fill(store, 1);
+    expect(store.names('', 9)).toEqual(['c0']);
+    await store.close();
+  });
+
+  it('fails for good on a full disk, and opens whole when there is room again', async ({ skip }) => {
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', dir]).status !== 0) skip('only root may mount');
+    const isFull = expect.objectContaining({
+      code: 'DATA_DIR_UNUSABLE',
+      cause: expect.objectContaining({ code: 'ENOSPC' }),
+    });
+    const ballast = join(dir, 'ballast');
+    const fillDisk = () => expect(writeFile(ballast, new Uint8Array(2 << 20))).rejects.toThrow('ENOSPC');
+    try {
+      await fillDisk();
+      let store = await openChunkFile(file);
+      store.put('unflushed', chunk(1));
+      await expect(store.close()).rejects.toThrow(isFull);
+      await rm(ballast);
+      store = await openChunkFile(file);
+      await fill(store, 2);
+      await expect(fill(store, 200, 2)).rejects.toThrow(isFull);
+      expect(() => store.get('c0')).toThrow(isFull);
+      await store.close();
+      store = await openChunkFile(file);
+      expect(store.names('', 9).map((name) => store.get(name))).toEqual([chunk(1), chunk(1)]);
+      await fill(store, 1);
+      await store.close();
+      // SQLite reports only that it cannot create the index of its log.
+      await fillDisk();
+      await expect(openChunkFile(file)).rejects.toThrow(isFull);
+    } finally {
+      spawnSync('umount', ['--lazy', dir]);
+    }
   });
 });
