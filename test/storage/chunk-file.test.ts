@@ -178,6 +178,7 @@ describe('a chunk file', () => {
       await expect(fill(store, 200, 2)).rejects.toThrow(isFull);
       expect(() => store.get('c0')).toThrow(isFull);
       await store.close();
+      expect(spawnSync('mount', ['-o', 'remount,size=1500k', dir]).status).toBe(0);
       store = await openChunkFile(file);
       expect(store.names('', 9).map((name) => store.get(name))).toEqual([chunk(1), chunk(1)]);
       await fill(store, 1);
