@@ -30,12 +30,12 @@ import { maxFaulty } from '../../protocols/pbft/quorum.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { PlatformCoordination } from '../assemble.ts';
 import { migratingMachine } from '../files/format-1/load.ts';
+import { createMachine } from '../files/format-5/machine.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { declare, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
-import { createMachine } from '../wiring/machine.ts';
+import { declare, declaredBy, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
 import { lastingRivalryMs, reportGroupEvent, reportLastingRivalry } from './group-events.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
@@ -231,7 +231,7 @@ export class FollowedGroup<Custom> {
     }
     // Declare on both events, because this node may not be a validator yet when its replica starts.
     if (this.#isValidator && (event.kind === 'validating' || event.kind === 'group')) {
-      void declare(this.#tools, this.#machines, this.#stopping.signal);
+      void declare(this.#tools, declaredBy(this.#machines), this.#stopping.signal);
       this.#stopWitnessing ??= witnessHomes(this.#tools);
     } else if (event.kind === 'group' || event.kind === 'switched') {
       this.#stopWitnessing?.();

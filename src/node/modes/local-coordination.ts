@@ -5,6 +5,7 @@
 import type { Identity } from '../../base/identity/identity.ts';
 import { localGroupId } from '../../protocols/coordination/certificates/certificate.ts';
 import { LocalOrdering } from '../../protocols/coordination/client/local-ordering.ts';
+import { CoordinationMachine } from '../../protocols/coordination/machine/machine.ts';
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import { coordinationOver } from '../../protocols/coordination/primitives.ts';
@@ -22,7 +23,7 @@ import {
   toolsFor,
   verifyWith,
 } from '../wiring/coordination-tools.ts';
-import { createMachine } from '../wiring/machine.ts';
+import { createReducers } from '../wiring/machine.ts';
 
 export function localCoordination<Custom>(
   assembly: Assembly<Custom>,
@@ -33,7 +34,7 @@ export function localCoordination<Custom>(
   const verify = verifyWith(new SignatureVerifier());
   const ordering = new LocalOrdering({
     identity,
-    machine: createMachine(verify, stateMachines(assembly)),
+    machine: new CoordinationMachine(createReducers(verify, stateMachines(assembly))),
     clock: assembly.clock,
     onListenerError: assembly.onError,
   });

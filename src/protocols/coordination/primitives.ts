@@ -1,7 +1,7 @@
 /** Assembles the listed primitives: their reducers for a machine, and their clients for a node. */
 import type { CoordinationTools } from './client/tools.ts';
 import type { Coordination, OrderingStatus, PrimitiveMethods } from './coordination.ts';
-import type { AnyReducer } from './machine/reducer.ts';
+import type { Reducers } from './machine/machine.ts';
 import { OrderedBarriers } from './primitives/barrier/ordered-barriers.ts';
 import type { ZoneParts } from './primitives/barrier/zone-relay.ts';
 import * as list from './primitives/list.ts';
@@ -15,7 +15,7 @@ const primitives: readonly Primitive<object>[] = Object.values(list);
 /** Joins the methods of each primitive. */
 const joined = (methods: readonly object[]): PrimitiveMethods => Object.assign({}, ...methods);
 
-export const primitiveReducers = (parts: ReducerParts): AnyReducer[] =>
+export const primitiveReducers = (parts: ReducerParts): Reducers =>
   primitives.flatMap((primitive) => primitive.reducers(parts));
 
 export const scopedMethods = (groups: Groups<PrimitiveMethods>): PrimitiveMethods =>

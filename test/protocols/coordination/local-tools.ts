@@ -13,8 +13,8 @@ import { CommandClient } from '../../../src/protocols/coordination/client/client
 import { LocalOrdering } from '../../../src/protocols/coordination/client/local-ordering.ts';
 import type { Ordering, Topics } from '../../../src/protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
+import type { Reducers } from '../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine, tickCommand } from '../../../src/protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../../../src/protocols/coordination/machine/reducer.ts';
 
 export class ManualClock implements Clock {
   #now = 5_000;
@@ -111,7 +111,7 @@ export interface LocalNode {
 }
 
 /** One node by itself. */
-export function localNode(reducers: readonly AnyReducer[], clock = new ManualClock()): LocalNode {
+export function localNode(reducers: Reducers, clock = new ManualClock()): LocalNode {
   const identity = createIdentity();
   const machine = new CoordinationMachine(reducers);
   const ordering = new LocalOrdering({ identity, machine, clock, onListenerError: rethrow });
@@ -133,7 +133,7 @@ export class SharedOrder {
   #seq = 0;
   #time = 0;
 
-  constructor(reducers: readonly AnyReducer[], clock = new ManualClock(), maxBytes?: number) {
+  constructor(reducers: Reducers, clock = new ManualClock(), maxBytes?: number) {
     this.clock = clock;
     this.machine = new CoordinationMachine(reducers, maxBytes);
   }

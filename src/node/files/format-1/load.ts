@@ -8,9 +8,14 @@
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CoordinationMachine, Format1Error } from '../../../protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../../../protocols/coordination/machine/reducer.ts';
+import {
+  type CoordinationMachine,
+  Format1Error,
+  type MachineStorage,
+  type Reducers,
+} from '../../../protocols/coordination/machine/machine.ts';
 import { ifThere, unusable } from '../../../storage/whole-file.ts';
+import { UpgradingMachine } from '../format-5/machine.ts';
 import type { MachineParts } from './machine.ts';
 
 /**
@@ -43,13 +48,14 @@ export async function migratingMachine(parts: MachineParts): Promise<Coordinatio
 
 /** Calls `replay` with a machine that can read a stored log, also in format 1. */
 export async function withMachineForLog<T>(
-  freshReducers: () => readonly AnyReducer[],
+  freshReducers: () => Reducers,
   replay: (machine: CoordinationMachine) => T,
+  storage?: MachineStorage,
 ): Promise<T> {
   try {
-    return replay(new CoordinationMachine(freshReducers()));
+    return replay(new UpgradingMachine(freshReducers, storage));
   } catch (error) {
     if (!(error instanceof Format1Error)) throw error;
-    return replay(new (await import('./machine.ts')).MigratingMachine(freshReducers));
+    return replay(new (await import('./machine.ts')).MigratingMachine(freshReducers, storage));
   }
 }

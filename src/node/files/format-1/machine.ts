@@ -12,12 +12,13 @@ import { encodePayload } from '../../../base/encoding/payload.ts';
 import { isExpected } from '../../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../../protocols/coordination/client/tools.ts';
 import { coordinationParameters } from '../../../protocols/coordination/machine/limits.ts';
-import { CoordinationMachine } from '../../../protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../../../protocols/coordination/machine/reducer.ts';
+import type { MachineStorage, Reducers } from '../../../protocols/coordination/machine/machine.ts';
 import type { VerifySignature } from '../../../protocols/coordination/primitives/barrier/reducer.ts';
 import type { AnyStateMachine } from '../../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { CommandContext } from '../../../protocols/pbft/application.ts';
+import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { createReducers } from '../../wiring/machine.ts';
+import { inFormat5, UpgradingMachine } from '../format-5/machine.ts';
 import { withOldRules } from './rules.ts';
 import { fromFormat1, toFormat1 } from './state.ts';
 
@@ -25,13 +26,13 @@ import { fromFormat1, toFormat1 } from './state.ts';
 export const endOfFormat1 = { kind: 'tick', format: 5 } as const;
 const endBytes = encodePayload(endOfFormat1, 64);
 
-export class MigratingMachine extends CoordinationMachine {
-  readonly #freshReducers: () => readonly AnyReducer[];
+export class MigratingMachine extends UpgradingMachine {
+  readonly #freshReducers: () => Reducers;
   #isOld = true;
   #isMigrated = false;
 
-  constructor(freshReducers: () => readonly AnyReducer[]) {
-    super(freshReducers().map(withOldRules));
+  constructor(freshReducers: () => Reducers, storage?: MachineStorage) {
+    super(freshReducers, storage, inFormat5(freshReducers()).map(withOldRules));
     this.#freshReducers = freshReducers;
   }
 
@@ -71,9 +72,15 @@ export class MigratingMachine extends CoordinationMachine {
     this.#isMigrated = !isOld;
   }
 
+  protected override reducersFor(format: number): Reducers {
+    return this.#isOld ? inFormat5(this.#freshReducers()).map(withOldRules) : super.reducersFor(format);
+  }
+
+  protected override isDue(): boolean {
+    return !this.#isOld && super.isDue();
+  }
+
   #load(isOld: boolean, snapshot: Uint8Array): void {
-    const reducers = this.#freshReducers();
-    this.useReducers(isOld ? reducers.map(withOldRules) : reducers);
     this.#isOld = isOld;
     super.restore(snapshot);
   }
@@ -84,11 +91,12 @@ export interface MachineParts {
   readonly machines: readonly AnyStateMachine[];
   readonly tools: Pick<CoordinationTools, 'client' | 'onError'>;
   readonly signal: AbortSignal;
+  readonly tree?: RowTree | undefined;
 }
 
 /** Returns the machine for this node's validator, and ends format 1 as soon as there is a quorum. */
 export function startMigration(parts: MachineParts): MigratingMachine {
-  const machine = new MigratingMachine(() => createReducers(parts.verify, parts.machines));
+  const machine = new MigratingMachine(() => createReducers(parts.verify, parts.machines), { tree: parts.tree });
   endFormat1(machine, parts).catch((error: unknown) => {
     if (!isExpected(error)) parts.tools.onError(error, 'migrating the agreed state');
   });

@@ -8,12 +8,12 @@ import type { Value } from '../../../base/value.ts';
 import { type Answer, type Context, done } from '../../../protocols/coordination/machine/context.ts';
 import { maxNameLength, maxThings, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
 import type { Reducer } from '../../../protocols/coordination/machine/reducer.ts';
-import { bytes, integer, name, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { bytes, name, whole } from '../../../protocols/coordination/machine/shapes.ts';
 import { byKey, byText, Sorted } from '../../../protocols/coordination/machine/sorted.ts';
 import { refused, tooMany } from '../../../protocols/coordination/primitives/atoms/refusals.ts';
 
 /** The most entries in one page. */
-export const maxPageEntries = 1_000;
+const maxPageEntries = 1_000;
 /** The most bytes of keys and values in a page, well below the answer limit. The first entry is always included. */
 const maxPageBytes = 64 * 1024;
 
@@ -39,8 +39,8 @@ const mapQuery = v.variant('kind', [
 ]);
 const mapSnapshot = v.array(v.strictTuple([name, version, v.array(v.strictTuple([key, bytes(), version]))]));
 
-export type MapCommand = v.InferOutput<typeof mapCommand>;
-export type MapQuery = v.InferOutput<typeof mapQuery>;
+type MapCommand = v.InferOutput<typeof mapCommand>;
+type MapQuery = v.InferOutput<typeof mapQuery>;
 
 interface Entry {
   readonly bytes: Uint8Array;
@@ -144,7 +144,7 @@ export class MapReducer implements Reducer<MapCommand, MapQuery> {
   }
 }
 
-export const topicOf = (map: string): string => `map/${map}`;
+const topicOf = (map: string): string => `map/${map}`;
 
 function conflict(key: string, expected: number, present: Entry | undefined): Answer {
   const data = { key, expected, actual: present?.version ?? 0 };
@@ -168,19 +168,3 @@ function page(table: Table | undefined, query: MapQuery & { kind: 'map.page' }):
   }
   return { last: table?.last ?? 0, entries, next };
 }
-
-// Schemas for clients.
-
-/** Undefined if the entry was deleted. */
-const storedValue = v.optional(v.instance(Uint8Array));
-
-export const storedSchema = v.tuple([v.instance(Uint8Array), integer]);
-export const conflictSchema = v.object({ actual: integer, value: storedValue });
-export const pageSchema = v.object({
-  last: integer,
-  entries: v.array(v.tuple([v.string(), v.instance(Uint8Array), integer])),
-  next: v.optional(v.string()),
-});
-export type MapPage = v.InferOutput<typeof pageSchema>;
-/** `previous` is the version of the map's previous change. */
-export const changeSchema = v.object({ key: v.string(), version: integer, previous: integer, value: storedValue });

@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
 import { type ErrorCode, type ErrorData, QuorateError } from '../../../base/errors.ts';
+import { byteSize } from '../../../base/reporting/byte-size.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../machine/context.ts';
 import { limitIn, reasonIn, type Wording } from '../machine/refusals.ts';
@@ -22,7 +23,14 @@ export function accepted(answer: Answer, sentences: Sentences = {}, wording: Wor
 
 export function refusalError(refusal: Refusal, sentences: Sentences, wording: Wording): QuorateError {
   const { code, data } = refusal;
+  if (code === 'LIMIT_EXCEEDED' && data['what'] === 'storage') return new QuorateError(code, noRoom(data), data);
   return new QuorateError(code, sentences[code]?.(data) ?? defaultMessage(refusal, wording), data);
+}
+
+function noRoom({ used, wanted, quota, limit }: ErrorData): string {
+  const [inUse, more, all, most] = [used, wanted, quota, limit].map((bytes) => byteSize(Number(bytes)));
+  const share = limit === quota ? '' : `, and this node may fill it to ${most} with such work`;
+  return `The mesh's storage is full: ${inUse} are in use, and this needs ${more} more. The quota is ${all}${share}. Nothing was changed. Delete what is no longer needed, or raise the validators' quota; 'quorate doctor' says what uses the space.`;
 }
 
 function defaultMessage({ code, data }: Refusal, wording: Wording): string {

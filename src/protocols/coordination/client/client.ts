@@ -14,6 +14,7 @@ import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
 import type { Ordering, OrderingOptions, ReadOptions } from './ordering.ts';
+import { Upgrade } from './upgrade.ts';
 
 /** A command or query before the machine checks it. */
 export interface Sent {
@@ -101,6 +102,7 @@ interface ClientParts {
 
 export class CommandClient {
   readonly #parts: ClientParts;
+  readonly #upgrade: Upgrade;
   readonly #latencyListeners = new Set<(ms: number) => void>();
   /** For each `follow` in progress, the function that tells it of the stop. */
   readonly #followers = new Set<() => void>();
@@ -108,6 +110,7 @@ export class CommandClient {
 
   constructor(parts: ClientParts) {
     this.#parts = parts;
+    this.#upgrade = new Upgrade(parts.clock, (options) => this.#ask({ kind: 'storage.ready' }, options));
   }
 
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
@@ -137,10 +140,12 @@ export class CommandClient {
   async submit(command: Sent, options?: SubmitOptions): Promise<Answer> {
     this.patience(options?.timeoutMs);
     const began = this.#parts.clock.now();
-    const answer = await this.#parts.ordering.submit(encodePayload(command, maxCommandBytes), options);
+    const bytes = encodePayload(command, maxCommandBytes);
+    const send = async (): Promise<Answer> => decodeAnswer(await this.#parts.ordering.submit(bytes, options));
+    const answer = await this.#upgrade.across(send, options);
     const ms = this.#parts.clock.now() - began;
     for (const listener of this.#latencyListeners) listener(ms);
-    return decodeAnswer(answer);
+    return answer;
   }
 
   /** Like `submit`, but for an idempotent command: resends it until it is answered or the time is up. */
@@ -180,6 +185,15 @@ export class CommandClient {
   /** Returns the answer to a query, refusals included. Rejects as `Ordering.query` does. */
   async query(query: Sent, options?: ReadOptions): Promise<Answer> {
     this.patience(options?.timeoutMs);
+    return this.#upgrade.across(() => this.#ask(query, options), options);
+  }
+
+  /** Returns true if the group is in format 6, which has large values and rows. Rejects like `query`. */
+  isUpgraded(options?: OrderingOptions): Promise<boolean> {
+    return this.#upgrade.isDone(options);
+  }
+
+  async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
     return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
   }
 

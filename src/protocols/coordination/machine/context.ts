@@ -2,7 +2,7 @@
 import type { ErrorCode } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import type { CommonReason } from './refusals.ts';
+import type { CommonLimit, CommonReason } from './refusals.ts';
 
 /**
  * The result of a command or query. A refusal must be identical at every replica, whatever library versions it runs.
@@ -21,7 +21,7 @@ export type Details<Reason extends string, Limit extends string> = { readonly [k
 };
 
 /** Returns a refusal of the machine itself. Reducers use the function of that name from `defineRefusals`. */
-export const refused = (code: ErrorCode, data: Details<never, never> = {}): Answer => ({ ok: false, code, data });
+export const refused = (code: ErrorCode, data: Details<never, CommonLimit> = {}): Answer => ({ ok: false, code, data });
 
 /** Everything that a reducer may use besides its own state. */
 export interface Context {

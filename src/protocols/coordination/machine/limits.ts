@@ -7,7 +7,7 @@ export const maxCommandBytes = 64 * 1024;
 export const maxQueryBytes = maxCommandBytes - 64;
 /** The maximum size of an encoded answer or event. A larger answer makes its command fail. */
 export const maxAnswerBytes = 128 * 1024;
-/** The maximum size of an encoded user value (a map entry, a proposal, a vote). */
+/** The maximum size of an encoded user value in a command. A larger one is a reference, where that is allowed. */
 export const maxValueBytes = 32 * 1024;
 /** The most characters in a key, an agent id, or the name of a lock, counter, map and so on. */
 export const maxNameLength = 256;

@@ -1,31 +1,43 @@
 /**
  * The replicated state machine of coordination: independent reducers that share one clock and one source of tokens.
- * Time comes from the commands. Before each command, the deadlines that have passed are handled in a fixed order.
+ * Small reducers keep their state in memory; the others work on rows (`row-machine.ts`). Time comes from the commands.
+ * Before each command, deadlines that have passed are handled in a fixed order.
  *
  * Invariants:
  * - An invalid command is refused and changes nothing.
  * - Tokens and revisions only increase.
- * - `snapshot` and `restore` are exact inverses.
+ * - `snapshot` and `restore` are exact inverses, given the pages of the rows.
  */
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { encodeValue } from '../../../base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
+import { RowTree } from '../../../storage/tree/row-tree.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
-import { type Answer, type Context, done, refused } from './context.ts';
-import { Deadlines } from './deadlines.ts';
-import { Fullness, growthOf } from './fullness.ts';
-import { maxAnswerBytes, maxCommandBytes, maxUndeliveredEvents } from './limits.ts';
+import { type Answer, done, refused } from './context.ts';
+import { maxAnswerBytes, maxCommandBytes } from './limits.ts';
+import { MemoryMachine } from './memory-machine.ts';
+import { firstQuotaBytes } from './quota.ts';
 import type { AnyReducer } from './reducer.ts';
+import { RowMachine } from './row-machine.ts';
+import type { AnyRowReducer } from './row-reducer.ts';
+import { noTotals } from './row-store.ts';
+import { type MachineEvent, Sequencer } from './sequencer.ts';
 import { node, whole } from './shapes.ts';
+import { memoryFormat, readSnapshot, rowsFormat } from './snapshot.ts';
+import type { MachineValues } from './value-counts.ts';
 
-/** Something that happened, for subscribers of its topic. */
-export interface MachineEvent {
-  readonly topic: string;
-  /** Increases by one with every event of the machine; the same at every replica. */
-  readonly revision: number;
-  readonly payload: Uint8Array;
+export type { MachineEvent } from './sequencer.ts';
+export { Format1Error, rowsRootOf } from './snapshot.ts';
+
+export type Reducers = readonly (AnyReducer | AnyRowReducer)[];
+
+export interface MachineStorage {
+  /** Default: a tree in memory. */
+  readonly tree?: RowTree | undefined;
+  /** The quota until a validator declares one. It must be the same at every replica. */
+  readonly quotaBytes?: number | undefined;
 }
 
 /** Changing one item takes as long as producing this many result bytes. Measured: 3 µs. */
@@ -34,139 +46,142 @@ const workBytes = 16;
 /** A no-op that advances agreed time when no other command does. */
 export const tickCommand: Uint8Array = encodePayload({ kind: 'tick' }, 64);
 
+export const isOnRows = (reducer: AnyReducer | AnyRowReducer): reducer is AnyRowReducer => 'needOf' in reducer;
+
 export class CoordinationMachine implements Application {
-  readonly format = snapshotFormat;
-  /** By name, in the order of their names. */
-  #reducers: ReadonlyMap<string, AnyReducer>;
-  readonly #maxBytes: number | undefined;
-  readonly #deadlines = new Deadlines();
-  readonly #fullness = new Fullness();
-  /** The encoded founding state of each reducer. */
-  readonly #founding: ReadonlyMap<string, Uint8Array>;
-  #time = 0;
-  /** The validators for the current command. Not part of the state. */
-  #validators: readonly NodeId[] = [];
-  #token = 0;
-  #revision = 0;
-  #events: MachineEvent[] = [];
-  /** How many items the last command changed or compared. */
-  #worked = 0;
+  readonly tree: RowTree;
+  readonly #sequencer = new Sequencer();
+  readonly #memory: MemoryMachine;
+  readonly #rows: RowMachine;
+  readonly #firstQuota: number;
 
-  /** Takes ownership of fresh reducers. `maxBytes` overrides the share of each, for tests. */
-  constructor(reducers: readonly AnyReducer[], maxBytes?: number) {
-    this.#maxBytes = maxBytes;
-    this.#reducers = byName(reducers);
-    this.#founding = new Map(reducers.map((reducer) => [reducer.name, encodeValue(reducer.snapshot())]));
+  /** Takes ownership of fresh reducers. `maxBytes` overrides the share of each that is in memory, for tests. */
+  constructor(reducers: Reducers, maxBytes?: number, storage: MachineStorage = {}) {
+    this.tree = storage.tree ?? new RowTree();
+    this.#firstQuota = storage.quotaBytes ?? firstQuotaBytes;
+    this.#memory = new MemoryMachine(this.#sequencer, maxBytes);
+    this.#rows = new RowMachine(this.tree, this.#firstQuota, this.#sequencer);
+    this.#use(reducers);
   }
 
-  /** Replaces the reducers by fresh ones, which follow the rules of another format. Call `restore` next. */
-  protected useReducers(reducers: readonly AnyReducer[]): void {
-    this.#reducers = byName(reducers);
+  /** Returns the reducers for a snapshot in this format. Default: the present ones. */
+  protected reducersFor(_format: number): Reducers {
+    return [...this.#memory.reducers, ...this.#rows.reducers];
   }
 
-  apply(command: Uint8Array, { time, client, validators }: CommandContext): Uint8Array {
-    this.#validators = validators;
-    this.#advance(time);
-    this.#worked = 0; // Do not charge this client for expired deadlines.
+  /** Moves to format 6. Each of these reducers takes over the state of the one in memory that has its name. */
+  protected convert(reducers: readonly AnyRowReducer[]): void {
+    this.#rows.use(reducers);
+    for (const { name } of reducers) {
+      const former = this.#memory.remove(name);
+      if (former !== undefined) this.#rows.convert(name, former.snapshot, former.deadlines);
+    }
+  }
+
+  protected inMemory(name: string): AnyReducer | undefined {
+    return this.#memory.reducer(name);
+  }
+
+  get format(): number {
+    return this.#rows.isUsed ? rowsFormat : memoryFormat;
+  }
+
+  get values(): MachineValues {
+    return this.#rows.store.values;
+  }
+
+  apply(command: Uint8Array, { seq, time, client, validators }: CommandContext): Uint8Array {
+    const sequencer = this.#sequencer;
+    sequencer.validators = validators;
+    if (time > sequencer.time) sequencer.time = time;
+    this.#memory.advance();
+    this.#rows.advance(seq);
+    sequencer.worked = 0; // Do not charge this client for expired deadlines.
     return encodeAnswer(this.#run(command, client));
   }
 
   /** The sum of the reducers' shares of a snapshot. */
   get maxStateBytes(): number {
-    return this.#reducers.values().reduce((sum, { maxStateBytes }) => sum + maxStateBytes, 0);
+    return this.#memory.reducers.reduce((sum, { maxStateBytes }) => sum + maxStateBytes, 0);
   }
 
   get work(): number {
-    return this.#worked * workBytes;
+    return this.#sequencer.worked * workBytes;
   }
 
   /** Returns true if nothing would be lost with this state: it has granted no token, and holds no data of users. */
   isBlank(): boolean {
-    if (this.#token > 0) return false;
-    return [...this.#founding].every(([name, founding]) => {
-      const reducer = this.#reducers.get(name) as AnyReducer;
-      return reducer.isBlank?.() ?? Buffer.compare(encodeValue(reducer.snapshot()), founding) === 0;
-    });
+    if (this.#sequencer.token > 0 || !this.#memory.isBlank()) return false;
+    return this.#rows.reducers.every((reducer) => reducer.isBlank?.(this.#rows.store.reader) ?? true);
   }
 
   /** Makes later tokens and revisions greater than `floor`. Only for a state from which a new group starts. */
   skipTo(floor: number): void {
-    this.#token = Math.max(this.#token, floor);
-    this.#revision = Math.max(this.#revision, floor);
+    const sequencer = this.#sequencer;
+    sequencer.token = Math.max(sequencer.token, floor);
+    sequencer.revision = Math.max(sequencer.revision, floor);
   }
 
   query(query: Uint8Array): Uint8Array {
-    return encodeAnswer(this.#look(query, (reducer, parsed) => reducer.query(parsed)));
+    return encodeAnswer(this.#answer(query));
   }
 
   /** Returns a final result as bytes to sign, or undefined if it is unknown or may still change. */
   settled(query: Uint8Array): Uint8Array | undefined {
-    const answer = this.#look(query, (reducer, parsed) => {
-      const value = reducer.settled?.(parsed);
-      return value === undefined ? refused('NOT_SETTLED') : done(value);
-    });
-    return answer.ok ? encodeValue(answer.value) : undefined;
+    const parsed = parse(query);
+    const reducer = parsed && this.#memory.reducer(parsed.reducer);
+    const checked = parsed && reducer && valid(reducer.queries, parsed);
+    const value = checked && reducer?.settled?.(checked);
+    return value === undefined ? undefined : encodeValue(value);
   }
 
-  /** Returns the agreed time of the next deadline, if there is one. */
+  /** Returns the agreed time of the next deadline, if there is one. It is not in the future while some are left over. */
   nextDeadline(): number | undefined {
-    return this.#deadlines.next()?.at;
+    const next = Math.min(this.#memory.nextDeadline(), this.#rows.nextDeadline());
+    return Number.isFinite(next) ? next : undefined;
   }
 
   /** Returns the events since the last call, oldest first. */
   takeEvents(): readonly MachineEvent[] {
-    const events = this.#events;
-    this.#events = [];
-    return events;
+    return this.#sequencer.takeEvents();
   }
 
+  /** Also writes the changed pages of the rows to the tree's store. */
   snapshot(): Uint8Array {
-    const parts = [...this.#reducers.values()].map((reducer) => [reducer.name, reducer.snapshot()]);
+    const { time, token, revision } = this.#sequencer;
+    const root = this.tree.seal();
     return encodeValue({
-      format: snapshotFormat,
-      time: this.#time,
-      token: this.#token,
-      revision: this.#revision,
-      deadlines: this.#deadlines.all().map(({ at, reducer, key }) => [at, reducer, key]),
-      weights: this.#fullness.snapshot(),
-      reducers: parts.filter(([, part]) => part !== undefined),
+      format: this.format,
+      time,
+      token,
+      revision,
+      ...this.#memory.snapshot(),
+      ...(root !== undefined && { root }),
+      ...(this.#rows.isUsed && { totals: this.#rows.store.totals }),
     });
   }
 
+  /** Reads no page: they are needed in the tree's store from the next call on. */
   restore(snapshot: Uint8Array): void {
-    const decoded = decodeValue(snapshot);
-    if (!decoded.ok) throw new Error(`This is not a snapshot of the coordination machine: ${decoded.reason}`);
-    const { format } = v.parse(v.object({ format: v.optional(v.number(), 1) }), decoded.value);
-    if (format === 1) throw new Format1Error('The agreed state is in format 1, which needs a migration.');
-    if (!readFormats.includes(format)) {
-      throw new Error(
-        `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1, ${readFormats.join(' and ')}. Run that version, or see "Upgrading" in CHANGELOG.md.`,
-      );
-    }
-    const state = v.parse(snapshotSchema, decoded.value);
-    this.#time = state.time;
-    this.#token = state.token;
-    this.#revision = state.revision;
+    const state = readSnapshot(snapshot);
+    const reducers = this.reducersFor(state.format);
+    if (state.format === rowsFormat && !reducers.some(isOnRows)) throw new Error('This machine cannot hold rows.');
+    const { time, token, revision } = state;
+    Object.assign(this.#sequencer, { time, token, revision });
     // The owner of the machine notifies subscribers of the gap.
-    this.#events = [];
-    this.#deadlines.clear();
-    for (const [at, reducer, key] of state.deadlines) this.#deadlines.set(reducer, key, at);
-    this.#fullness.restore(state.weights);
-    const parts = new Map(state.reducers as [string, Value][]);
-    for (const name of parts.keys()) {
-      if (!this.#reducers.has(name)) throw new Error(`The snapshot holds '${name}', which is unknown here.`);
-    }
-    for (const [name, reducer] of this.#reducers) reducer.restore(parts.get(name));
+    this.#sequencer.takeEvents();
+    this.tree.open(state.root);
+    this.#rows.store.restore(state.totals ?? noTotals(this.#firstQuota));
+    this.#use(reducers);
+    this.#memory.restore(state);
   }
 
-  #advance(time: number): void {
-    if (time > this.#time) this.#time = time;
-    for (let due = this.#deadlines.takeDue(this.#time); due !== undefined; due = this.#deadlines.takeDue(this.#time)) {
-      const reducer = this.#reducers.get(due.reducer);
-      if (reducer === undefined) continue;
-      reducer.expire?.(due.key, this.#context(reducer, false));
-      this.#grew(reducer, growthOf(0));
+  #use(reducers: Reducers): void {
+    if (new Set(reducers.map(({ name }) => name)).size < reducers.length) {
+      throw new Error('Two reducers have the same name.');
     }
+    this.#memory.use(reducers.filter((reducer): reducer is AnyReducer => !isOnRows(reducer)));
+    this.#rows.use(reducers.filter(isOnRows));
   }
 
   #run(command: Uint8Array, client: NodeId): Answer {
@@ -175,92 +190,43 @@ export class CoordinationMachine implements Application {
     if (parsed.kind === 'tick') return done();
     if (parsed.kind === 'read') return this.#orderedRead(parsed.value);
     if (parsed.kind === 'lost') return this.#lose(parsed.value, client);
-    const reducer = this.#reducers.get(parsed.reducer);
-    const checked = reducer && v.safeParse(reducer.commands, parsed.value, { abortEarly: true });
-    if (reducer === undefined || !checked?.success) return invalid(parsed);
-    const answer = reducer.apply(checked.output, { client, ...this.#context(reducer, this.#isFull(reducer)) });
-    if (answer.ok) this.#grew(reducer, growthOf(command.length));
-    return answer;
+    const reducer = this.#reducer(parsed);
+    const checked = reducer && valid(reducer.commands, parsed);
+    if (reducer === undefined || checked === undefined) return invalid(parsed);
+    if (isOnRows(reducer)) return this.#rows.apply(reducer.name, checked, client);
+    return this.#memory.apply(reducer, checked, client, command.length);
   }
 
   #lose(value: Value, client: NodeId): Answer {
     if (!v.is(lostSchema, value)) return invalid({ kind: 'lost' });
-    if (!this.#validators.includes(client)) return refused('NOT_PERMITTED');
-    for (const reducer of this.#reducers.values()) {
-      reducer.lost?.(value.node, value.epoch, this.#context(reducer, false));
-      this.#grew(reducer, growthOf(0));
-    }
+    if (!this.#sequencer.validators.includes(client)) return refused('NOT_PERMITTED');
+    this.#memory.lose(value.node, value.epoch);
+    this.#rows.lose(value.node, value.epoch);
     return done();
   }
 
   /** Answers a query that was ordered because it found no quorum of equal answers. */
   #orderedRead(value: Value): Answer {
-    if (!v.is(readSchema, value)) return invalid({ kind: 'read' });
-    return this.#look(value.query, (reducer, parsed) => reducer.query(parsed));
+    return v.is(readSchema, value) ? this.#answer(value.query) : invalid({ kind: 'read' });
   }
 
-  #look(query: Uint8Array, look: (reducer: AnyReducer, query: { kind: string }) => Answer): Answer {
+  #answer(query: Uint8Array): Answer {
     const parsed = parse(query);
     if (parsed === undefined) return refused('INVALID_ARGUMENT', { reason: 'not-a-query' });
-    const reducer = this.#reducers.get(parsed.reducer);
-    const checked = reducer && v.safeParse(reducer.queries, parsed.value, { abortEarly: true });
-    return reducer === undefined || !checked?.success ? invalid(parsed) : look(reducer, checked.output);
+    const reducer = this.#reducer(parsed);
+    const checked = reducer && valid(reducer.queries, parsed);
+    if (reducer === undefined || checked === undefined) return invalid(parsed);
+    return isOnRows(reducer) ? reducer.query(checked, this.#rows.store.reader) : reducer.query(checked);
   }
 
-  #isFull(reducer: AnyReducer): boolean {
-    const { name, countsBytes } = reducer;
-    if (countsBytes) return false;
-    const measure = (): number => encodeValue(reducer.snapshot()).length + this.#deadlines.bytesOf(name);
-    return this.#fullness.isFull(name, this.#maxBytesOf(reducer), this.#time, measure);
-  }
-
-  #grew({ name, countsBytes }: AnyReducer, bytes: number): void {
-    if (!countsBytes) this.#fullness.grew(name, bytes);
-  }
-
-  #maxBytesOf({ maxStateBytes, spareBytes = 0 }: AnyReducer): number {
-    return this.#maxBytes ?? maxStateBytes - spareBytes;
-  }
-
-  #context(reducer: AnyReducer, isFull: boolean): Context {
-    return {
-      time: this.#time,
-      validators: this.#validators,
-      maxBytes: this.#maxBytesOf(reducer),
-      isFull,
-      grew: (bytes) => this.#grew(reducer, bytes),
-      worked: (things) => {
-        this.#worked += things;
-      },
-      nextToken: () => {
-        this.#worked += 1;
-        return ++this.#token;
-      },
-      schedule: (key, at) => {
-        this.#worked += 1;
-        this.#deadlines.set(reducer.name, key, at);
-      },
-      emit: (topic, payload) => {
-        this.#worked += 1;
-        const revision = ++this.#revision;
-        // Events are not taken while a log is replayed. Only their count is part of the state.
-        if (this.#events.length >= maxUndeliveredEvents) this.#events.shift();
-        this.#events.push({ topic, revision, payload: encodeValue(payload, maxAnswerBytes) });
-      },
-    };
+  #reducer({ reducer }: Parsed): AnyReducer | AnyRowReducer | undefined {
+    return this.#memory.reducer(reducer) ?? this.#rows.reducer(reducer);
   }
 }
 
-/** Thrown by `restore`. The owner of the machine then starts again with one that migrates the state. */
-export class Format1Error extends Error {
-  override readonly name = 'Format1Error';
-}
-
-function byName(reducers: readonly AnyReducer[]): ReadonlyMap<string, AnyReducer> {
-  const inOrder = reducers.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  const named = new Map(inOrder.map((reducer) => [reducer.name, reducer]));
-  if (named.size !== reducers.length) throw new Error('Two reducers have the same name.');
-  return named;
+function valid(schema: v.GenericSchema<unknown, { kind: string }>, { value }: Parsed): { kind: string } | undefined {
+  const checked = v.safeParse(schema, value, { abortEarly: true });
+  return checked.success ? checked.output : undefined;
 }
 
 /** Returns the command that answers a query through the log. */
@@ -269,21 +235,6 @@ export const orderedRead = (query: Uint8Array): Uint8Array => encodePayload({ ki
 /** A validator's report that the process which `node` started in `epoch` has ended. */
 const lostSchema = v.strictObject({ kind: v.literal('lost'), node, epoch: whole() });
 const readSchema = v.strictObject({ kind: v.literal('read'), query: v.instance(Uint8Array) });
-
-/** Increase this when the same commands lead to other answers or snapshots. `stored-log.test.ts` detects that. */
-const snapshotFormat = 5;
-/** Format 5 only adds optional fields to format 4. */
-const readFormats = [4, snapshotFormat];
-
-const snapshotSchema = v.strictObject({
-  format: v.number(),
-  time: v.number(),
-  token: v.number(),
-  revision: v.number(),
-  deadlines: v.array(v.strictTuple([v.number(), v.string(), v.string()])),
-  weights: v.array(v.strictTuple([v.string(), v.number(), v.number(), v.number()])),
-  reducers: v.array(v.strictTuple([v.string(), v.unknown()])),
-});
 
 const kindSchema = v.looseObject({ kind: v.string() });
 

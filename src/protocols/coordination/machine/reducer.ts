@@ -1,4 +1,4 @@
-/** A part of the coordination machine. */
+/** A part of the coordination machine whose state is small enough for memory. For the others, see `row-reducer.ts`. */
 import type * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';

@@ -22,7 +22,11 @@ const commonReasons = {
   'not-a-participant': 'it is not a participant',
   'not-a-validator': 'this node is not a validator',
   'lives-elsewhere': 'it lives on another node',
+  'value-expired': 'a large value in it is no longer reserved',
 } as const;
+
+/** The quota. Clients have a sentence of their own for it. */
+export type CommonLimit = 'storage';
 
 export type CommonReason = keyof typeof commonReasons;
 

@@ -54,7 +54,7 @@ export interface RowReducer<Command extends { kind: string } = never, Query exte
   query(query: Query, rows: RowReader): Answer;
   /**
    * Each batch handles a limited number of deadlines, so this may come late. A `spare` one may come early: then
-   * `deadline.at` is after `context.time`.
+   * `deadline.at` is after `context.time`. What must stay then needs another kind of deadline, or none.
    */
   expire?(deadline: RowDeadline, context: RowContext): void;
   /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */

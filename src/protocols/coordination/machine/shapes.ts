@@ -1,9 +1,10 @@
 /** Schemas that several reducers share. Every replica must accept the same input, so a change is a protocol change. */
 import * as v from 'valibot';
 import { decodePayload } from '../../../base/encoding/payload.ts';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
-import { maxNameLength } from './limits.ts';
+import { maxNameLength, maxValueBytes } from './limits.ts';
 
 export const name = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength));
 
@@ -17,6 +18,15 @@ export const bytes = (most = Number.POSITIVE_INFINITY) =>
     (input) => input instanceof Uint8Array && input.length <= most,
     `must have at most ${most} bytes`,
   );
+
+/** A user's encoded value, or the reference to a large one. */
+export const storedValue = v.pipe(
+  bytes(maxValueBytes),
+  v.check((input) => isStoredValue(input)),
+);
+
+export const isStoredValue = (input: Uint8Array): boolean =>
+  referenceIn(input) !== undefined || decodePayload(input).ok;
 
 /** Returns a schema for exactly `length` bytes. */
 export const bytesOf = (length: number) =>

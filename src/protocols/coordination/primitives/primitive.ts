@@ -1,7 +1,7 @@
 /** What a coordination primitive consists of. Each folder here defines one in its `primitive.ts`. */
 import type { Route, ScopeRule, Zoning } from '../client/scope-rules.ts';
 import type { CoordinationTools } from '../client/tools.ts';
-import type { AnyReducer } from '../machine/reducer.ts';
+import type { Reducers } from '../machine/machine.ts';
 import type { VerifySignature } from './barrier/reducer.ts';
 import type { ZoneParts } from './barrier/zone-relay.ts';
 import type { AnyStateMachine } from './state-machines/state-machines.ts';
@@ -11,7 +11,7 @@ export interface Primitive<Methods> {
   /** Never set: it only carries the type. */
   readonly methods?: Methods;
   /** @internal Returns fresh reducers, for one machine. */
-  reducers(parts: ReducerParts): AnyReducer[];
+  reducers(parts: ReducerParts): Reducers;
   /** @internal Starts this node's client of one group of validators. */
   start(parts: ClientParts): Lifecycle & { readonly methods: Methods };
   /** @internal Returns the methods that route each call to the group of its scope. */
@@ -48,7 +48,7 @@ export interface Groups<Methods> extends Zoning {
 }
 
 interface Definition<Methods, Client extends Methods> {
-  readonly reducers: (parts: ReducerParts) => AnyReducer[];
+  readonly reducers: (parts: ReducerParts) => Reducers;
   /** The client implements `Methods` for one group, without scopes. It may have `drain` and `stop`. */
   readonly client: (parts: ClientParts) => Client & Lifecycle;
   /** A rule from `scope-rules.ts` for every method. Only these methods of the client reach users. */

@@ -6,8 +6,9 @@ import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { endOfFormat1, MigratingMachine } from '../../../../src/node/files/format-1/machine.ts';
+import { UpgradingMachine } from '../../../../src/node/files/format-5/machine.ts';
 import { coordinationParameters } from '../../../../src/protocols/coordination/machine/limits.ts';
-import { CoordinationMachine, Format1Error } from '../../../../src/protocols/coordination/machine/machine.ts';
+import { Format1Error } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { foundingGroup } from '../../../../src/protocols/pbft/group.ts';
 import { makeBatch, type Request } from '../../../../src/protocols/pbft/messages.ts';
 import { createReplicated, executeBatch } from '../../../../src/protocols/pbft/replicated.ts';
@@ -39,7 +40,7 @@ test('validators that restart anywhere, with either machine once format 1 has en
         known.learn(filled, told.answer);
         if (index !== restart % all.length) continue;
         const snapshot = restarting.machine.snapshot();
-        restarting.machine = new CoordinationMachine(allReducers());
+        restarting.machine = new UpgradingMachine(allReducers);
         if (index < end % planned.length) {
           expect(() => restarting.machine.restore(snapshot)).toThrow(Format1Error);
           restarting.machine = new MigratingMachine(allReducers);

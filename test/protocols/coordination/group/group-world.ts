@@ -13,8 +13,8 @@ import type {
   GroupOrderingParts,
 } from '../../../../src/protocols/coordination/group/group-ordering.ts';
 import { GroupOrdering } from '../../../../src/protocols/coordination/group/group-ordering.ts';
+import type { Reducers } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { MemoryFiles } from '../../../../src/testing/memory-files.ts';
@@ -39,7 +39,7 @@ export interface GroupWorldOptions {
   readonly seed: number;
   readonly validators?: number;
   readonly f?: number;
-  readonly reducers: () => readonly AnyReducer[];
+  readonly reducers: () => Reducers;
   readonly trustChanges?: boolean;
   /** Of the network. */
   readonly world?: Omit<SimulatedWorldOptions, 'seed'>;

@@ -1,32 +1,25 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
-import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { CoordinationMachine, type MachineEvent } from '../../../../src/protocols/coordination/machine/machine.ts';
-import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
-import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { createReducers } from '../../../../src/node/wiring/machine.ts';
 import {
-  CounterReducer,
-  SequenceReducer,
-} from '../../../../src/protocols/coordination/primitives/atoms/number-reducers.ts';
+  CoordinationMachine,
+  type MachineEvent,
+  type Reducers,
+} from '../../../../src/protocols/coordination/machine/machine.ts';
 import { sealedBytes } from '../../../../src/protocols/coordination/primitives/auctions/commands.ts';
-import { AuctionReducer } from '../../../../src/protocols/coordination/primitives/auctions/reducer.ts';
 import { commitmentOf } from '../../../../src/protocols/coordination/primitives/auctions/sealing.ts';
 import { tagOf } from '../../../../src/protocols/coordination/primitives/barrier/commands.ts';
-import { BarrierReducer } from '../../../../src/protocols/coordination/primitives/barrier/reducer.ts';
 import { claimsName } from '../../../../src/protocols/coordination/primitives/grants/path-set.ts';
-import { GrantReducer } from '../../../../src/protocols/coordination/primitives/grants/reducer.ts';
-import { NamesReducer } from '../../../../src/protocols/coordination/primitives/names/reducer.ts';
-import { ProposalsReducer } from '../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
-import { QuotasReducer } from '../../../../src/protocols/coordination/primitives/quotas/reducer.ts';
-import { TotalsReducer } from '../../../../src/protocols/coordination/primitives/quotas/totals-reducer.ts';
-import { defineStateMachine } from '../../../../src/protocols/coordination/primitives/state-machines/define.ts';
-import { StateMachinesReducer } from '../../../../src/protocols/coordination/primitives/state-machines/reducer.ts';
-import { TasksReducer } from '../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
+import {
+  asStateMachine,
+  defineStateMachine,
+} from '../../../../src/protocols/coordination/primitives/state-machines/define.ts';
+import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 import { anyValue, oddTexts } from '../../../values.ts';
 
 const nodes: readonly NodeId[] = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
@@ -63,22 +56,8 @@ const texts = defineStateMachine({
 export const declared = [notes, texts].map(({ name, version }) => [name, version] as const);
 
 /** All parts. */
-export function allReducers(): AnyReducer[] {
-  return [
-    new GrantReducer(),
-    new BarrierReducer(() => true),
-    new ProposalsReducer(),
-    new AuctionReducer(),
-    new SequenceReducer(),
-    new CounterReducer(),
-    new MapReducer(),
-    new NamesReducer(),
-    new QuotasReducer(),
-    new TotalsReducer(),
-    new JournalReducer(),
-    new TasksReducer(),
-    new StateMachinesReducer([notes, texts]),
-  ] as AnyReducer[];
+export function allReducers(): Reducers {
+  return createReducers(() => true, [notes, texts].map(asStateMachine));
 }
 
 export interface Step {
@@ -155,7 +134,7 @@ export class Replica {
 
   constructor(maxBytes?: number) {
     this.#maxBytes = maxBytes;
-    this.machine = new CoordinationMachine(allReducers(), maxBytes);
+    this.machine = new CoordinationMachine(allReducers(), maxBytes, { quotaBytes: maxBytes });
     const command = { kind: 'machines.declare', machines: declared };
     nodes.forEach((_, client) => void this.step({ client, afterMs: 0, command }));
   }
@@ -172,7 +151,8 @@ export class Replica {
   /** As after a restart: everything is read back. */
   restart(): void {
     const snapshot = this.machine.snapshot();
-    this.machine = new CoordinationMachine(allReducers(), this.#maxBytes);
+    const tree = new RowTree(this.machine.tree.store);
+    this.machine = new CoordinationMachine(allReducers(), this.#maxBytes, { tree, quotaBytes: this.#maxBytes });
     this.machine.restore(snapshot);
   }
 }

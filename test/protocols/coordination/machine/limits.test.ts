@@ -4,10 +4,10 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import type { Value } from '../../../../src/base/value.ts';
-import { createMachine } from '../../../../src/node/wiring/machine.ts';
+import { createMachine } from '../../../../src/node/files/format-5/machine.ts';
+import { MapReducer } from '../../../../src/node/files/format-5/maps.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { AnyReducer } from '../../../../src/protocols/coordination/machine/reducer.ts';
-import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import { defaultParameters } from '../../../../src/protocols/pbft/group.ts';
 import { Replica } from './everything.ts';
 

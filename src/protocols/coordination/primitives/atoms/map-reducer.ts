@@ -3,14 +3,15 @@
  * for a key that is deleted and created again. Each event names the map's previous change, so listeners detect gaps.
  */
 import * as v from 'valibot';
-import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { valueBytes } from '../../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
-import { type Answer, type Context, done } from '../../machine/context.ts';
-import { maxNameLength, maxThings, maxValueBytes } from '../../machine/limits.ts';
-import type { Reducer } from '../../machine/reducer.ts';
-import { bytes, integer, name, whole } from '../../machine/shapes.ts';
-import { byKey, byText, Sorted } from '../../machine/sorted.ts';
-import { refused, tooMany } from './refusals.ts';
+import { type Answer, done } from '../../machine/context.ts';
+import { maxNameLength, maxValueBytes } from '../../machine/limits.ts';
+import type { Need, RowCommandContext, RowContext, RowReducer } from '../../machine/row-reducer.ts';
+import { type RowReader, table } from '../../machine/rows.ts';
+import { bytes, integer, isStoredValue, name, whole } from '../../machine/shapes.ts';
+import { refused } from './refusals.ts';
 
 /** The most entries in one page. */
 export const maxPageEntries = 1_000;
@@ -42,131 +43,76 @@ const mapSnapshot = v.array(v.strictTuple([name, version, v.array(v.strictTuple(
 export type MapCommand = v.InferOutput<typeof mapCommand>;
 export type MapQuery = v.InferOutput<typeof mapQuery>;
 
-interface Entry {
-  readonly bytes: Uint8Array;
-  readonly version: number;
-}
+type Entry = readonly [bytes: Uint8Array, version: number];
 
-interface Table {
-  last: number;
-  readonly entries: Map<string, Entry>;
-  readonly keys: Sorted<string>;
-}
+const entries = table<readonly [map: string, key: string], Entry>('map.entry');
+/** An empty map is kept, so that listeners can verify that they missed nothing. */
+const lastChange = table<[map: string], number>('map.last');
 
-function stored(key: string, entries: ReadonlyMap<string, Entry>): Value {
-  const { bytes, version } = entries.get(key) as Entry;
-  return [key, bytes, version];
-}
+/** Format 5 did not record who wrote an entry. */
+const unknownWriter = '' as NodeId;
 
-/** Returns an upper bound on the encoded size of an entry. */
-const costOf = (key: string, bytes: Uint8Array): number => costOfMap(key) + bytes.length;
-const costOfMap = (of: string): number => 64 + 3 * of.length;
-
-export class MapReducer implements Reducer<MapCommand, MapQuery> {
+export class MapReducer implements RowReducer<MapCommand, MapQuery> {
   readonly name = 'map';
-  readonly maxStateBytes = 44 << 20;
   readonly commands = mapCommand;
   readonly queries = mapQuery;
-  readonly countsBytes = true;
-  readonly #tables = new Map<string, Table>();
-  #bytes = 0;
 
-  apply(command: MapCommand, context: Context): Answer {
-    const present = this.#tables.get(command.name)?.entries.get(command.key);
-    const { ifVersion } = command;
-    if (ifVersion !== undefined && ifVersion !== (present?.version ?? 0))
-      return conflict(command.key, ifVersion, present);
-    return command.kind === 'map.set' ? this.#set(command, present, context) : this.#delete(command, present, context);
+  needOf({ kind }: MapCommand): Need {
+    return kind === 'map.set' ? 'new' : 'end';
   }
 
-  query(query: MapQuery): Answer {
-    const table = this.#tables.get(query.name);
-    if (query.kind === 'map.last') return done(table?.last ?? 0);
-    if (query.kind === 'map.page') return done(page(table, query));
-    const entry = table?.entries.get(query.key);
-    return done(entry && [entry.bytes, entry.version]);
+  apply(command: MapCommand, context: RowCommandContext): Answer {
+    const { name, key, ifVersion } = command;
+    const { rows } = context;
+    const present = rows.get(entries, [name, key]);
+    if (ifVersion !== undefined && ifVersion !== (present?.[1] ?? 0)) return conflict(key, ifVersion, present);
+    const value = command.kind === 'map.set' ? command.value : undefined;
+    if (value === undefined && present === undefined) return done(false);
+    if (value !== undefined && !isStoredValue(value)) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
+    const payer = { node: context.client, name };
+    const [previous, version] = [rows.get(lastChange, [name]) ?? 0, context.nextToken()];
+    rows.put(lastChange, [name], version, payer);
+    if (value === undefined) rows.delete(entries, [name, key]);
+    else rows.put(entries, [name, key], [value, version], payer);
+    context.emit(topicOf(name), { key, version, previous, ...(value !== undefined && { value }) });
+    return done(value === undefined || version);
   }
 
-  snapshot(): Value {
-    const tables = [...this.#tables].sort(byKey);
-    return tables.map(([of, { last, entries, keys }]) => [of, last, keys.all().map((one) => stored(one, entries))]);
+  query(query: MapQuery, rows: RowReader): Answer {
+    if (query.kind === 'map.get') return done(rows.get(entries, [query.name, query.key]));
+    const last = rows.get(lastChange, [query.name]) ?? 0;
+    return done(query.kind === 'map.last' ? last : { last, ...page(rows, query) });
   }
 
-  restore(snapshot: Value): void {
-    const tables = v.parse(mapSnapshot, snapshot);
-    this.#tables.clear();
-    this.#bytes = 0;
-    for (const [of, last, listed] of tables) {
-      const keys = listed.map(([one]) => one);
-      const table: Table = { last, entries: new Map(), keys: new Sorted(byText, keys) };
-      for (const [one, bytes, at] of listed) {
-        table.entries.set(one, { bytes, version: at });
-        this.#bytes += costOf(one, bytes);
-      }
-      this.#tables.set(of, table);
-      this.#bytes += costOfMap(of);
+  convert(snapshot: Value, _deadlines: unknown, { rows }: RowContext): void {
+    for (const [name, last, listed] of v.parse(mapSnapshot, snapshot)) {
+      const payer = { node: unknownWriter, name };
+      rows.put(lastChange, [name], last, payer);
+      for (const [key, ...entry] of listed) rows.put(entries, [name, key], entry, payer);
     }
-  }
-
-  #set({ name, key, value }: MapCommand & { kind: 'map.set' }, present: Entry | undefined, context: Context): Answer {
-    if (!decodePayload(value).ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
-    const known = this.#tables.get(name);
-    if (known === undefined && this.#tables.size >= maxThings) {
-      return tooMany('maps', maxThings);
-    }
-    const before = present === undefined ? 0 : costOf(key, present.bytes);
-    const grown = costOf(key, value) - before + (known === undefined ? costOfMap(name) : 0);
-    if (grown > 0 && this.#bytes + grown > context.maxBytes) {
-      return tooMany('map-bytes', context.maxBytes);
-    }
-    const table = known ?? { last: 0, entries: new Map(), keys: new Sorted(byText) };
-    const version = context.nextToken();
-    context.emit(topicOf(name), { key, version, previous: table.last, value });
-    table.last = version;
-    table.entries.set(key, { bytes: value, version });
-    if (present === undefined) table.keys.add(key);
-    this.#tables.set(name, table);
-    this.#bytes += grown;
-    return done(version);
-  }
-
-  #delete(command: MapCommand & { kind: 'map.delete' }, present: Entry | undefined, context: Context): Answer {
-    const table = this.#tables.get(command.name);
-    if (present === undefined || table === undefined) return done(false);
-    const previous = table.last;
-    // An empty map is kept, so that listeners can verify that they missed nothing.
-    table.last = context.nextToken();
-    table.entries.delete(command.key);
-    table.keys.delete(command.key);
-    this.#bytes -= costOf(command.key, present.bytes);
-    context.emit(topicOf(command.name), { key: command.key, version: table.last, previous });
-    return done(true);
   }
 }
 
 export const topicOf = (map: string): string => `map/${map}`;
 
 function conflict(key: string, expected: number, present: Entry | undefined): Answer {
-  const data = { key, expected, actual: present?.version ?? 0 };
-  return refused('CONFLICT', present === undefined ? data : { ...data, value: present.bytes });
+  const data = { key, expected, actual: present?.[1] ?? 0 };
+  return refused('CONFLICT', present === undefined ? data : { ...data, value: present[0] });
 }
 
-function page(table: Table | undefined, query: MapQuery & { kind: 'map.page' }): Value {
-  const entries: Value[] = [];
+/** A large value counts with its own size, because the client loads the values of a page. */
+function page(rows: RowReader, { name, prefix, after, limit }: MapQuery & { kind: 'map.page' }): Omit<MapPage, 'last'> {
+  const found: MapPage['entries'] = [];
+  const bounds = { from: [name, prefix], after: after === undefined ? undefined : ([name, after] as const) } as const;
   let bytes = 0;
-  let next: string | undefined;
-  for (const key of table?.keys.from(query.prefix, query.after) ?? []) {
-    if (!key.startsWith(query.prefix)) break;
-    const entry = table?.entries.get(key) as Entry;
-    bytes += costOf(key, entry.bytes);
-    const full = entries.length === query.limit || (bytes > maxPageBytes && entries.length > 0);
-    if (full) {
-      next = (entries.at(-1) as [string])[0];
-      break;
-    }
-    entries.push([key, entry.bytes, entry.version]);
+  for (const [[, key], [value, version]] of rows.range(entries, [name], bounds)) {
+    if (!key.startsWith(prefix)) break;
+    bytes += 64 + 3 * key.length + valueBytes(value);
+    const isFull = found.length === limit || (bytes > maxPageBytes && found.length > 0);
+    if (isFull) return { entries: found, next: found.at(-1)?.[0] };
+    found.push([key, value as Uint8Array<ArrayBuffer>, version]);
   }
-  return { last: table?.last ?? 0, entries, next };
+  return { entries: found, next: undefined };
 }
 
 // Schemas for clients.

@@ -23,7 +23,7 @@ import { refused } from './refusals.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';
 
 /** The most machines per group, and the most definitions per validator. */
-const maxMachines = 64;
+export const maxMachines = 64;
 
 const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,64}$/));
 const version = whole(1);
@@ -96,6 +96,11 @@ export class StateMachinesReducer implements Reducer<MachineCommand, MachineQuer
     const decoded = decodePayload(query.query);
     if (!decoded.ok) return refused('INVALID_ARGUMENT', { reason: 'not-encoded' });
     return answerOf(query.name, active.running.query(decoded.value));
+  }
+
+  /** Returns the active version of a machine, or 0. */
+  versionOf(of: string): number {
+    return this.#active.get(of)?.version ?? 0;
   }
 
   /** Declarations do not count: validators repeat them at each start. */

@@ -3,14 +3,15 @@ import { describe, expect, test } from 'vitest';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { MapReducer } from '../../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
+import { RowTree } from '../../../../../src/storage/tree/row-tree.ts';
 
 const bytes = (value: unknown): Uint8Array => new Uint8Array(encodePayload(value, 65_536));
 const context = { seq: 1, time: 1, client: 'n' as never, validators: [] };
 
 class Subject {
   readonly machine: CoordinationMachine;
-  constructor(maxBytes?: number) {
-    this.machine = new CoordinationMachine([new MapReducer()], maxBytes);
+  constructor(quotaBytes?: number, tree?: RowTree) {
+    this.machine = new CoordinationMachine([new MapReducer()], undefined, { quotaBytes, tree });
   }
   apply(command: unknown): readonly unknown[] {
     const answer = decodePayload(this.machine.apply(bytes(command), context));
@@ -72,10 +73,10 @@ describe('entries and their versions', () => {
   });
 
   test('all maps together are bounded; what replaces something larger always fits', () => {
-    const m = new Subject(400);
+    const m = new Subject(240);
     expect(m.set('a', 'x'.repeat(60))).toEqual([1]);
     expect(m.set('b', 'x'.repeat(60))).toEqual([2]);
-    expect(m.set('c', 'x'.repeat(60))).toMatchObject(['LIMIT_EXCEEDED', { limit: 400 }]);
+    expect(m.set('c', 'x'.repeat(60))).toMatchObject(['LIMIT_EXCEEDED', { what: 'storage', quota: 240 }]);
     expect(m.apply({ kind: 'map.set', name: 'elsewhere', key: 'c', value: bytes('x'.repeat(60)) })).toMatchObject([
       'LIMIT_EXCEEDED',
       {},
@@ -155,7 +156,7 @@ test('a conditional write takes place exactly when the version is right, and rep
       let highest = 0;
       for (const [index, command] of list.entries()) {
         if (index === at) {
-          const restored = new Subject();
+          const restored = new Subject(undefined, new RowTree(two.machine.tree.store));
           restored.machine.restore(two.machine.snapshot());
           two = restored;
         } else two.machine.takeEvents();

@@ -1,0 +1,45 @@
+/** Lets a client wait for its group to switch to format 6, which a new group does in its first moments. */
+import { QuorateError } from '../../../base/errors.ts';
+import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import type { Answer } from '../machine/context.ts';
+import type { OrderingOptions } from './ordering.ts';
+
+/** How long a call waits for the switch, in milliseconds. A rolling upgrade takes longer than anybody would wait. */
+const patienceMs = 5_000;
+
+export class Upgrade {
+  readonly #clock: Clock;
+  readonly #ask: (options?: OrderingOptions) => Promise<Answer>;
+  #isDone = false;
+
+  /** `ask` sends the query `storage.ready`. */
+  constructor(clock: Clock, ask: (options?: OrderingOptions) => Promise<Answer>) {
+    this.#clock = clock;
+    this.#ask = ask;
+  }
+
+  async isDone(options?: OrderingOptions): Promise<boolean> {
+    if (!this.#isDone && (await this.#ask(options)).ok) this.#isDone = true;
+    return this.#isDone;
+  }
+
+  /** Sends again after the switch what may have been refused for lack of it. Such a refusal has changed nothing. */
+  async across(send: () => Promise<Answer>, options: OrderingOptions = {}): Promise<Answer> {
+    const answer = await send();
+    if (answer.ok || answer.data['reason'] !== 'malformed') return answer;
+    const until = this.#clock.now() + Math.min(patienceMs, options.timeoutMs ?? patienceMs);
+    this.#isDone = false; // This node may follow another group by now.
+    for (let pauseMs = 10; !(await this.isDone(options)); pauseMs *= 2) {
+      if (this.#clock.now() >= until) throw notUpgraded(String(answer.data['kind']));
+      await pause(this.#clock, Math.min(pauseMs, until - this.#clock.now()), options.signal);
+    }
+    return send();
+  }
+}
+
+const notUpgraded = (kind: string): QuorateError =>
+  new QuorateError(
+    'WRONG_VERSION',
+    `The validators cannot do this yet (${kind}): large values, retentions and the quota need every validator to run this release. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`,
+    { kind, reason: 'not-upgraded' },
+  );

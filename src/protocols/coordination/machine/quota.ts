@@ -1,0 +1,29 @@
+/** What the quota admits. All shares are fractions of it, and the same at every replica. */
+import type { Totals } from './accounts.ts';
+import type { Need } from './row-reducer.ts';
+
+/** The quota until a validator declares one. */
+export const firstQuotaBytes = 4 * 2 ** 30;
+/** From here on, default retentions end early. So what is above it cannot be freed without the application. */
+export const spareShare = 0.75;
+/** From here on, health warns. */
+export const warningShare = 0.8;
+/** From here on, only nodes within their fair share add new work. */
+export const commonShare = 0.9;
+/** How far open work may go. */
+export const reserveShare = 1.5;
+
+/** One share is left for a node that has stored nothing yet. */
+export const fairShare = ({ quota, nodes }: Pick<Totals, 'quota' | 'nodes'>): number => Math.floor(quota / (nodes + 1));
+
+/** Returns how many bytes may be in use after a command of a node that is then charged for `ofNode()` bytes. */
+export function limitFor(need: Need, totals: Totals, ofNode: () => number): number {
+  if (need === 'end') return Number.POSITIVE_INFINITY;
+  if (need === 'open') return Math.floor(totals.quota * reserveShare);
+  const common = Math.floor(totals.quota * commonShare);
+  return totals.bytes > common && ofNode() <= fairShare(totals) ? totals.quota : common;
+}
+
+/** Returns the smallest declared quota, leaving out as many as could come from malicious validators. */
+export const quotaAmong = (declared: readonly number[]): number | undefined =>
+  declared.toSorted((a, b) => a - b)[Math.floor((declared.length - 1) / 3)];

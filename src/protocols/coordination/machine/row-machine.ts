@@ -1,0 +1,185 @@
+/** Runs the reducers that work on rows. Each command or deadline is a transaction, and a command must fit the quota. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import type { RowTree } from '../../../storage/tree/row-tree.ts';
+import { FatalApplicationError } from '../../pbft/application.ts';
+import { bytesOfNode } from './accounts.ts';
+import { type Answer, done, refused } from './context.ts';
+import { limitFor, spareShare } from './quota.ts';
+import { RowDeadlines } from './row-deadlines.ts';
+import type { AnyRowReducer, RowContext } from './row-reducer.ts';
+import { RowStore } from './row-store.ts';
+import type { Sequencer } from './sequencer.ts';
+import { StorageReducer, usageTopic } from './storage-reducer.ts';
+import { ValuesReducer } from './values-reducer.ts';
+
+/** How many rows deadlines may write in a batch, besides as many as its commands write. About 10 ms. */
+const writesPerBatch = 2_000;
+/** The usage is announced whenever it enters another of this many parts of the quota. */
+const usageSteps = 20;
+
+export class RowMachine {
+  readonly store: RowStore;
+  /** Those given to `use`. */
+  reducers: readonly AnyRowReducer[] = [];
+  readonly #sequencer: Sequencer;
+  readonly #deadlines: RowDeadlines;
+  readonly #values: ValuesReducer;
+  /** By name, in the order of their names. */
+  #reducers: ReadonlyMap<string, readonly [AnyRowReducer, RowContext]> = new Map();
+  /** The current batch, and how many rows its deadlines may still write. Checkpoints lie between batches. */
+  #budget = { seq: -1, writes: 0 };
+
+  constructor(tree: RowTree, quotaBytes: number, sequencer: Sequencer) {
+    this.store = new RowStore(tree, quotaBytes);
+    this.#sequencer = sequencer;
+    this.#values = new ValuesReducer(this.store.values);
+    this.#deadlines = new RowDeadlines(this.store.reader);
+  }
+
+  /** Without reducers, it answers nothing, as in format 5. */
+  use(reducers: readonly AnyRowReducer[]): void {
+    this.reducers = reducers;
+    const own: AnyRowReducer[] = reducers.length === 0 ? [] : [this.#values, new StorageReducer(this.store.totals)];
+    const all = [...reducers, ...own].sort((a, b) => (a.name < b.name ? -1 : 1));
+    this.#reducers = new Map(all.map((reducer) => [reducer.name, [reducer, this.#contextOf(reducer.name)]]));
+    this.#deadlines.reread();
+    this.#budget.seq = -1;
+  }
+
+  get isUsed(): boolean {
+    return this.#reducers.size > 0;
+  }
+
+  reducer(name: string): AnyRowReducer | undefined {
+    return this.#reducers.get(name)?.[0];
+  }
+
+  /** Returns the agreed time of the next deadline, or Infinity. */
+  nextDeadline(): number {
+    const isSpareDue = this.#isShort && Number.isFinite(this.#deadlines.next('spare'));
+    return Math.min(this.#deadlines.next(), isSpareDue ? this.#sequencer.time : Number.POSITIVE_INFINITY);
+  }
+
+  /** Handles the deadlines that are due, as far as the budget of the batch `seq` goes. */
+  advance(seq: number): void {
+    if (this.#budget.seq !== seq) this.#budget = { seq, writes: writesPerBatch };
+    const { store } = this;
+    const { time } = this.#sequencer;
+    while (this.#budget.writes > 0 && this.nextDeadline() <= time) {
+      const due = this.#deadlines.due(time, this.#isShort);
+      if (due === undefined) return;
+      const [name, deadline] = due;
+      const before = store.writes;
+      // On its own: if `expire` throws, the deadline must not come again before every command.
+      this.#transact(name, (_, { unschedule }) => unschedule(deadline));
+      this.#transact(name, (reducer, context) => {
+        if (deadline.at > time)
+          Object.assign(store.totals, { forgotten: store.totals.forgotten + 1, forgottenAt: time });
+        reducer.expire?.(deadline, context);
+      });
+      this.#budget.writes -= store.writes - before;
+    }
+  }
+
+  apply(name: string, command: { kind: string }, client: NodeId): Answer {
+    const { store } = this;
+    const before = store.writes;
+    const used = store.totals.bytes;
+    let isRefused = false;
+    const answer = this.#attempt(name, (reducer, context) => {
+      const answer = reducer.apply(command, { ...context, client });
+      if (!answer.ok) return answer;
+      for (const value of store.values.newlyUsed())
+        this.#values.release(client, value, this.#entry(this.#values.name)[1]);
+      if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
+      if (store.totals.bytes <= used) return answer;
+      const limit = limitFor(reducer.needOf(command), store.totals, () => bytesOfNode(store.reader, client));
+      isRefused = store.totals.bytes > limit;
+      const [wanted, { quota }] = [store.totals.bytes - used, store.totals];
+      return isRefused ? refused('LIMIT_EXCEEDED', { what: 'storage', limit, used, wanted, quota }) : answer;
+    });
+    if (isRefused) this.#noteRefusal();
+    this.#budget.writes += store.writes - before;
+    this.#sequencer.worked += store.writes - before;
+    return answer;
+  }
+
+  lose(node: NodeId, epoch: number): void {
+    for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));
+  }
+
+  convert(name: string, snapshot: Value, deadlines: ReadonlyMap<string, number>): void {
+    this.#transact(name, (reducer, context) => {
+      if (reducer.convert === undefined) throw new Error(`'${name}' cannot take over its state from format 5.`);
+      reducer.convert(snapshot, deadlines, context);
+    });
+  }
+
+  get #isShort(): boolean {
+    return this.store.totals.bytes > this.store.totals.quota * spareShare;
+  }
+
+  get #usageStep(): number {
+    return Math.floor((usageSteps * this.store.totals.bytes) / this.store.totals.quota);
+  }
+
+  #noteRefusal(): void {
+    const { totals } = this.store;
+    const { time } = this.#sequencer;
+    // At most once a second, since a producer may retry in a loop.
+    if (Math.floor(totals.refusedAt / 1_000) < Math.floor(time / 1_000)) this.#sequencer.emit(usageTopic, true);
+    totals.refusedAt = time;
+    this.store.commit();
+  }
+
+  /** Runs work that cannot be refused. */
+  #transact(name: string, work: (reducer: AnyRowReducer, context: RowContext) => void): void {
+    this.#attempt(name, (reducer, context) => {
+      work(reducer, context);
+      if (!this.store.settle()) throw new Error(`'${name}' wrote a reference to a value that does not exist.`);
+      return done();
+    });
+  }
+
+  /** Keeps what `work` did if it succeeds, and takes it back otherwise. */
+  #attempt(name: string, work: (reducer: AnyRowReducer, context: RowContext) => Answer): Answer {
+    const [reducer, context] = this.#entry(name);
+    const mark = this.#sequencer.mark();
+    const step = this.#usageStep;
+    const takeBack = (): void => {
+      this.store.rollBack();
+      this.#deadlines.reread();
+      this.#sequencer.returnTo(mark);
+    };
+    let answer: Answer;
+    try {
+      answer = work(reducer, context);
+    } catch (error) {
+      if (!(error instanceof FatalApplicationError)) takeBack();
+      throw error;
+    }
+    if (answer.ok) this.store.commit();
+    else takeBack();
+    if (this.#usageStep !== step) this.#sequencer.emit(usageTopic, true);
+    return answer;
+  }
+
+  #entry(name: string): readonly [AnyRowReducer, RowContext] {
+    const entry = this.#reducers.get(name);
+    if (entry === undefined)
+      throw new FatalApplicationError(`The agreed state holds '${name}', which is unknown here.`);
+    const { time, validators } = this.#sequencer;
+    return [entry[0], { ...entry[1], time, validators }];
+  }
+
+  #contextOf(name: string): RowContext {
+    const rows = this.store.rowsOf(name);
+    return {
+      ...this.#sequencer.context(),
+      rows,
+      schedule: (deadline, payer) => this.#deadlines.add(rows, name, deadline, payer),
+      unschedule: (deadline) => this.#deadlines.delete(rows, name, deadline),
+    };
+  }
+}

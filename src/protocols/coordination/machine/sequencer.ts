@@ -1,0 +1,67 @@
+/** What all reducers share: the agreed time, the source of tokens, and the stream of events. */
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import type { Context } from './context.ts';
+import { maxAnswerBytes, maxUndeliveredEvents } from './limits.ts';
+
+/** Something that happened, for subscribers of its topic. */
+export interface MachineEvent {
+  readonly topic: string;
+  /** Increases by one with every event of the machine; the same at every replica. */
+  readonly revision: number;
+  readonly payload: Uint8Array;
+}
+
+type Mark = readonly [token: number, revision: number];
+
+export class Sequencer {
+  time = 0;
+  token = 0;
+  revision = 0;
+  /** The validators for the current command. Not part of the state. */
+  validators: readonly NodeId[] = [];
+  /** How many items the last command changed or compared. */
+  worked = 0;
+  #events: MachineEvent[] = [];
+
+  readonly emit = (topic: string, payload: Value): void => {
+    this.worked += 1;
+    const revision = ++this.revision;
+    // Events are not taken while a log is replayed. Only their count is part of the state.
+    if (this.#events.length >= maxUndeliveredEvents) this.#events.shift();
+    this.#events.push({ topic, revision, payload: encodeValue(payload, maxAnswerBytes) });
+  };
+
+  readonly #nextToken = (): number => {
+    this.worked += 1;
+    return ++this.token;
+  };
+
+  readonly #work = (things: number): void => {
+    this.worked += things;
+  };
+
+  context(): Pick<Context, 'time' | 'validators' | 'worked' | 'nextToken' | 'emit'> {
+    const { time, validators, emit } = this;
+    return { time, validators, emit, nextToken: this.#nextToken, worked: this.#work };
+  }
+
+  /** Returns the events since the last call, oldest first. */
+  takeEvents(): readonly MachineEvent[] {
+    const events = this.#events;
+    this.#events = [];
+    return events;
+  }
+
+  mark(): Mark {
+    return [this.token, this.revision];
+  }
+
+  /** Takes back the tokens and events since `mark`. Nobody may have seen them. */
+  returnTo([token, revision]: Mark): void {
+    this.token = token;
+    this.revision = revision;
+    while ((this.#events.at(-1)?.revision ?? 0) > revision) this.#events.pop();
+  }
+}

@@ -1,0 +1,62 @@
+/** The snapshot of the coordination machine: the state that is in memory, and the root of the rows. */
+import * as v from 'valibot';
+import { decodeValue } from '../../../base/encoding/codec.ts';
+import type { Hash } from '../../../storage/chunk-store.ts';
+
+/** Increase this when the same commands lead to other answers or snapshots. `stored-log.test.ts` detects that. */
+export const rowsFormat = 6;
+/** The last format without rows. It only adds optional fields to format 4. */
+export const memoryFormat = 5;
+const readFormats = [4, memoryFormat, rowsFormat];
+
+/** Thrown by `restore`. The owner of the machine then starts again with one that migrates the state. */
+export class Format1Error extends Error {
+  override readonly name = 'Format1Error';
+}
+
+const count = v.number();
+const schema = v.strictObject({
+  format: count,
+  time: count,
+  token: count,
+  revision: count,
+  deadlines: v.array(v.strictTuple([count, v.string(), v.string()])),
+  weights: v.array(v.strictTuple([v.string(), count, count, count])),
+  reducers: v.array(v.strictTuple([v.string(), v.unknown()])),
+  /** Missing while there are no rows. */
+  root: v.optional(v.string()),
+  totals: v.optional(
+    v.strictObject({
+      bytes: count,
+      nodes: count,
+      lastAccount: count,
+      quota: count,
+      forgotten: count,
+      forgottenAt: count,
+      refusedAt: count,
+    }),
+  ),
+});
+export type MachineSnapshot = v.InferOutput<typeof schema>;
+
+function decoded(snapshot: Uint8Array): unknown {
+  const found = decodeValue(snapshot);
+  if (!found.ok) throw new Error(`This is not a snapshot of the coordination machine: ${found.reason}`);
+  return found.value;
+}
+
+export function readSnapshot(snapshot: Uint8Array): MachineSnapshot {
+  const value = decoded(snapshot);
+  const { format } = v.parse(v.object({ format: v.optional(count, 1) }), value);
+  if (format === 1) throw new Format1Error('The agreed state is in format 1, which needs a migration.');
+  if (!readFormats.includes(format)) {
+    throw new Error(
+      `Another version of Quorate wrote the agreed state in format ${format}, and this one reads formats 1, 4, 5 and 6. Run that version, or see "Upgrading" in CHANGELOG.md.`,
+    );
+  }
+  return v.parse(schema, value);
+}
+
+/** Returns the root of the rows that belong to a snapshot of any format, if it has rows. It decodes the snapshot. */
+export const rowsRootOf = (snapshot: Uint8Array): Hash | undefined =>
+  v.parse(v.object({ root: schema.entries.root }), decoded(snapshot)).root;

@@ -1,0 +1,82 @@
+/** The quota, and the report of what uses it. */
+import * as v from 'valibot';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { bytesOfNode, largestAccounts, type Totals } from './accounts.ts';
+import { type Answer, done, refused } from './context.ts';
+import { quotaAmong } from './quota.ts';
+import type { Need, RowCommandContext, RowReducer } from './row-reducer.ts';
+import { type RowReader, table } from './rows.ts';
+import { knownNode, whole } from './shapes.ts';
+import { byText } from './sorted.ts';
+
+/** A validator says how much its disk can hold. It repeats that when the validators change. */
+const commands = v.strictObject({ kind: v.literal('storage.quota'), bytes: whole(1, 2 ** 50) });
+const queries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('storage.usage') }),
+  /** Has an empty answer. Format 5 refuses it. */
+  v.strictObject({ kind: v.literal('storage.ready') }),
+]);
+type Command = v.InferOutput<typeof commands>;
+type Query = v.InferOutput<typeof queries>;
+
+export const usageSchema = v.object({
+  bytes: whole(),
+  quota: whole(),
+  /** How many nodes are charged for something. */
+  nodes: whole(),
+  /** How many ended things were forgotten before their default retention was over. */
+  forgotten: whole(),
+  /** The agreed times of the last of those, and of the last command that did not fit; 0 if there was none. */
+  forgottenAt: v.number(),
+  refusedAt: v.number(),
+  /** The largest first. The node '' stands for maps that an earlier release wrote. */
+  byNode: v.array(v.tuple([knownNode, whole()])),
+  /** [reducer, queue or workflow or map, bytes], the largest first. A sum may leave out nodes that hold little of it. */
+  byName: v.array(v.tuple([v.string(), v.string(), whole()])),
+});
+export type Usage = v.InferOutput<typeof usageSchema>;
+
+/** The topic of an event that says that the usage is worth reading again: it has changed by a twentieth of the quota. */
+export const usageTopic = 'storage/usage';
+
+const declared = table<[validator: NodeId], number>('storage.quota');
+const maxAccountsRead = 256;
+const maxListed = 10;
+
+export class StorageReducer implements RowReducer<Command, Query> {
+  readonly name = 'storage';
+  readonly commands = commands;
+  readonly queries = queries;
+  readonly #totals: Totals;
+
+  constructor(totals: Totals) {
+    this.#totals = totals;
+  }
+
+  needOf(): Need {
+    return 'end';
+  }
+
+  apply({ bytes }: Command, { rows, client, validators }: RowCommandContext): Answer {
+    if (!validators.includes(client)) return refused('NOT_PERMITTED', { reason: 'not-a-validator' });
+    rows.put(declared, [client], bytes, { node: client, name: 'quota' });
+    for (const [[node]] of rows.range(declared, [])) if (!validators.includes(node)) rows.delete(declared, [node]);
+    this.#totals.quota = quotaAmong([...rows.range(declared, []).map(([, quota]) => quota)]) ?? bytes;
+    return done(this.#totals.quota);
+  }
+
+  query({ kind }: Query, rows: RowReader): Answer {
+    if (kind === 'storage.ready') return done();
+    const accounts = largestAccounts(rows, maxAccountsRead);
+    const byName = [...Map.groupBy(accounts, ([, reducer, name]) => `${reducer} ${name}`).values()].flatMap((same) =>
+      same.slice(0, 1).map(([, reducer, name]) => [reducer, name, same.reduce((sum, one) => sum + one[3], 0)] as const),
+    );
+    const byNode = [...new Set(accounts.map(([node]) => node))].map((node) => [node, bytesOfNode(rows, node)] as const);
+    const { lastAccount: _, ...totals } = this.#totals;
+    return done({
+      ...totals,
+      byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),
+      byName: byName.sort((a, b) => b[2] - a[2] || byText(a[1], b[1])).slice(0, maxListed),
+    });
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * Reservations of large values. A node reserves a value before it uploads it, so the quota refuses before anything is
+ * sent. A reservation ends when its node uses the value, releases it, or lets it expire.
+ */
+import * as v from 'valibot';
+import { encodeReference, maxLargeValueBytes, type ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Answer, done } from './context.ts';
+import type { Need, RowCommandContext, RowContext, RowDeadline, RowReducer } from './row-reducer.ts';
+import { reservingReducer } from './row-store.ts';
+import { table } from './rows.ts';
+import { whole } from './shapes.ts';
+import type { MachineValues } from './value-counts.ts';
+
+/** How long a reservation lasts, in milliseconds. Reserving again renews it. */
+export const reservationMs = 600_000;
+
+const value = { hash: v.pipe(v.string(), v.regex(/^[\da-f]{64}$/)), bytes: whole(1, maxLargeValueBytes) };
+const commands = v.variant('kind', [
+  v.strictObject({ kind: v.literal('values.reserve'), ...value, need: v.picklist(['new', 'open']) }),
+  v.strictObject({ kind: v.literal('values.release'), ...value }),
+]);
+/** Answers for each value whether it is reserved or used. */
+const queries = v.strictObject({
+  kind: v.literal('values.known'),
+  values: v.pipe(v.array(v.strictObject(value)), v.maxLength(256)),
+});
+type Command = v.InferOutput<typeof commands>;
+type Query = v.InferOutput<typeof queries>;
+
+/** By the key of its deadline. */
+const reservations = table<[key: string], readonly [until: number, reference: Uint8Array]>('values.reservation');
+const keyOf = (node: NodeId, { hash, bytes }: ValueReference): string => `${node} ${hash} ${bytes}`;
+
+export class ValuesReducer implements RowReducer<Command, Query> {
+  readonly name = reservingReducer;
+  readonly commands = commands;
+  readonly queries = queries;
+  readonly #values: MachineValues;
+
+  constructor(values: MachineValues) {
+    this.#values = values;
+  }
+
+  needOf(command: Command): Need {
+    return command.kind === 'values.reserve' ? command.need : 'end';
+  }
+
+  apply(command: Command, context: RowCommandContext): Answer {
+    const { client: node, time } = context;
+    this.release(node, command, context);
+    if (command.kind === 'values.release') return done();
+    const [key, at, payer] = [keyOf(node, command), time + reservationMs, { node, name: 'uploads' }];
+    context.rows.put(reservations, [key], [at, encodeReference(command)], payer);
+    context.schedule({ at, key, kind: 'timer' }, payer);
+    return done();
+  }
+
+  query({ values }: Query): Answer {
+    return done(values.map((one) => this.#values.stateOf(one) !== undefined));
+  }
+
+  expire({ key }: RowDeadline, { rows }: RowContext): void {
+    rows.delete(reservations, [String(key)]);
+  }
+
+  release(node: NodeId, value: ValueReference, { rows, unschedule }: RowContext): void {
+    const key = keyOf(node, value);
+    const [at] = rows.get(reservations, [key]) ?? [];
+    if (at === undefined) return;
+    rows.delete(reservations, [key]);
+    unschedule({ at, key, kind: 'timer' });
+  }
+}
