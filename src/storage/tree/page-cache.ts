@@ -30,6 +30,15 @@ export class PageCache {
     return old;
   }
 
+  /** Returns the cached page, or else reads and caches it. */
+  load<P extends Page | undefined>(hash: Hash, read: (hash: Hash) => P): Page | P {
+    const cached = this.get(hash);
+    if (cached !== undefined) return cached;
+    const page = read(hash);
+    if (page !== undefined) this.add(hash, page);
+    return page;
+  }
+
   add(hash: Hash, page: Page): void {
     this.delete(hash);
     if (this.#youngBytes > this.#maxBytes / 2) {

@@ -49,12 +49,23 @@ export interface RowTreeOptions {
   readonly pageBytes?: number;
 }
 
+/** Must not use the tree: it may be in the middle of a change. */
+export interface TreeObserver {
+  /** The live tree no longer has this stored page. */
+  onReplaced(hash: Hash): void;
+  onWritten(hash: Hash): void;
+  onSealed(root: Hash | undefined): void;
+  onOpened(root: Hash | undefined): void;
+}
+
 /** What writing a page costs besides its bytes, as bytes. */
 const pageOverhead = 2048;
 
 /** Values are copied in. Those that come out must not be modified, and stay valid. */
 export class RowTree {
   readonly store: ChunkStore;
+  /** Set by the collector. */
+  observer: TreeObserver | undefined;
   readonly #cache: PageCache;
   readonly #pageBytes: number;
   readonly #maxChangedBytes: number;
@@ -71,6 +82,11 @@ export class RowTree {
     this.#cache = new PageCache(options.cacheBytes ?? 16 << 20);
     this.#pageBytes = options.pageBytes ?? defaultPageBytes;
     this.#maxChangedBytes = options.changedBytes ?? 1 << 20;
+  }
+
+  /** The root as it is now, without sealing. Only for reading, until the next change. */
+  get top(): Child | undefined {
+    return this.#root;
   }
 
   get(key: string): Uint8Array | undefined {
@@ -143,9 +159,11 @@ export class RowTree {
 
   /** Writes the changed pages to the store. Returns the root's hash, or undefined if there are no rows. */
   seal(): Hash | undefined {
-    if (this.#root !== undefined) this.#root = this.#write(this.#root, Infinity);
+    const root = this.#root === undefined ? undefined : (this.#write(this.#root, Infinity) as Hash);
+    this.#root = root;
     this.#changedBytes = 0;
-    return this.#root as Hash | undefined;
+    this.observer?.onSealed(root);
+    return root;
   }
 
   /** If many pages have changed, writes those that changed longest ago. Call it often, and `seal` stays short. */
@@ -167,16 +185,13 @@ export class RowTree {
   open(root: Hash | undefined): void {
     this.#root = root;
     this.#changedBytes = 0;
+    this.observer?.onOpened(root);
   }
 
+  readonly #readStored = (hash: Hash): Page => readPage(this.store, hash);
+
   #read(child: Child): Page {
-    if (typeof child !== 'string') return child;
-    let page = this.#cache.get(child);
-    if (page === undefined) {
-      page = readPage(this.store, child);
-      this.#cache.add(child, page);
-    }
-    return page;
+    return typeof child === 'string' ? this.#cache.load(child, this.#readStored) : child;
   }
 
   /** Returns the first row under `child`, or the last. */
@@ -203,6 +218,7 @@ export class RowTree {
   #change<P extends Page>(child: Child, page: P): P {
     if (typeof child === 'string') {
       this.#cache.delete(child);
+      this.observer?.onReplaced(child);
       this.#changedBytes += page.size + pageOverhead;
     }
     page.touched = this.#changes;
@@ -291,6 +307,7 @@ export class RowTree {
     const hash = hashOf(bytes);
     this.store.put(hash, bytes);
     this.#cache.add(hash, child);
+    this.observer?.onWritten(hash);
     return hash;
   }
 }
