@@ -6,8 +6,9 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { open, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { crc32 } from 'node:zlib';
 import { messageOf, QuorateError } from '../base/errors.ts';
-import type { ChunkStore, ChunkView } from './chunk-store.ts';
+import { type ChunkStore, type ChunkView, isHash } from './chunk-store.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import { makeDirectory } from './log-files.ts';
 import { sqlite } from './sqlite.ts';
@@ -115,7 +116,7 @@ async function create(path: string): Promise<void> {
     // The table has row ids, so the chunks are in the order of writing, and only the small index is in that of names.
     // With chunks of 4 to 10 KiB, pages of 8 and 16 KiB take 9 and 24 % more space, and write up to 2.5 times as much.
     database.exec(`PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; PRAGMA page_size = 4096;
-      PRAGMA auto_vacuum = INCREMENTAL; CREATE TABLE chunks (name TEXT NOT NULL UNIQUE, bytes BLOB);
+      PRAGMA auto_vacuum = INCREMENTAL; CREATE TABLE chunks (name TEXT NOT NULL UNIQUE, sum INTEGER, bytes BLOB);
       PRAGMA journal_mode = WAL`);
   } finally {
     database.close();
@@ -151,7 +152,7 @@ class Reader implements ChunkView {
     try {
       // Only opening can meet a lock: that of another process which replays the log or closes the file just then.
       database.exec('PRAGMA busy_timeout = 5000; PRAGMA cache_size = -2048');
-      this.#get = database.prepare('SELECT bytes FROM chunks WHERE name = ?');
+      this.#get = database.prepare('SELECT sum, bytes FROM chunks WHERE name = ?');
       this.#has = database.prepare('SELECT 1 FROM chunks WHERE name = ?');
       this.#names = database.prepare('SELECT name FROM chunks WHERE name > ? ORDER BY name LIMIT ?');
       if (isSnapshot) database.exec('BEGIN');
@@ -164,7 +165,11 @@ class Reader implements ChunkView {
 
   get(name: string): Uint8Array | undefined {
     const row = this.#read(() => this.#get.get(name));
-    return row && ((row['bytes'] as Uint8Array | null) ?? new Uint8Array());
+    if (row === undefined) return undefined;
+    const bytes = row['bytes'] instanceof Uint8Array ? row['bytes'] : new Uint8Array();
+    // SQLite does not notice changed bytes. What is named by its hash is checked by the user, who can replace it alone.
+    if (isHash(name) || crc32(bytes) === row['sum']) return bytes;
+    throw damaged(this.#path, new Error(`the record ${name} has changed`));
   }
 
   has(name: string): boolean {
@@ -197,10 +202,8 @@ function explain(path: string, error: unknown): QuorateError {
   switch (Number((error as { readonly errcode?: number }).errcode) & 0xff) {
     case results.error:
     case results.corrupt:
-    case results.notADatabase: {
-      const message = `The file ${path} is damaged: ${messageOf(error)}. Check the disk. If no other node has its content, restore a backup.`;
-      return new QuorateError('DATA_DIR_UNUSABLE', message, { path, reason: 'damaged' }, { cause: error });
-    }
+    case results.notADatabase:
+      return damaged(path, error);
     case results.full:
       return unusable(path, Object.assign(new Error(messageOf(error), { cause: error }), { code: 'ENOSPC' }));
     case results.readOnly:
@@ -210,6 +213,11 @@ function explain(path: string, error: unknown): QuorateError {
     default:
       return unusable(path, error);
   }
+}
+
+function damaged(path: string, cause: unknown): QuorateError {
+  const message = `The file ${path} is damaged: ${messageOf(cause)}. Check the disk. If no other node has its content, restore a backup.`;
+  return new QuorateError('DATA_DIR_UNUSABLE', message, { path, reason: 'damaged' }, { cause });
 }
 
 /** Returns the error of a small write beside the file. SQLite does not tell the system's error, such as EDQUOT. */

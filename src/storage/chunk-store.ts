@@ -7,12 +7,15 @@ export type Hash = string;
 
 export const hashOf = (bytes: Uint8Array): Hash => hash('sha256', bytes, 'hex');
 
+export const isHash = (name: string): boolean => /^[\da-f]{64}$/.test(name);
+
 /**
  * Reads see all earlier writes. Writes reach the disk in order, and those of one synchronous run of code together: after
  * a crash, the store is as it was between two such runs, and no earlier than the last `flush` that resolved.
  *
  * Names are ASCII, of at most 128 characters. The store does not check that a name is the hash of its bytes: its users
- * do. A failure of the disk is permanent. Every later call then throws or rejects with `DATA_DIR_UNUSABLE`.
+ * do. What has any other name comes back unchanged, or the store fails. A failure of the disk is permanent: every later
+ * call then throws or rejects with `DATA_DIR_UNUSABLE`.
  */
 export interface ChunkStore {
   /** Do not modify the result. */

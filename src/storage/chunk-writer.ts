@@ -91,12 +91,15 @@ function writeChunks(): void {
   const { parentPort, workerData } = process.getBuiltinModule('node:worker_threads');
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
   const { statSync } = process.getBuiltinModule('node:fs');
+  const { crc32 } = process.getBuiltinModule('node:zlib');
   const port = parentPort as MessagePort;
   const { file, logBytes, sparePages, stepMs, idleMs } = workerData as typeof tuning & { file: string };
   const database = new DatabaseSync(file);
   database.exec(`PRAGMA busy_timeout = 5000; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -4096;
     PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${logBytes}`);
-  const put = database.prepare('INSERT INTO chunks VALUES (?, ?) ON CONFLICT DO UPDATE SET bytes = excluded.bytes');
+  const put = database.prepare(
+    'INSERT INTO chunks VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET sum = excluded.sum, bytes = excluded.bytes',
+  );
   const remove = database.prepare('DELETE FROM chunks WHERE name = ?');
   const pages = database.prepare('SELECT * FROM pragma_freelist_count, pragma_page_count');
   let timer: NodeJS.Timeout | undefined;
@@ -107,9 +110,10 @@ function writeChunks(): void {
       let at = 0;
       for (const [index, name] of names.entries()) {
         const length = lengths[index] as number;
+        const chunk = new Uint8Array(bytes, at, Math.max(length, 0));
         if (length < 0) remove.run(name);
-        else put.run(name, length === 0 ? null : new Uint8Array(bytes, at, length));
-        at += Math.max(length, 0);
+        else put.run(name, crc32(chunk), length === 0 ? null : chunk);
+        at += chunk.length;
       }
       database.exec('COMMIT');
       bytes.transfer(0); // Frees the memory now. This thread makes too little garbage for a timely collection.

@@ -1,13 +1,13 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, open, readdir, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openChunkFile, removeChunkFile, viewChunkFile } from '../../src/storage/chunk-file.ts';
-import { type ChunkStore, isDamage, MemoryChunkStore } from '../../src/storage/chunk-store.ts';
+import { type ChunkStore, hashOf, isDamage, MemoryChunkStore } from '../../src/storage/chunk-store.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { followsContract } from './chunk-contract.ts';
 
@@ -156,6 +156,18 @@ describe('a chunk file', () => {
     store = await openChunkFile(file);
     await fill(store, 1);
     expect(store.names('', 9)).toEqual(['c0']);
+    await store.close();
+  });
+
+  it('notices a changed record, and leaves a changed chunk to the user, who knows its hash', async () => {
+    let store = await openChunkFile(file);
+    const text = Buffer.from('original');
+    for (const name of [hashOf(text), 'record']) store.put(name, text);
+    await store.close();
+    await writeFile(file, (await readFile(file, 'latin1')).replaceAll('original', 'modified'), 'latin1');
+    store = await openChunkFile(file);
+    expect(Buffer.from(store.get(hashOf(text))!).toString()).toBe('modified');
+    await expect(async () => store.get('record')).rejects.toSatisfy(isDamage);
     await store.close();
   });
 
