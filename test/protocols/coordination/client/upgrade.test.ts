@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { Upgrade } from '../../../../src/protocols/coordination/client/upgrade.ts';
+import { done, refused } from '../../../../src/protocols/coordination/machine/context.ts';
+import { ManualClock } from '../../../../src/testing/manual-clock.ts';
+import { settle } from '../local-tools.ts';
+
+const malformed = refused('INVALID_ARGUMENT', { reason: 'malformed', kind: 'values.reserve' });
+
+/** Sends a command to a group that switches after `switchMs`, and lets ten seconds pass. */
+async function sendAcross(switchMs: number, answer = done('stored')) {
+  const clock = new ManualClock();
+  const began = clock.now();
+  const isSwitched = () => clock.now() - began >= switchMs;
+  const upgrade = new Upgrade(clock, async () => (isSwitched() ? done() : malformed));
+  const outcome = upgrade.across(async () => (isSwitched() ? answer : malformed)).catch((error) => error);
+  for (let n = 0; n < 20; n++) {
+    await settle();
+    clock.advance(500);
+  }
+  return outcome;
+}
+
+test('a command that comes just before the switch is sent again after it', async () => {
+  expect(await sendAcross(900)).toEqual(done('stored'));
+});
+
+test('during a rolling upgrade it fails within seconds, with advice', async () => {
+  expect(await sendAcross(60_000)).toMatchObject({ code: 'WRONG_VERSION', data: { reason: 'not-upgraded' } });
+});
+
+test('a command that is malformed in format 6 too keeps its refusal', async () => {
+  expect(await sendAcross(0, malformed)).toEqual(malformed);
+});
