@@ -15,6 +15,8 @@ export interface Totals {
   forgottenAt: number;
   /** The agreed time of the last command that did not fit. */
   refusedAt: number;
+  /** The share of the quota that was in use at the last announcement, in thousandths. */
+  announced: number;
 }
 
 type Owner = readonly [node: NodeId, reducer: string, name: string];

@@ -5,7 +5,7 @@ import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { bytesOfNode } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
-import { limitFor, spareShare } from './quota.ts';
+import { limitFor, spareShare, warningShare } from './quota.ts';
 import { RowDeadlines } from './row-deadlines.ts';
 import type { AnyRowReducer, RowContext } from './row-reducer.ts';
 import { RowStore } from './row-store.ts';
@@ -15,8 +15,8 @@ import { ValuesReducer } from './values-reducer.ts';
 
 /** How many rows deadlines may write in a batch, besides as many as its commands write. About 10 ms. */
 const writesPerBatch = 2_000;
-/** The usage is announced whenever it enters another of this many parts of the quota. */
-const usageSteps = 20;
+/** The usage is announced when it has moved by this many thousandths of the quota. */
+const announcedStep = 50;
 
 export class RowMachine {
   readonly store: RowStore;
@@ -120,8 +120,13 @@ export class RowMachine {
     return this.store.totals.bytes > this.store.totals.quota * spareShare;
   }
 
-  get #usageStep(): number {
-    return Math.floor((usageSteps * this.store.totals.bytes) / this.store.totals.quota);
+  #announceUsage(): void {
+    const { totals } = this.store;
+    const [before, now] = [totals.announced, Math.floor((1_000 * totals.bytes) / totals.quota)];
+    const warning = 1_000 * warningShare;
+    if (Math.abs(now - before) < announcedStep && now < warning === before < warning) return;
+    totals.announced = now;
+    this.#sequencer.emit(usageTopic, true);
   }
 
   #noteRefusal(): void {
@@ -146,7 +151,6 @@ export class RowMachine {
   #attempt(name: string, work: (reducer: AnyRowReducer, context: RowContext) => Answer): Answer {
     const [reducer, context] = this.#entry(name);
     const mark = this.#sequencer.mark();
-    const step = this.#usageStep;
     const takeBack = (): void => {
       this.store.rollBack();
       this.#deadlines.reread();
@@ -159,9 +163,10 @@ export class RowMachine {
       if (!(error instanceof FatalApplicationError)) takeBack();
       throw error;
     }
-    if (answer.ok) this.store.commit();
-    else takeBack();
-    if (this.#usageStep !== step) this.#sequencer.emit(usageTopic, true);
+    if (answer.ok) {
+      this.#announceUsage();
+      this.store.commit();
+    } else takeBack();
     return answer;
   }
 

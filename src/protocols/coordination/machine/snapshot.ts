@@ -34,6 +34,7 @@ const schema = v.strictObject({
       forgotten: count,
       forgottenAt: count,
       refusedAt: count,
+      announced: count,
     }),
   ),
 });

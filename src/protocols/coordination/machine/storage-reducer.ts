@@ -36,7 +36,7 @@ export const usageSchema = v.object({
 });
 export type Usage = v.InferOutput<typeof usageSchema>;
 
-/** The topic of an event that says that the usage is worth reading again: it has changed by a twentieth of the quota. */
+/** Says that the usage is worth reading again: it has moved far or across the level of warnings, or work was refused. */
 export const usageTopic = 'storage/usage';
 
 const declared = table<[validator: NodeId], number>('storage.quota');
@@ -72,7 +72,7 @@ export class StorageReducer implements RowReducer<Command, Query> {
       same.slice(0, 1).map(([, reducer, name]) => [reducer, name, same.reduce((sum, one) => sum + one[3], 0)] as const),
     );
     const byNode = [...new Set(accounts.map(([node]) => node))].map((node) => [node, bytesOfNode(rows, node)] as const);
-    const { lastAccount: _, ...totals } = this.#totals;
+    const { lastAccount, announced, ...totals } = this.#totals;
     return done({
       ...totals,
       byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),

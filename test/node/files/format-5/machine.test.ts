@@ -15,16 +15,32 @@ const ask = ({ machine }: Replica, query: object) => decodeValue(machine.query(e
 
 test('the state is converted by the declaration of the last validator, and keeps its entries and versions', () => {
   const replica = upgrading();
-  const set = (key: string) => ({ client: 0, afterMs: 0, command: { kind: 'map.set', name: 'm', key, value: encodeValue(key) } });
+  const set = (key: string) => ({
+    client: 0,
+    afterMs: 0,
+    command: { kind: 'map.set', name: 'm', key, value: encodeValue(key) },
+  });
   for (const step of [set('a'), declaring(0), set('b'), declaring(1)]) replica.step(step);
   const page = { kind: 'map.page', name: 'm', prefix: '', limit: 9 };
   const before = ask(replica, page);
   expect([replica.machine.format, rowsRootOf(replica.machine.snapshot())]).toEqual([5, undefined]);
-  expect(ask(replica, { kind: 'storage.ready' })).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'malformed' }] });
+  expect(ask(replica, { kind: 'storage.ready' })).toMatchObject({
+    value: ['INVALID_ARGUMENT', { reason: 'malformed' }],
+  });
   replica.step(declaring(2));
   replica.restart();
   expect([replica.machine.format, rowsRootOf(replica.machine.snapshot())]).toEqual([6, expect.any(String)]);
-  expect(before).toMatchObject({ value: [{ last: 2, entries: [['a', encodeValue('a'), 1], ['b', encodeValue('b'), 2]] }] });
+  expect(before).toMatchObject({
+    value: [
+      {
+        last: 2,
+        entries: [
+          ['a', encodeValue('a'), 1],
+          ['b', encodeValue('b'), 2],
+        ],
+      },
+    ],
+  });
   expect(ask(replica, page)).toEqual(before);
 });
 

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { Upgrade } from '../../../../src/protocols/coordination/client/upgrade.ts';
 import { done, refused } from '../../../../src/protocols/coordination/machine/context.ts';
-import { ManualClock } from '../../../../src/testing/manual-clock.ts';
-import { settle } from '../local-tools.ts';
+import { ManualClock, settle } from '../local-tools.ts';
 
 const malformed = refused('INVALID_ARGUMENT', { reason: 'malformed', kind: 'values.reserve' });
 

@@ -128,13 +128,16 @@ export interface Told {
 /** One replica of the machine. All of them begin with the application's machines declared. */
 export class Replica {
   machine: CoordinationMachine;
-  readonly #maxBytes: number | undefined;
+  readonly #make: (tree: RowTree) => CoordinationMachine;
   #seq = 0;
   #time = 1_700_000_000_000;
 
-  constructor(maxBytes?: number) {
-    this.#maxBytes = maxBytes;
-    this.machine = new CoordinationMachine(allReducers(), maxBytes, { quotaBytes: maxBytes });
+  constructor(
+    maxBytes?: number,
+    make = (tree: RowTree) => new CoordinationMachine(allReducers(), maxBytes, { tree, quotaBytes: maxBytes }),
+  ) {
+    this.#make = make;
+    this.machine = make(new RowTree());
     const command = { kind: 'machines.declare', machines: declared };
     nodes.forEach((_, client) => void this.step({ client, afterMs: 0, command }));
   }
@@ -151,8 +154,7 @@ export class Replica {
   /** As after a restart: everything is read back. */
   restart(): void {
     const snapshot = this.machine.snapshot();
-    const tree = new RowTree(this.machine.tree.store);
-    this.machine = new CoordinationMachine(allReducers(), this.#maxBytes, { tree, quotaBytes: this.#maxBytes });
+    this.machine = this.#make(new RowTree(this.machine.tree.store));
     this.machine.restore(snapshot);
   }
 }

@@ -2,7 +2,10 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { afterAll, decodeKey, encodeKey } from '../../../../src/protocols/coordination/machine/keys.ts';
 
-const text = fc.string({ unit: fc.constantFrom('\0', '\x01', '\x02', ' ', "'", '~', 'a', 'b', '\uffff', '😀'), maxLength: 4 });
+const text = fc.string({
+  unit: fc.constantFrom('\0', '\x01', '\x02', ' ', "'", '~', 'a', 'b', '\uffff', '😀'),
+  maxLength: 4,
+});
 const number = fc.oneof(fc.integer({ min: -101, max: 101 }), fc.maxSafeInteger());
 const key = fc.tuple(text, number, text);
 const order = (a: string | number, b: string | number) => (a < b ? -1 : Number(a > b));

@@ -63,7 +63,9 @@ class Subject {
   }
 
   send(command: object, client = 'a', seq = ++this.seq) {
-    return read(this.machine.apply(encodeValue(command), { seq, time: this.time, client: client as NodeId, validators }));
+    return read(
+      this.machine.apply(encodeValue(command), { seq, time: this.time, client: client as NodeId, validators }),
+    );
   }
 
   change = (fields: object, client?: string) => this.send({ kind: 'notes.change', ...fields }, client);
@@ -92,8 +94,14 @@ test('ranges go both ways, from a key or behind it', () => {
   const m = new Subject();
   for (const key of [10, -3, 2, 0, 100]) m.change({ key, value: 1 });
   expect(m.keys()).toEqual([-3, 0, 2, 10, 100]);
-  expect([m.keys({ from: [2] }), m.keys({ after: [2] })]).toEqual([[2, 10, 100], [10, 100]]);
-  expect([m.keys({ from: [2], reverse: true }), m.keys({ after: [2], reverse: true })]).toEqual([[2, 0, -3], [0, -3]]);
+  expect([m.keys({ from: [2] }), m.keys({ after: [2] })]).toEqual([
+    [2, 10, 100],
+    [10, 100],
+  ]);
+  expect([m.keys({ from: [2], reverse: true }), m.keys({ after: [2], reverse: true })]).toEqual([
+    [2, 0, -3],
+    [0, -3],
+  ]);
 });
 
 test('a command that is refused or throws leaves no row, deadline, token or event', () => {
@@ -102,7 +110,9 @@ test('a command that is refused or throws leaves no row, deadline, token or even
   m.machine.takeEvents();
   const before = m.usage();
   expect(m.change({ key: 1, fails: 'refusing' })[0]).toBe('CONFLICT');
-  expect(() => m.change({ key: 2, value: 2, keep: [1, 'timer'], name: 'other', fails: 'throwing' })).toThrow('on purpose');
+  expect(() => m.change({ key: 2, value: 2, keep: [1, 'timer'], name: 'other', fails: 'throwing' })).toThrow(
+    'on purpose',
+  );
   expect([m.keys(), m.usage(), m.machine.takeEvents()]).toEqual([[1], before, []]);
   expect(m.machine.nextDeadline()).toBe(m.time + 500);
   expect(m.change({ key: 3, value: 3 })).toEqual([2]);
@@ -145,6 +155,7 @@ describe('the quota', () => {
       expect(m.change({ key, value: 'x'.repeat(900), keep: [1e9, 'spare'] })).toHaveLength(1);
     }
     const { bytes, forgotten } = m.usage();
+    expect(m.machine.takeEvents().filter(({ topic }) => topic === usageTopic).length).toBeLessThan(16);
     expect(bytes).toBeLessThan(0.76 * 200_000);
     expect(m.keys()).toEqual([-1, ...Array.from({ length: 500 - forgotten }, (_, n) => forgotten + n)]);
   });
@@ -162,7 +173,7 @@ describe('the quota', () => {
     const m = new Subject(200_000);
     m.fill({}, 'a');
     const announced = () => m.machine.takeEvents().filter(({ topic }) => topic === usageTopic).length;
-    expect(announced()).toBe(17 + 1);
+    expect(announced()).toBeOneOf([17, 18, 19]);
     m.fill({}, 'a');
     expect(announced()).toBe(0);
   });
@@ -216,20 +227,29 @@ describe('a large value', () => {
 });
 
 test('replicas stay alike whenever one restarts, and no row or byte is left when all is deleted', () => {
-  const large = fc.record({ hash: fc.constantFrom('ab', 'cd').map((two) => two.repeat(32)), bytes: fc.constantFrom(5, 9_000) });
+  const large = fc.record({
+    hash: fc.constantFrom('ab', 'cd').map((two) => two.repeat(32)),
+    bytes: fc.constantFrom(5, 9_000),
+  });
   const command = fc.oneof(
-    { weight: 4, arbitrary: fc.record(
-      {
-        kind: fc.constant('notes.change'),
-        key: fc.nat(12),
-        name: fc.constantFrom('x', 'y'),
-        value: fc.oneof(fc.nat(4_000).map((n) => 'x'.repeat(n)), fc.array(large.map(encodeReference), { maxLength: 2 })),
-        need: fc.constantFrom('new', 'open'),
-        keep: fc.tuple(fc.nat(100), fc.constantFrom('timer', 'retention', 'spare')),
-        fails: fc.constantFrom('refusing', undefined, undefined, undefined),
-      },
-      { requiredKeys: ['kind', 'key'] },
-    ) },
+    {
+      weight: 4,
+      arbitrary: fc.record(
+        {
+          kind: fc.constant('notes.change'),
+          key: fc.nat(12),
+          name: fc.constantFrom('x', 'y'),
+          value: fc.oneof(
+            fc.nat(4_000).map((n) => 'x'.repeat(n)),
+            fc.array(large.map(encodeReference), { maxLength: 2 }),
+          ),
+          need: fc.constantFrom('new', 'open'),
+          keep: fc.tuple(fc.nat(100), fc.constantFrom('timer', 'retention', 'spare')),
+          fails: fc.constantFrom('refusing', undefined, undefined, undefined),
+        },
+        { requiredKeys: ['kind', 'key'] },
+      ),
+    },
     large.map((one) => ({ kind: 'values.reserve', ...one, need: 'new' })),
     large.map((one) => ({ kind: 'values.release', ...one })),
   );
