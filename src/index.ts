@@ -123,6 +123,7 @@ export type {
 } from './protocols/coordination/primitives/state-machines/state-machines.ts';
 export type {
   NewTask,
+  QueueOptions,
   TakeOptions,
   Task,
   TaskInfo,

@@ -295,7 +295,8 @@ const loopCases: Cases<Subject> = {
     assert.deepEqual(wrongFields(wrong), ['attempts', 'key']);
     await failure('INVALID_ARGUMENT', tasks.add({ input: 0, prioriti: 1 } as never));
     await failure('INVALID_ARGUMENT', tasks.take({ leaseMs: 3_600_001 }));
-    await failure('PAYLOAD_TOO_LARGE', tasks.add({ input: 'x'.repeat(40_000) }));
+    await failure('PAYLOAD_TOO_LARGE', tasks.add({ input: new Uint8Array(64 * 2 ** 20 + 1) }));
+    assert.throws(() => three(subject)[0].coordination.tasks('work', { keepDoneMs: -1 }), { code: 'INVALID_ARGUMENT' });
     assert.deepEqual(await keysOf(tasks.list()), []);
   },
 };

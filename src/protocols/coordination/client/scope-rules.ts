@@ -33,6 +33,15 @@ export const handleByName =
     return route.call(name, [name]);
   };
 
+/** Like `handleByName`, for a method that has other options too. */
+export const handleWithOptions =
+  <Given extends Options, Handle extends object>(route: Route<[name: string, options: Given], Handle>) =>
+  (given: string, options: Given): Handle => {
+    const { scope, rest } = split(route, options);
+    const name = fullName(route, given, scope);
+    return route.call(name, [name, rest]);
+  };
+
 /** For an asynchronous method that takes a name and options. */
 export const byName =
   <Given extends Options, Result>(route: Route<[name: string, options: Given], Promise<Result>>) =>

@@ -1,8 +1,7 @@
-/** Commands, queries and stored records of the tasks reducer. */
+/** Commands, queries and answers of the tasks reducer. */
 import * as v from 'valibot';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
-import { bytes, integer, knownNode, name, trace, whole } from '../../machine/shapes.ts';
+import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
 
 /** Maximum encoded size of a progress note or of an answer to a question. */
@@ -23,6 +22,13 @@ export const maxPauseMs = 31 * 86_400_000;
 export const maxFits = 32;
 /** Longest time that a worker stays in the wait list without repeating its `take`. */
 export const maxWaitMs = 60_000;
+/** Default retention of done or cancelled tasks, and of failed tasks, in milliseconds. */
+export const defaultKeepDoneMs = 86_400_000;
+export const defaultKeepFailedMs = 30 * 86_400_000;
+/** The longest retention but for ever: a hundred years. */
+export const maxKeepMs = 36_525 * 86_400_000;
+/** An open task fails after this long without activity, so that abandoned tasks free their space. Milliseconds. */
+export const keepOpenMs = 30 * 86_400_000;
 /** The largest timestamp that a `Date` can hold. */
 const maxTime = 8.64e15;
 
@@ -41,7 +47,7 @@ const backoffMs = whole(0, maxBackoffMs);
 
 const newTask = v.strictObject({
   key,
-  input: encoded(maxValueBytes),
+  input: storedValue,
   priority: integer,
   after: v.pipe(v.array(key), v.maxLength(maxAfter)),
   notBefore: whole(0, maxTime),
@@ -60,14 +66,20 @@ const queue = name;
  * one such command per queue at a time, with increasing numbers.
  */
 const sent = v.optional(v.strictTuple([whole(), whole()]));
-/** Length of a worker id. */
-export const idLength = 32;
-const id = v.pipe(v.string(), v.length(idLength));
+const keepMs = v.optional(v.union([whole(0, maxKeepMs), v.literal(Number.POSITIVE_INFINITY)]));
+/** Sets the retention of the queue. It holds until another is set, or the queue has neither tasks nor waiting workers. */
+const keep = v.strictObject({ doneMs: keepMs, failedMs: keepMs });
+export type Keep = v.InferOutput<typeof keep>;
+/** A worker's id. */
+const id = v.pipe(v.string(), v.length(32));
 /** Fields that identify a task and prove that the sender holds it. */
 const held = { queue, key, token: whole(1) };
 
+/** In the order of deletion: deleting a failed task cancels its dependents, which frees the done tasks that they need. */
+export const endedStates = ['failed', 'cancelled', 'done'] as const;
+
 export const taskCommands = v.variant('kind', [
-  v.strictObject({ kind: v.literal('tasks.add'), queue, tasks: v.array(newTask), sent }),
+  v.strictObject({ kind: v.literal('tasks.add'), queue, tasks: v.array(newTask), sent, keep: v.optional(keep) }),
   /** Idempotent: repeating it with the same id returns the same task and renews its lease. */
   v.strictObject({
     kind: v.literal('tasks.take'),
@@ -81,11 +93,12 @@ export const taskCommands = v.variant('kind', [
     waitMs: whole(0, maxWaitMs),
     /** Increases each time the node starts. Tasks that the node held in earlier epochs return to their queues. */
     epoch: whole(),
+    keep: v.optional(keep),
   }),
   /** Removes the worker from the wait list, and releases any task assigned to it in the meantime. */
   v.strictObject({ kind: v.literal('tasks.leave'), queue, id }),
   v.strictObject({ kind: v.literal('tasks.renew'), ...held, note: v.optional(note) }),
-  v.strictObject({ kind: v.literal('tasks.finish'), ...held, result: encoded(maxValueBytes), sent }),
+  v.strictObject({ kind: v.literal('tasks.finish'), ...held, result: storedValue, sent }),
   v.strictObject({
     kind: v.literal('tasks.fail'),
     ...held,
@@ -99,6 +112,9 @@ export const taskCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('tasks.answer'), queue, key, answer: note }),
   v.strictObject({ kind: v.literal('tasks.cancel'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.retry'), queue, key }),
+  v.strictObject({ kind: v.literal('tasks.delete'), queue, key }),
+  /** Deletes some of the tasks in this state, oldest first. Answered with `deletedPart`. */
+  v.strictObject({ kind: v.literal('tasks.deleteEnded'), queue, state: v.picklist(endedStates) }),
 ]);
 export type TaskCommand = v.InferOutput<typeof taskCommands>;
 export type CommandOf<Verb extends string> = Extract<TaskCommand, { kind: `tasks.${Verb}` }>;
@@ -122,7 +138,7 @@ export const taskQueries = v.variant('kind', [
 export type TaskQuery = v.InferOutput<typeof taskQueries>;
 
 /** A worker that holds a task or waits for one. */
-const holder = v.strictObject({
+export const holder = v.strictObject({
   node: knownNode,
   id: v.string(),
   agent: v.optional(v.string()),
@@ -141,7 +157,7 @@ const cause = v.variant('code', [
 ]);
 export type Cause = v.InferOutput<typeof cause>;
 
-/** A task as it is stored and as queries return it. */
+/** A task as queries return it, and as format 5 stored it. Released clients refuse any other field. */
 export const taskRecord = v.strictObject({
   ...newTask.entries,
   input: bytes(),
@@ -199,9 +215,7 @@ export const queuesPage = v.strictObject({
 
 export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v.optional(turn) });
 
-/** A worker in the wait list of a queue. */
-export const waiterRecord = v.strictObject({ queue, holder, until: v.number() });
-export type Waiter = v.InferOutput<typeof waiterRecord>;
+export const deletedPart = v.object({ deleted: whole(), left: whole() });
 
 /** Emitted when a task changes. */
 export const changeEvent = v.object({ key: v.string() });

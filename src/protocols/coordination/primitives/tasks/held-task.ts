@@ -1,7 +1,9 @@
 /** The worker's handle for a task. It renews the lease, signals the loss of the task, and ends the task once. */
 import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
+import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError, limitedForMs, messageOf } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Activity, Facts, TraceContext, Work } from '../../../../base/reporting/telemetry.ts';
@@ -14,15 +16,16 @@ import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts
 import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
 import { bytes } from '../../machine/shapes.ts';
 import { changesOf, maxNoteBytes, maxPauseMs, maxTextLength, type TaskRecord } from './commands.ts';
-import { askAgainMs, isAbout, sentences } from './reading.ts';
+import { askAgainMs, decodeIfSmall, isAbout, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { Task } from './tasks.ts';
 
 /** Longest time that releasing a task may delay shutdown, in milliseconds. */
 const giveBackMs = 1_000;
+/** How long a worker tries to fetch a large input before the attempt fails, in milliseconds. */
+const fetchMs = 60_000;
 
 export interface HeldTaskParts {
   readonly tools: CoordinationTools;
@@ -54,7 +57,9 @@ const questionSchema = v.object({
 
 export class HeldTask<Input = Value, Result = Value> implements Task<Input, Result> {
   readonly key: string;
-  readonly input: Input;
+  input: Input;
+  /** False if the input is large. Then call `fetchInput`. */
+  readonly hasInput: boolean;
   readonly note: Value;
   readonly failures: number;
   readonly addedBy: NodeId;
@@ -67,6 +72,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   /** Resolves with a function that builds the command that ends the task. The first decision wins. */
   readonly #decision = Promise.withResolvers<() => Sent>();
   #ending: Promise<void> | undefined;
+  /** Why the result could not be stored, so that the attempt failed instead. */
+  #unfit: unknown;
   /** Serializes questions: settles when the previous one has been answered. */
   #asked: Promise<unknown> = Promise.resolve();
 
@@ -74,7 +81,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const { tools, record, lease, leaseMs } = parts;
     this.#parts = parts;
     this.key = record.key;
-    this.input = decodeStored(record.input);
+    this.input = decodeIfSmall(record.input);
+    this.hasInput = referenceIn(record.input) === undefined;
     this.note = record.note && decodeStored(record.note);
     this.failures = record.failures;
     this.addedBy = record.addedBy;
@@ -97,6 +105,27 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     });
   }
 
+  /**
+   * Fetches a large input, while the lease is renewed. Returns false if the task was lost meanwhile, or if the attempt
+   * failed because the input cannot be read. If `signal` aborts, gives the task back and throws.
+   */
+  async fetchInput(signal: AbortSignal): Promise<boolean> {
+    const { client } = this.#parts.tools;
+    const patiently = { signal: firstOf(signal, this.signal), withinMs: fetchMs, isPatient: true };
+    try {
+      this.input = await client.retry((within) => client.loadValue<Input>(this.#parts.record.input, within), patiently);
+      signal.throwIfAborted();
+      if (!this.signal.aborted) return true;
+    } catch (error) {
+      if (!this.signal.aborted) {
+        if (signal.aborted) await this.stop();
+        else await this.fail(error).catch((failed: unknown) => this.#report(failed, 'failing'));
+      }
+    }
+    signal.throwIfAborted();
+    return false;
+  }
+
   /** Runs `work` in the trace context of the task. */
   within<T>(work: () => T): T {
     return this.#activity === undefined ? work() : this.#activity.within(work);
@@ -112,15 +141,14 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   });
 
   finish(result?: Result | PromiseLike<Result>): Promise<void> {
-    let unfit: unknown;
     const succeed = (value: Result | undefined): void => {
       try {
         // Encoded at once, because the caller may change the value afterwards.
-        const bytes = encodedWithin(maxValueBytes, 'The result of a task', value, encodePayload);
+        const bytes = encodeLarge('The result of a task', value, 'as-given');
         this.#decision.resolve(() => this.#command('finish', { result: bytes }));
       } catch (error) {
         this.#decision.resolve(() => {
-          unfit = error;
+          this.#unfit = error;
           return this.#failure(error, false); // A retry would produce an equally invalid result.
         });
       }
@@ -129,9 +157,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     else if (!isThenable(result)) succeed(result);
     // Until the promise settles, `fail` and `giveBack` can still decide. The promise may be waiting for them.
     else Promise.resolve(result).then(succeed, (error: unknown) => this.#decision.resolve(() => this.#failure(error)));
-    const ending = this.#end();
-    const finished = ending.then(() => {
-      if (unfit !== undefined) throw unfit;
+    const isFirst = this.#ending === undefined;
+    const finished = this.#end().then(() => {
+      if (isFirst && this.#unfit !== undefined) throw this.#unfit;
     });
     ignorePromise(finished);
     return finished;
@@ -182,17 +210,28 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     try {
       await this.#submit(this.#command('giveBack'), { withinMs: giveBackMs });
     } catch (error) {
-      if (!isExpected(error) && !isQuorateError(error, 'GRANT_LOST'))
-        this.#parts.tools.onError(error, `giving back task '${this.key}'`);
+      this.#report(error, 'giving back');
     }
+  }
+
+  #report(error: unknown, doing: string): void {
+    if (!isExpected(error) && !isQuorateError(error, 'GRANT_LOST'))
+      this.#parts.tools.onError(error, `${doing} task '${this.key}'`);
   }
 
   /** Ends the task as soon as it is decided how. Only the first call has an effect. Callers need not await the result. */
   #end(): Promise<void> {
     this.#ending ??= (async () => {
       const command = (await this.#decision.promise)();
+      // The lease is renewed until the answer is here, so also while a large result is uploaded.
+      const options = { withinMs: this.#parts.leaseMs, isPatient: true, need: 'open' } as const;
       try {
-        await this.#submit(command, { withinMs: this.#parts.leaseMs, isPatient: true });
+        await this.#submit(command, options);
+      } catch (error) {
+        if (command.kind !== 'tasks.finish' || isExpected(error) || isQuorateError(error, 'GRANT_LOST')) throw error;
+        // There is no room for the result. The task says so, and does not wait for room or for the end of its lease.
+        this.#unfit = error;
+        await this.#submit(this.#failure(error), options);
       } finally {
         this.#lease.end();
         this.#activity?.end();

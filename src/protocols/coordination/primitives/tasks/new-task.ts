@@ -1,10 +1,10 @@
 /** Validates and encodes new tasks, and splits them into commands. */
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { encodedWithin, givenName } from '../../client/arguments.ts';
-import { type CoordinationTools, newId } from '../../client/tools.ts';
-import { maxValueBytes } from '../../machine/limits.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
 import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
 import type { NewTask } from './tasks.ts';
 
@@ -27,10 +27,23 @@ const newTaskArguments = v.object({
   backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
 });
 
+/** The stamp in the last key that each node made up. */
+const stamps = new WeakMap<CoordinationTools, number>();
+
+/**
+ * Returns 32 hexadecimal digits: a rising time stamp, and 72 random bits. Keys that are added together are then
+ * neighbours in the validators' index, which changes a few of its pages instead of one for each task.
+ */
+function newKey(tools: CoordinationTools): string {
+  const stamp = Math.max((stamps.get(tools) ?? 0) + 1, Math.floor(tools.clock.wallNow()) * 1_024);
+  stamps.set(tools, stamp);
+  return stamp.toString(16).padStart(14, '0') + Buffer.from(tools.rng.bytes(9)).toString('hex');
+}
+
 /** Encodes a task for the validators. Throws the same argument errors as `add`. */
 export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>): NewTaskCommand {
   checkCall('a task', newTaskArguments, task);
-  const { input, key = newId(tools), priority = 0, after = [], notBefore = 0 } = task;
+  const { input, key = newKey(tools), priority = 0, after = [], notBefore = 0 } = task;
   const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
   compileCriteria(task.for);
   return {
@@ -41,20 +54,23 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
     backoffMs,
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
     // The encoding is canonical, so that adding the same task again is recognized.
-    input: encodedWithin(maxValueBytes, 'The input of a task', input),
+    input: encodeLarge('The input of a task', input),
     notBefore: Math.max(0, Math.ceil(Number(notBefore))),
     // The encoding is canonical, so that tasks with equal criteria share one ready list.
     ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
   };
 }
 
-/** Returns as many tasks from index `from` as fit into one command, and at least one. */
+/**
+ * Returns as many tasks from index `from` as fit into one command, and at least one. A large input counts in full, so
+ * that a command never waits for more than one upload.
+ */
 export function firstPart(tasks: readonly NewTaskCommand[], from: number): NewTaskCommand[] {
-  let bytes = 0;
-  const over = tasks.findIndex(({ input, key, after, for: criteria }, at) => {
-    if (at < from) return false;
-    bytes += 160 + input.length + (criteria?.length ?? 0) + 3 * [key, ...after].join('').length;
-    return at > from && bytes > maxAddedBytes;
-  });
-  return tasks.slice(from, over < 0 ? undefined : over);
+  let to = from;
+  for (let bytes = 0; to < tasks.length; to++) {
+    const { input, key, after, for: criteria } = tasks[to] as NewTaskCommand;
+    bytes += 160 + input.length + (criteria?.length ?? 0) + 3 * (key + after.join('')).length;
+    if (to > from && bytes > maxAddedBytes) break;
+  }
+  return tasks.slice(from, to);
 }

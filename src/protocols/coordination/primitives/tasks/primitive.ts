@@ -1,4 +1,4 @@
-import { byPrefix, handleByName } from '../../client/scope-rules.ts';
+import { byPrefix, handleWithOptions } from '../../client/scope-rules.ts';
 import { definePrimitive } from '../primitive.ts';
 import { OrderedTasks } from './ordered-tasks.ts';
 import { TasksReducer } from './reducer.ts';
@@ -8,5 +8,5 @@ import type { TaskQueues } from './tasks.ts';
 export const tasks = definePrimitive<TaskQueues, OrderedTasks>({
   reducers: () => [new TasksReducer()],
   client: ({ tools }) => new OrderedTasks(tools),
-  scopes: { tasks: handleByName, openQuestions: byPrefix, queues: byPrefix },
+  scopes: { tasks: handleWithOptions, openQuestions: byPrefix, queues: byPrefix },
 });

@@ -1,5 +1,6 @@
 /** Converts the validators' replies about tasks into public types and error messages. */
 import * as v from 'valibot';
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../../base/value.ts';
 import { decodeStored, type Sentences } from '../../client/answers.ts';
 import { type Cause, changeEvent, type TaskRecord } from './commands.ts';
@@ -34,9 +35,16 @@ function worded(cause: Cause): string {
   }
 }
 
+export const errorOf = ({ error }: TaskRecord): string | undefined =>
+  typeof error === 'object' ? worded(error) : error;
+
+/** Returns undefined for a value that must be fetched first. */
+export const decodeIfSmall = <V>(stored: Uint8Array): V =>
+  referenceIn(stored) === undefined ? decodeStored<V>(stored) : (undefined as V);
+
+/** Leaves out a large input or result. */
 export function infoOf<Input, Result>(record: TaskRecord): TaskInfo<Input, Result> {
-  const { key, state, priority, after, notBefore, failures, error, question, holder, addedBy, addedAt, changedAt } =
-    record;
+  const { key, state, priority, after, notBefore, failures, question, holder, addedBy, addedAt, changedAt } = record;
   return {
     key,
     state,
@@ -47,12 +55,12 @@ export function infoOf<Input, Result>(record: TaskRecord): TaskInfo<Input, Resul
     addedBy,
     addedAt,
     changedAt,
-    error: typeof error === 'object' ? worded(error) : error,
-    input: decodeStored(record.input),
+    error: errorOf(record),
+    input: decodeIfSmall(record.input),
     notBefore: notBefore === 0 ? undefined : notBefore,
     for: record.for && decodeStored(record.for),
     note: record.note && decodeStored(record.note),
-    result: record.result && decodeStored(record.result),
+    result: record.result && decodeIfSmall(record.result),
     holder: holder && { node: holder.node, agent: holder.agent },
   };
 }

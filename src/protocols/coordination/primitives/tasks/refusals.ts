@@ -4,6 +4,7 @@ import { defineRefusals } from '../../client/refusals.ts';
 export const { accepted, refused, tooMany } = defineRefusals({
   limits: {
     'questions-per-task': 'questions of one task',
+    // Only validators in format 5 refuse with this.
     'task-bytes': 'bytes of tasks, half of that for one node',
   },
   reasons: {

@@ -1,325 +1,196 @@
-/**
- * Stores the tasks and waiting workers of all queues, indexed by key, version, holder and position. It also accounts
- * for the space that each node uses. All decisions are made in `reducer.ts`.
- */
-import * as v from 'valibot';
+/** Reads and writes tasks during one call of the reducer, and keeps their indexes in step. It decides nothing. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
-import type { Value } from '../../../../base/value.ts';
-import { Room } from '../../machine/room.ts';
-import { knownNode, name, whole } from '../../machine/shapes.ts';
-import { Sorted } from '../../machine/sorted.ts';
+import type { RowContext } from '../../machine/row-reducer.ts';
+import type { Payer, Rows } from '../../machine/rows.ts';
+import { changesOf } from './commands.ts';
+import { Queue } from './queue.ts';
 import {
-  type Holder,
-  type NewTaskCommand,
-  type TaskRecord,
-  taskRecord,
-  type Waiter,
-  waiterRecord,
-} from './commands.ts';
+  answers,
+  asking,
+  criteriaKey,
+  type GivenAnswer,
+  heads,
+  ifShort,
+  inputs,
+  listed,
+  listOf,
+  numbers,
+  pack,
+  type RemarkKind,
+  rankOf,
+  readTask,
+  ready,
+  records,
+  remarks,
+  results,
+  type Task,
+} from './task.ts';
+import { holdingKey, workers } from './workers.ts';
 
-export interface Task {
-  readonly queue: Queue;
-  readonly record: TaskRecord;
-  /** Tasks that depend on this one. */
-  readonly followers: Set<Task>;
-  /** The bytes that the task uses, split by the nodes that wrote them. */
-  costs: readonly Cost[];
-}
-type Cost = readonly [node: NodeId, bytes: number];
+export type Changes = Partial<Task>;
 
-export interface Queue {
-  readonly name: string;
-  readonly tasks: Map<string, Task>;
-  /** Tasks by version, most recently changed last. */
-  readonly changes: Map<number, Task>;
-  /** Ready tasks, grouped by their criteria. The key `''` holds the tasks without criteria. */
-  readonly ready: Map<string, Sorted<Task>>;
-  /** The first task of each group in `ready` that has criteria. */
-  readonly heads: Sorted<HasTurn>;
-  /** The wait list: workers that wait for a task, in order of arrival. */
-  readonly line: Set<Waiter>;
-}
+/** How many tasks one call may go through, where their number has no other limit. Each costs about ten rows. */
+export const maxSteps = 100;
 
-interface HasTurn {
-  readonly record: Pick<TaskRecord, 'priority' | 'turn' | 'for'>;
-}
-
-export const byTurn = ({ record: a }: HasTurn, { record: b }: HasTurn): number =>
-  b.priority - a.priority || a.turn - b.turn;
-export const byVersion = (a: Task, b: Task): number => a.record.version - b.record.version;
-
-/** Indexes held tasks or waiting workers by node, queue and worker id. */
-class ByHolder<T> {
-  readonly #nodes = new Map<NodeId, Map<string, readonly [Holder, T]>>();
-  /** For each node, a lower bound of the epochs of its entries. */
-  readonly #epochs = new Map<NodeId, number>();
-
-  add(holder: Holder, queue: string, item: T): void {
-    const { node, epoch } = holder;
-    const own = this.#nodes.get(node) ?? new Map<string, readonly [Holder, T]>();
-    this.#nodes.set(node, own.set(keyOf(holder.id, queue), [holder, item]));
-    this.#epochs.set(node, Math.min(epoch, this.#epochs.get(node) ?? epoch));
-  }
-
-  delete({ node, id }: Holder, queue: string): void {
-    const own = this.#nodes.get(node);
-    own?.delete(keyOf(id, queue));
-    if (own?.size !== 0) return;
-    this.#nodes.delete(node);
-    this.#epochs.delete(node);
-  }
-
-  get(node: NodeId, id: string, queue: string): T | undefined {
-    return this.#nodes.get(node)?.get(keyOf(id, queue))?.[1];
-  }
-
-  of(node: NodeId): readonly T[] {
-    return [...(this.#nodes.get(node)?.values() ?? [])].map(([, item]) => item);
-  }
-
-  /** Returns the node's entries from epochs before `epoch`. The caller must remove them. */
-  before(node: NodeId, epoch: number): readonly T[] {
-    if ((this.#epochs.get(node) ?? epoch) >= epoch) return [];
-    const all = [...(this.#nodes.get(node)?.values() ?? [])];
-    const old = all.filter(([holder]) => holder.epoch < epoch);
-    this.#epochs.set(node, epoch);
-    return old.map(([, item]) => item);
-  }
-
-  clear(): void {
-    this.#nodes.clear();
-    this.#epochs.clear();
-  }
-}
-
-const keyOf = (id: string, queue: string): string => `${id} ${queue}`;
-
-const maxSentOfNode = 16;
-const maxSent = 4_096;
-const sentRecord = v.strictTuple([knownNode, name, whole(), whole()]);
-type SentRecord = v.InferOutput<typeof sentRecord>;
-
-/**
- * The last sequence number that each node's outbox sent to each queue. When the table is full, the least recently used
- * entry is evicted.
- */
-class SentNumbers {
-  readonly #charge: (node: NodeId, bytes: number) => void;
-  /** Least recently used first. */
-  readonly #last = new Map<string, SentRecord>();
-
-  constructor(charge: (node: NodeId, bytes: number) => void) {
-    this.#charge = charge;
-  }
-
-  has(node: NodeId, queue: string, [epoch, count]: readonly [number, number]): boolean {
-    const last = this.#last.get(keyOf(node, queue));
-    return last !== undefined && (epoch < last[2] || (epoch === last[2] && count <= last[3]));
-  }
-
-  add(node: NodeId, queue: string, number: readonly [number, number]): void {
-    this.#forget(this.#last.get(keyOf(node, queue)));
-    const own = this.all().filter(([other]) => other === node);
-    if (own.length === maxSentOfNode) this.#forget(own[0]);
-    else if (this.#last.size === maxSent) this.#forget(this.all()[0]);
-    this.#keep([node, queue, ...number]);
-  }
-
-  all(): readonly SentRecord[] {
-    return [...this.#last.values()];
-  }
-
-  restore(records: readonly SentRecord[]): void {
-    this.#last.clear();
-    for (const record of records) this.#keep(record);
-  }
-
-  #keep(record: SentRecord): void {
-    this.#last.set(keyOf(record[0], record[1]), record);
-    this.#charge(record[0], sentBytes(record));
-  }
-
-  #forget(record: SentRecord | undefined): void {
-    if (record === undefined) return;
-    this.#last.delete(keyOf(record[0], record[1]));
-    this.#charge(record[0], -sentBytes(record));
-  }
-}
-
-/** Returns an upper bound of the record's size in a snapshot. */
-const sentBytes = ([, queue]: SentRecord): number => 100 + 3 * queue.length;
+const writerOf = { note: 'noteBy', error: 'errorBy', question: 'questionBy' } as const;
 
 export class TaskStore {
-  readonly queues = new Map<string, Queue>();
-  /** By number. */
-  readonly tasks = new Map<number, Task>();
-  readonly held = new ByHolder<Task>();
-  readonly waiting = new ByHolder<Waiter>();
-  /** Space accounting. Done and cancelled tasks are evicted when space runs out. */
-  readonly room = new Room<Task>(byVersion);
-  readonly sent = new SentNumbers((node, bytes) => this.room.charge(node, bytes));
+  readonly context: RowContext;
+  readonly rows: Rows;
+  /** What is left of `maxSteps`. */
+  steps = maxSteps;
+  /** One object for each task, so that all parts of the call see its changes. */
+  readonly #tasks = new Map<number, Task>();
+  readonly #queues = new Map<string, Queue>();
 
-  /** Adds a task to the indexes and charges its bytes. */
-  list(task: Task): void {
-    const { queue, record } = task;
-    this.#charge(task);
-    queue.changes.set(record.version, task);
-    if (record.state === 'ready') setReady(task, (line) => line.add(task));
-    if (record.holder !== undefined) this.held.add(record.holder, queue.name, task);
+  private constructor(context: RowContext) {
+    this.context = context;
+    this.rows = context.rows;
   }
 
-  /** Reverses `list`. Call it before changing the record. */
-  unlist(task: Task): void {
-    const { queue, record } = task;
-    this.#discharge(task);
-    queue.changes.delete(record.version);
-    if (record.state === 'ready') setReady(task, (line) => line.delete(task));
-    if (record.holder !== undefined) this.held.delete(record.holder, queue.name);
+  /** Runs one call of the reducer. The row of each queue is written once, at the end. */
+  static during<T>(context: RowContext, call: (store: TaskStore) => T): T {
+    const store = new TaskStore(context);
+    const result = call(store);
+    for (const queue of store.#queues.values()) queue.save();
+    return result;
   }
 
-  /** Removes the finished dependency `done` from a task that still has other dependencies. */
-  shorten(task: Task, done: string): void {
-    const { record, costs } = task;
-    record.after = record.after.filter((key) => key !== done);
-    const [[addedBy, bytes], ...others] = costs as [Cost, ...Cost[]];
-    task.costs = [[addedBy, bytes - nameBytes(done)], ...others];
-    this.room.charge(addedBy, -nameBytes(done));
+  /** `node` pays for the queue's row if it is new. Leave it out for a queue that exists. */
+  queue(name: string, node = '' as NodeId): Queue {
+    let queue = this.#queues.get(name);
+    if (queue === undefined) {
+      queue = new Queue(this.context, name, node);
+      this.#queues.set(name, queue);
+    }
+    return queue;
   }
 
-  #charge(task: Task): void {
-    task.costs = costsOf(task.queue.name, task.record);
-    if (isForgettable(task.record)) this.room.keep(task, task.record.addedBy, sizeOf(task));
-    else for (const [node, bytes] of task.costs) this.room.charge(node, bytes);
-  }
-
-  #discharge(task: Task): void {
-    if (isForgettable(task.record)) this.room.release(task, task.record.addedBy, sizeOf(task));
-    else for (const [node, bytes] of task.costs) this.room.charge(node, -bytes);
-  }
-
-  enterLine(queue: Queue, waiter: Waiter): void {
-    this.queues.set(queue.name, queue);
-    queue.line.add(waiter);
-    this.waiting.add(waiter.holder, queue.name, waiter);
-    this.room.charge(waiter.holder.node, waiterBytes(waiter));
-  }
-
-  /** Removes a worker from the wait list. */
-  leaveLine(queue: Queue, waiter: Waiter): void {
-    queue.line.delete(waiter);
-    this.waiting.delete(waiter.holder, queue.name);
-    this.room.charge(waiter.holder.node, -waiterBytes(waiter));
-    this.#tidy(queue);
-  }
-
-  #tidy({ name, tasks, line }: Queue): void {
-    if (tasks.size === 0 && line.size === 0) this.queues.delete(name);
-  }
-
-  /** Creates a task from its record and indexes it. */
-  add(queue: Queue, record: TaskRecord): Task {
-    const task: Task = { queue, record, followers: new Set(), costs: [] };
-    this.queues.set(queue.name, queue);
-    this.tasks.set(record.number, task);
-    queue.tasks.set(record.key, task);
-    for (const key of record.after) queue.tasks.get(key)?.followers.add(task);
-    this.list(task);
+  task(number: number): Task | undefined {
+    const task = this.#tasks.get(number) ?? readTask(this.rows, number);
+    if (task !== undefined) this.#tasks.set(number, task);
     return task;
   }
 
+  find(queue: string, key: string): Task | undefined {
+    const number = this.rows.get(numbers, [queue, key]);
+    return number === undefined ? undefined : this.task(number);
+  }
+
+  /** Returns the task of a list that has not changed for the longest time. */
+  oldest(queue: Queue, list: number): Task | undefined {
+    const found = queue.count(list) === 0 ? undefined : this.rows.first(listed, [queue.name, list]);
+    return found && this.task(found[1]);
+  }
+
+  /** Stores what never changes of a new task. The first `change` stores the rest. */
+  add(task: Task, input: Uint8Array): void {
+    const payer = payerOf(task);
+    this.#tasks.set(task.number, task);
+    this.rows.put(numbers, [task.queue, task.key], task.number, payer);
+    if (task.input === undefined) this.rows.put(inputs, [task.number], input, payer);
+  }
+
+  /** Changes a task, and tells its watchers. */
+  change(task: Task, changes: Changes): void {
+    const before = { ...task };
+    task.former = undefined;
+    Object.assign(task, changes);
+    task.version = this.context.nextToken();
+    task.changedAt = this.context.time;
+    this.#write(before, task);
+    this.context.emit(changesOf(task.queue), { key: task.key });
+  }
+
+  /** Changes a task in a way that its watchers need not hear of. */
+  update(task: Task, changes: Changes): void {
+    const before = { ...task };
+    this.#write(before, Object.assign(task, changes));
+  }
+
+  /** Replaces a remark. Like the next three methods, it must be followed by `change`. */
+  remark(task: Task, kind: RemarkKind, said: string | Uint8Array, node: NodeId): void {
+    this.rows.put(remarks, [task.number, kind], said, { node, name: task.queue });
+    task[writerOf[kind]] = node;
+  }
+
+  dropRemark(task: Task, kind: RemarkKind): void {
+    if (task[writerOf[kind]] === undefined) return;
+    this.rows.delete(remarks, [task.number, kind]);
+    task[writerOf[kind]] = undefined;
+  }
+
+  addAnswer(task: Task, answer: GivenAnswer): void {
+    this.rows.put(answers, [task.number, task.answers++], answer, { node: answer[2], name: task.queue });
+  }
+
+  dropAnswers(task: Task): void {
+    while (task.answers > 0) this.rows.delete(answers, [task.number, --task.answers]);
+  }
+
+  setResult(task: Task, result: Uint8Array): void {
+    task.result = ifShort(result);
+    if (task.result === undefined) this.rows.put(results, [task.number], result, payerOf(task));
+  }
+
+  /** Removes a task that is done or cancelled. */
   remove(task: Task): void {
-    this.unlist(task);
-    this.tasks.delete(task.record.number);
-    task.queue.tasks.delete(task.record.key);
-    for (const key of task.record.after) task.queue.tasks.get(key)?.followers.delete(task);
-    this.#tidy(task.queue);
+    const { number } = task;
+    this.#unlist(task);
+    this.dropRemark(task, 'note');
+    this.dropRemark(task, 'error');
+    if (task.input === undefined) this.rows.delete(inputs, [number]);
+    if (task.state === 'done' && task.result === undefined) this.rows.delete(results, [number]);
+    this.rows.delete(numbers, [task.queue, task.key]);
+    this.rows.delete(records, [number]);
+    this.#tasks.delete(number);
   }
 
-  snapshot(): Value {
-    const sent = this.sent.all();
-    if (this.queues.size === 0 && sent.length === 0) return undefined;
-    const queues = [...this.queues.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-    // Ordered by number, so that each task comes after its dependencies.
-    const tasks = [...this.tasks.values()].map(({ queue, record }) => [queue.name, record]);
-    return { tasks, line: queues.flatMap(({ line }) => [...line]), ...(sent.length > 0 && { sent }) };
-  }
-
-  restore(snapshot: Value): void {
-    const { tasks, line, sent } = v.parse(snapshotSchema, snapshot ?? { tasks: [], line: [] });
-    for (const all of [this.queues, this.tasks, this.held, this.waiting, this.room]) all.clear();
-    this.sent.restore(sent);
-    for (const [name, record] of tasks) this.add(this.queues.get(name) ?? newQueue(name), record);
-    for (const waiter of line) this.enterLine(this.queues.get(waiter.queue) ?? newQueue(waiter.queue), waiter);
-    // The tasks were added in the order of their numbers, but `changes` must be ordered by version.
-    for (const task of [...this.tasks.values()].sort(byVersion)) {
-      this.unlist(task);
-      this.list(task);
+  #write(before: Task, task: Task): void {
+    const { rows, context } = this;
+    const { number, queue } = task;
+    const payer = payerOf(task);
+    rows.put(records, [number], pack(task), payer);
+    if (before.version !== task.version || listOf(before) !== listOf(task)) {
+      if (before.version !== 0) this.#unlist(before);
+      rows.put(listed, [queue, listOf(task), task.version], number, payer);
+      this.queue(queue, task.addedBy).enter(listOf(task), task.changedAt);
+    }
+    if (before.state !== task.state || before.turn !== task.turn) {
+      if (before.state === 'ready') this.#setReady(before, false);
+      if (task.state === 'ready') this.#setReady(task, true);
+      if (before.state === 'asking') rows.delete(asking, [number]);
+      if (task.state === 'asking') rows.put(asking, [number], true, payer);
+    }
+    if (before.holder !== task.holder) {
+      if (before.holder !== undefined) rows.delete(workers, holdingKey(task, before.holder));
+      if (task.holder !== undefined)
+        rows.put(workers, holdingKey(task, task.holder), true, { node: task.holder.node, name: queue });
+    }
+    if (before.dueAt !== task.dueAt) {
+      if (before.dueAt !== undefined) context.unschedule({ at: before.dueAt, key: number, kind: 'timer' });
+      if (task.dueAt !== undefined) context.schedule({ at: task.dueAt, key: number, kind: 'timer' }, payer);
     }
   }
+
+  #unlist(task: Task): void {
+    this.rows.delete(listed, [task.queue, listOf(task), task.version]);
+    this.queue(task.queue).leave(listOf(task));
+  }
+
+  #setReady(task: Task, isReady: boolean): void {
+    const { rows } = this;
+    const { queue, for: criteria } = task;
+    const group = criteriaKey(criteria);
+    const first = () => (criteria === undefined ? undefined : rows.first(ready, [queue, group]));
+    const was = first();
+    if (isReady) rows.put(ready, [queue, group, rankOf(task.priority), task.turn], task.number, payerOf(task));
+    else rows.delete(ready, [queue, group, rankOf(task.priority), task.turn]);
+    const is = first();
+    if (criteria === undefined || was?.[1] === is?.[1]) return;
+    if (was !== undefined) rows.delete(heads, [queue, was[0][2], was[0][3]]);
+    if (is !== undefined) rows.put(heads, [queue, is[0][2], is[0][3]], criteria, payerOf(this.task(is[1]) as Task));
+  }
 }
 
-/** Applies `change` to the ready list for this task's criteria, and updates `heads`. */
-function setReady({ queue, record }: Task, change: (line: Sorted<Task>) => void): void {
-  const key = criteriaKey(record.for);
-  const line = queue.ready.get(key) ?? new Sorted<Task>(byTurn);
-  const { first } = line;
-  change(line);
-  if (line.first === undefined) queue.ready.delete(key);
-  else queue.ready.set(key, line);
-  if (record.for === undefined || line.first === first) return;
-  if (first !== undefined) queue.heads.delete(first);
-  if (line.first !== undefined) queue.heads.add(line.first);
-}
-
-const snapshotSchema = v.strictObject({
-  tasks: v.array(v.strictTuple([v.string(), taskRecord])),
-  line: v.array(waiterRecord),
-  sent: v.optional(v.array(sentRecord), []),
-});
-
-export const newQueue = (name: string): Queue => ({
-  name,
-  tasks: new Map(),
-  changes: new Map(),
-  ready: new Map(),
-  line: new Set(),
-  heads: new Sorted(byTurn),
-});
-
-export const criteriaKey = (criteria: Uint8Array | undefined): string => Buffer.from(criteria ?? []).toString('latin1');
-const isForgettable = ({ state }: TaskRecord): boolean => state === 'done' || state === 'cancelled';
-
-/** Returns an upper bound of the task's total size in a snapshot, including its deadline. */
-export const sizeOf = ({ costs }: Pick<Task, 'costs'>): number => costs.reduce((sum, [, bytes]) => sum + bytes, 0);
-
-/** Returns the bytes of a task, split by the nodes that wrote them. */
-function costsOf(queue: string, record: TaskRecord): readonly Cost[] {
-  const { addedBy, noteBy, errorBy, questionBy, answers = [], former, holder = former, note, result } = record;
-  const costs: Cost[] = [[addedBy, bytesOf(queue, record) + (result?.length ?? 0)]];
-  if (noteBy !== undefined) costs.push([noteBy, textBytes(note)]);
-  if (errorBy !== undefined) costs.push([errorBy, errorBytes(record.error)]);
-  if (questionBy !== undefined) costs.push([questionBy, textBytes(record.question)]);
-  for (const [asked, answer, by] of answers) costs.push([by, textBytes(asked) + answer.length]);
-  if (holder?.agent !== undefined) costs.push([holder.node, textBytes(holder.agent)]);
-  return costs;
-}
-
-const nameBytes = (name: string): number => 4 + Buffer.byteLength(name);
-
-/** Returns an upper bound of the size of a new task. */
-export function bytesOf(queue: string, { key, input, after, for: criteria, trace }: NewTaskCommand): number {
-  let size = 700 + input.length + (criteria?.length ?? 0) + (trace?.length ?? 0);
-  for (const text of [queue, key, ...after]) size += nameBytes(text);
-  return size;
-}
-
-/** Returns an upper bound of the size of a text or value stored in a task, including its writer's node id. */
-export const textBytes = (said: string | Uint8Array | undefined): number => 96 + Buffer.byteLength(said ?? '');
-
-/** Like `textBytes`. A cause takes at most 40 bytes besides its key. */
-export const errorBytes = (error: TaskRecord['error']): number =>
-  typeof error === 'object' ? 40 + textBytes('key' in error ? error.key : '') : textBytes(error);
-
-/** Returns an upper bound of a waiting worker's size. The queue name counts twice: it is also in the deadline key. */
-export const waiterBytes = ({ queue, holder }: Waiter): number =>
-  400 + 2 * Buffer.byteLength(queue) + Buffer.byteLength(holder.agent ?? '');
+export const payerOf = ({ addedBy, queue }: Task): Payer => ({ node: addedBy, name: queue });

@@ -21,7 +21,7 @@ export interface TaskQueues {
    * await builds.add({ input: { commit: 'a1b2c3' } });
    * await builds.work(async ({ input }) => build(input.commit), { concurrency: 4, signal });
    */
-  tasks<Input = Value, Result = Value>(queue: string, options?: InScope): Tasks<Input, Result>;
+  tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions & InScope): Tasks<Input, Result>;
   /**
    * Returns up to 64 unanswered questions from all queues, oldest task first. Answer one with
    * `tasks(queue).answer(key, answer)`. Rejects like any read.
@@ -29,6 +29,20 @@ export interface TaskQueues {
   openQuestions(options?: ReadOptions & InScope): Promise<readonly TaskQuestion[]>;
   /** Returns the queues that have tasks or waiting workers, sorted by name. Rejects like any read. */
   queues(options?: ReadOptions & InScope): Promise<readonly TaskQueueStatus[]>;
+}
+
+/**
+ * How long a queue keeps its ended tasks, in milliseconds; `Infinity` keeps them until you delete them. A time that you
+ * choose is never cut short. When the store is nearly full, the defaults are, down to a minute.
+ *
+ * A handle sets the times for the whole queue whenever it adds or takes a task, also for tasks that have ended already.
+ * A handle without them changes nothing. They hold until the queue has neither tasks nor waiting workers.
+ */
+export interface QueueOptions {
+  /** For done and cancelled tasks. A done task also stays while a task that depends on it may run. Default: a day. */
+  readonly keepDoneMs?: number | undefined;
+  /** For failed tasks, which can be retried for so long. Default: 30 days. */
+  readonly keepFailedMs?: number | undefined;
 }
 
 export interface TaskQueueStatus {
@@ -58,16 +72,19 @@ export interface TaskQuestion extends Pick<TaskInfo, 'key' | 'holder' | 'changed
 export type TaskState = 'waiting' | 'ready' | 'running' | 'asking' | 'done' | 'failed' | 'cancelled';
 
 export interface NewTask<Input = Value> {
-  /** The input for the worker. At most 32 KiB, encoded. */
+  /** The input for the worker. At most 64 MiB, encoded. */
   readonly input: Input;
   /**
    * Identifies the task in its queue. Adding an existing key has no effect if the input is the same, and is rejected
-   * otherwise. Default: random.
+   * otherwise. Default: a unique key.
    */
   readonly key?: string | undefined;
   /** Tasks with higher priority are taken first; ties go to the task added first. An integer, default 0. */
   readonly priority?: number | undefined;
-  /** Keys of up to 64 tasks that must be done first. Each must be in the queue, or earlier in the same call. */
+  /**
+   * Keys of up to 64 tasks that must be done first. Each must be in the queue, or earlier in the same call. Their
+   * results stay until this task is done, cancelled or removed, so its worker can read them with `result`.
+   */
   readonly after?: readonly string[] | undefined;
   /** The earliest time at which a worker may take it: a date, or milliseconds since 1970. At most a year from now. */
   readonly notBefore?: Date | number | undefined;
@@ -153,8 +170,9 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
   progress(note: Value): Promise<void>;
   /**
    * Completes the task with a result, or with the value of a promise. If the promise rejects, the attempt fails. A
-   * result above 32 KiB, encoded, fails the task and rejects with `PAYLOAD_TOO_LARGE`. Rejects with `GRANT_LOST` if
-   * another worker has the task, or with the errors of any command. Need not be awaited.
+   * result above 64 MiB, encoded, fails the task and rejects with `PAYLOAD_TOO_LARGE`. If even the store's reserve has
+   * no room for it, the attempt fails, and this rejects with `LIMIT_EXCEEDED`. Rejects with `GRANT_LOST` if another
+   * worker has the task, or with the errors of any command. Need not be awaited.
    *
    * While the promise is pending, `fail` and `giveBack` still end the task. The promise's value is then ignored.
    */
@@ -181,7 +199,7 @@ export interface Tasks<Input = Value, Result = Value> {
    * added in batches of up to 48 KiB, so the first tasks may have been added even after an error.
    *
    * Throws `INVALID_ARGUMENT`, `ALREADY_EXISTS` (the key exists with another input), `NOT_FOUND` (a task in `after` is
-   * unknown or cancelled), `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE`, and the errors of any command.
+   * unknown or cancelled), `LIMIT_EXCEEDED` (the store is full), `PAYLOAD_TOO_LARGE`, and the errors of any command.
    *
    * @example
    * await pages.add(urls.map((url) => ({ key: url, input: { url } })));
@@ -219,11 +237,7 @@ export interface Tasks<Input = Value, Result = Value> {
       readonly timeoutMs?: number | undefined;
     },
   ): Promise<Task<Input, Result> | undefined>;
-  /**
-   * Returns one task, or undefined if it is unknown. Failed tasks are kept for a week, done and cancelled tasks for an
-   * hour. When space runs out, the node whose done and cancelled tasks use the most space loses its oldest ones
-   * earlier.
-   */
+  /** Returns one task, or undefined if it is unknown. `QueueOptions` says how long ended tasks are kept. */
   get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined>;
   /**
    * Waits until the task has ended, and returns its result. Throws `NOT_FOUND`, or `HANDLER_FAILED` if the task failed
@@ -231,7 +245,13 @@ export interface Tasks<Input = Value, Result = Value> {
    */
   result(key: string, options?: OrderingOptions): Promise<Result>;
   /** Lists all tasks, or those in one state, most recently changed last. Pages are fetched as the loop advances. */
-  list(options?: ReadOptions & { readonly state?: TaskState | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
+  list(
+    options?: ReadOptions & {
+      readonly state?: TaskState | undefined;
+      /** With `false`, an input or result above 32 KiB is not fetched, and is undefined. Default true. */
+      readonly largeValues?: boolean | undefined;
+    },
+  ): AsyncIterable<TaskInfo<Input, Result>>;
   /**
    * Yields every task, and then each change. A slow reader gets the newest state of each task. Ends when `signal`
    * aborts or the mesh stops.
@@ -249,4 +269,13 @@ export interface Tasks<Input = Value, Result = Value> {
    * false for other tasks, including those that failed because of a dependency.
    */
   retry(key: string, options?: OrderingOptions): Promise<boolean>;
+  /**
+   * Deletes a task that has ended, and frees its space and its key. Deleting a failed task cancels the tasks that depend
+   * on it. Resolves with false if the task is unknown or open, or if a task that may still run needs its result.
+   */
+  delete(key: string, options?: OrderingOptions): Promise<boolean>;
+  /** Like `delete` for all ended tasks, or for those in one state. Resolves with the number of deleted tasks. */
+  deleteEnded(
+    options?: OrderingOptions & { readonly state?: 'done' | 'failed' | 'cancelled' | undefined },
+  ): Promise<number>;
 }

@@ -1,13 +1,12 @@
 /** Workers of one process, with time under control. */
 import { expect, it, vi } from 'vitest';
-import type { AnyReducer } from '../../../../../src/protocols/coordination/machine/reducer.ts';
 import { OrderedTasks } from '../../../../../src/protocols/coordination/primitives/tasks/ordered-tasks.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
 import type { Task } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
 import { SharedOrder } from '../../local-tools.ts';
 
 function worker() {
-  const shared = new SharedOrder([new TasksReducer() as AnyReducer]);
+  const shared = new SharedOrder([new TasksReducer()]);
   const errors: unknown[] = [];
   const node = shared.node();
   const tasks = new OrderedTasks({ ...node, onError: (error) => void errors.push(error) });

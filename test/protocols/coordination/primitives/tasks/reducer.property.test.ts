@@ -1,214 +1,105 @@
 /** What must hold after any commands whatever. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import { createIdentity } from '../../../../../src/base/identity/identity.ts';
-import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import type { Value } from '../../../../../src/base/value.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
-import type { TaskRecord, Waiter } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
-import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
+import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { runs } from '../../../../simulation/seeds.ts';
+import { day, type Fields, nothing, Replica } from './replica.ts';
+import { play, queues, type Step, steps } from './steps.ts';
 
-const nodes: readonly NodeId[] = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
-const encode = (value: Value): Uint8Array => encodePayload(value, 100_000);
+const anySteps = steps([0, 0, 0, 0, 0, 10, 10, 1_500, 25_000, 4_000_000], { withRetention: true });
+const anyQuota = fc.constantFrom(2 ** 30, 3_000, 8_000);
 
-interface Step {
-  readonly client: number;
-  readonly afterMs: number;
-  readonly command: { readonly kind: string; readonly [field: string]: Value };
-}
-
-const key = fc.constantFrom('a', 'b', 'c', 'd', 'e');
-const queue = fc.constantFrom('q', 'q', 'q', 'other');
-const value = fc.constantFrom(encode(1), encode('x'.repeat(300)));
-const criteria = fc.constantFrom(undefined, undefined, undefined, encode({ zone: 'eu' }));
-const task = fc
-  .record({
-    key,
-    input: value,
-    priority: fc.constantFrom(0, 0, 1),
-    after: fc.oneof({ weight: 3, arbitrary: fc.constant([]) }, fc.uniqueArray(key, { maxLength: 2 })),
-    notBefore: fc.constantFrom(0, 0, 0, 1_020_000),
-    for: criteria,
-    attempts: fc.constantFrom(1, 2, 5),
-    backoffMs: fc.constantFrom(0, 1_000),
-  })
-  .map(({ for: wanted, ...rest }) => ({ ...rest, ...(wanted !== undefined && { for: wanted }) }));
-const make = (verb: string, fields: Record<string, fc.Arbitrary<unknown>>) =>
-  fc.record(fields).map((parts) => ({ kind: `tasks.${verb}`, ...parts }) as Step['command']);
-/** `token: 0`: what the holder of some task would say. */
-const held = { queue, key, token: fc.constantFrom(0, 0, 0, 0, 3) };
-const id = fc.constantFrom('1', '2', '3').map((one) => one.padStart(32, '0'));
-const take = make('take', {
-  queue,
-  id,
-  fits: fc.constantFrom([], [encode({ zone: 'eu' })]),
-  leaseMs: fc.constantFrom(1_000, 20_000),
-  waitMs: fc.constantFrom(0, 30_000),
-  epoch: fc.constantFrom(1, 1, 1, 2),
-});
-const command = fc.oneof(
-  { weight: 4, arbitrary: make('add', { queue, tasks: fc.array(task, { maxLength: 3 }) }) },
-  { weight: 6, arbitrary: take },
-  make('leave', { queue, id }),
-  make('lost', { node: fc.constantFrom(...nodes), epoch: fc.constantFrom(1, 2) }),
-  make('renew', held),
-  make('renew', { ...held, note: value }),
-  { weight: 3, arbitrary: make('finish', { ...held, result: value }) },
-  { weight: 2, arbitrary: make('fail', { ...held, error: fc.constant('why'), retry: fc.boolean() }) },
-  make('giveBack', { ...held, note: value }),
-  { weight: 2, arbitrary: make('ask', { ...held, question: fc.constantFrom('which?', 'when?') }) },
-  { weight: 3, arbitrary: make('answer', { queue, key, answer: value }) },
-  make('cancel', { queue, key }),
-  make('retry', { queue, key }),
-);
-const steps: fc.Arbitrary<Step[]> = fc.array(
-  fc.record({ client: fc.nat(2), afterMs: fc.constantFrom(0, 0, 0, 0, 0, 10, 10, 1_500, 25_000, 4_000_000), command }),
-  { maxLength: 80, size: 'max' },
-);
-
-interface State {
-  readonly time: number;
-  readonly tasks: readonly (readonly [string, TaskRecord])[];
-  readonly line: readonly Waiter[];
-}
-
-class Replica {
-  readonly machine: CoordinationMachine;
-  readonly #maxBytes: number | undefined;
-  #seq = 0;
-  #time = 1_000_000;
-
-  constructor(maxBytes?: number) {
-    this.#maxBytes = maxBytes;
-    this.machine = new CoordinationMachine([new TasksReducer()], maxBytes);
-  }
-
-  step({ client, afterMs, command: told }: Step): { answer: Value; events: unknown } {
-    this.#time += afterMs;
-    this.#seq += 1;
-    const held = told['token'] === 0 ? this.state.tasks.filter(([, { holder }]) => holder !== undefined) : [];
-    const [of, record] = held[this.#seq % held.length] ?? [];
-    const filled = { ...told, ...(record && { queue: of, key: record.key, token: record.token }) };
-    const by = record?.holder?.node ?? (nodes[client] as NodeId);
-    const context = { seq: this.#seq, time: this.#time, client: by, validators: nodes.slice(1) };
-    const answer = decodePayload(this.machine.apply(encode(filled), context));
-    return { answer: answer.ok ? answer.value : 'nothing', events: this.machine.takeEvents() };
-  }
-
-  get state(): State {
-    const decoded = decodeValue(this.machine.snapshot());
-    if (!decoded.ok) throw new Error(decoded.reason);
-    const { time, reducers } = decoded.value as unknown as { time: number; reducers: [string, State][] };
-    return { tasks: [], line: [], ...reducers[0]?.[1], time };
-  }
-
-  takenOver(): Replica {
-    const other = new Replica(this.#maxBytes);
-    other.#time = this.#time;
-    other.#seq = this.#seq;
-    other.machine.restore(this.machine.snapshot());
-    return other;
-  }
-}
+type State = readonly (TaskRecord & { readonly queue: string })[];
+const stateOf = (replica: Replica): State =>
+  queues.flatMap((queue) => replica.list(queue).map((task) => ({ ...task, queue })));
 
 const over = ['done', 'failed', 'cancelled'];
 
-function check(before: State, now: State, { kind }: Step['command']): void {
-  const nowBy = new Map(now.tasks.map(([of, record]) => [`${of}/${record.number}`, record]));
-  const highest = Math.max(0, ...before.tasks.map(([, { token }]) => token));
-  for (const [of, was] of before.tasks) {
-    const is = nowBy.get(`${of}/${was.number}`);
+/** `before` is the state just before the command. */
+function check(before: State, now: State, time: number, { kind }: Step['command']): void {
+  const highest = Math.max(0, ...before.map(({ token }) => token));
+  for (const was of before) {
+    const is = now.find(({ number }) => number === was.number);
     if (!over.includes(was.state)) expect(is, `${was.key} is lost`).toBeDefined();
     if (is?.state === 'done' && was.state !== 'done') expect(kind).toBe('tasks.finish');
     if (was.state === 'done' && is !== undefined) expect(is).toEqual(was);
     // Whoever has it now and did not before, has a token above all.
     if (is !== undefined && is.token !== was.token) expect(is.token).toBeGreaterThan(highest);
   }
-  const held = now.tasks.flatMap(([, { holder, token }]) => (holder === undefined ? [] : [token]));
+  const held = now.flatMap(({ holder, token }) => (holder === undefined ? [] : [token]));
   expect(new Set(held).size).toBe(held.length);
-  const waits = new Set(now.line.filter(({ until }) => until > now.time).map((waiter) => waiter.queue));
-  for (const [of, { state, holder, question, after, notBefore, for: wanted }] of now.tasks) {
+  for (const { queue, state, holder, question, after, notBefore } of now) {
     if (holder !== undefined) expect(state).toBe(question === undefined ? 'running' : 'asking');
     if (state === 'running') expect(holder).toBeDefined();
     if (state === 'asking') expect(question).toBeDefined();
-    if (state === 'waiting') expect(after.length > 0 || notBefore > now.time).toBe(true);
-    if (state === 'ready' && wanted === undefined) expect(waits.has(of)).toBe(false);
     if (state !== 'waiting') continue;
+    expect(after.length > 0 || notBefore > time).toBe(true);
     // What it waits for can still be done.
-    for (const one of after) {
-      const other = now.tasks.find(([queueOf, record]) => queueOf === of && record.key === one)?.[1].state;
-      expect(other).toSatisfy((found) => found !== undefined && found !== 'done' && found !== 'cancelled');
+    for (const key of after) {
+      const other = now.find((task) => task.queue === queue && task.key === key)?.state;
+      expect(other).toSatisfy((found) => found !== undefined && !over.includes(found));
     }
   }
 }
 
-it('loses no task, and gives each to one worker at a time', () => {
+it('loses no task, gives each to one worker at a time, and keeps the results that it needs', () => {
   fc.assert(
-    fc.property(steps, fc.constantFrom(undefined, 3_000, 8_000), (all, maxBytes) => {
-      const replica = new Replica(maxBytes);
-      for (const step of all) {
-        const before = replica.state;
-        replica.step(step);
-        check(before, replica.state, step.command);
-      }
+    fc.property(anySteps, anyQuota, (all, quotaBytes) => {
+      const replica = new Replica({ quotaBytes });
+      /** By the number of a task. */
+      const dependencies = new Map<number, readonly string[]>();
+      all.forEach((step, at) => {
+        // A task may fail and be forgotten within one pause, so the state is read after it.
+        replica.pass(step.afterMs);
+        const before = stateOf(replica);
+        play(replica, { ...step, afterMs: 0 }, at);
+        const now = stateOf(replica);
+        check(before, now, replica.time, step.command);
+        for (const { number, queue, key, state } of now) {
+          if (!dependencies.has(number)) {
+            const given = (step.command['tasks'] as readonly Fields[]).find((task) => task['key'] === key);
+            dependencies.set(number, given?.['after'] as string[]);
+          }
+          if (state === 'done' || state === 'cancelled') continue;
+          const keys = now.filter((task) => task.queue === queue && task.number < number).map((task) => task.key);
+          expect(keys).toEqual(expect.arrayContaining([...(dependencies.get(number) ?? [])]));
+        }
+      });
+      replica.pass(400 * day);
+      expect(replica.remains()).toEqual(nothing);
     }),
     { numRuns: runs(300) },
   );
 });
 
-it('is the same at every replica, also at one that took over in between, and keeps to its room', () => {
+it('is the same at every replica, also at one that restarts after each command', () => {
   fc.assert(
-    fc.property(steps, fc.nat(60), fc.constantFrom(undefined, 3_000, 8_000), (all, at, maxBytes) => {
-      const [one, other] = [new Replica(maxBytes), new Replica(maxBytes)];
-      let third = new Replica(maxBytes);
-      all.forEach((step, index) => {
-        if (index === at) third = one.takenOver();
-        const told = one.step(step);
-        expect(other.step(step)).toEqual(told);
-        expect(third.step(step)).toEqual(told);
-        // One result may be more.
-        if (maxBytes !== undefined) expect(one.machine.snapshot().length).toBeLessThan(maxBytes + 1_000);
+    fc.property(anySteps, anyQuota, (all, quotaBytes) => {
+      const [one, other] = [new Replica({ quotaBytes }), new Replica({ quotaBytes })];
+      all.forEach((step, at) => {
+        expect(play(other, step, at)).toEqual(play(one, step, at));
+        expect(other.machine.takeEvents()).toEqual(one.machine.takeEvents());
+        other.machine.restore(other.machine.snapshot());
       });
-      expect(third.machine.snapshot()).toEqual(one.machine.snapshot());
-      expect(third.machine.nextDeadline()).toBe(one.machine.nextDeadline());
+      expect(other.machine.snapshot()).toEqual(one.machine.snapshot());
+      expect(other.machine.nextDeadline()).toBe(one.machine.nextDeadline());
     }),
-    { numRuns: runs(200) },
+    { numRuns: runs(100) },
   );
 });
 
 it('always has a next moment for what a worker holds or what waits for a time', () => {
   fc.assert(
-    fc.property(steps, (all) => {
+    fc.property(anySteps, (all) => {
       const replica = new Replica();
-      for (const step of all) replica.step(step);
+      for (const [at, step] of all.entries()) play(replica, step, at);
       // With time alone, everything that is held goes back, and what waited for a time is ready.
-      for (let round = 0; round < 40; round++) {
-        replica.step({ client: 0, afterMs: 30_000, command: { kind: 'tick' } });
-      }
-      for (const [, { state, holder, after }] of replica.state.tasks) {
+      replica.pass(1_200_000);
+      for (const { state, holder, after } of stateOf(replica)) {
         expect(holder).toBeUndefined();
         if (state === 'waiting') expect(after.length).toBeGreaterThan(0);
       }
     }),
     { numRuns: runs(100) },
   );
-});
-
-it('believes only validators that a process has ended, and of that process alone', () => {
-  const replica = new Replica();
-  const worker = nodes[0] as NodeId;
-  const say = (client: number, command: Step['command']): Value => replica.step({ client, afterMs: 0, command }).answer;
-  const task = { key: 'a', input: encode(1), priority: 0, after: [], notBefore: 0, attempts: 1, backoffMs: 0 };
-  say(0, { kind: 'tasks.add', queue: 'q', tasks: [task] });
-  const id = '1'.padStart(32, '0');
-  say(0, { kind: 'tasks.take', queue: 'q', id, fits: [], leaseMs: 20_000, waitMs: 0, epoch: 2 });
-  const lost = (epoch: number): Step['command'] => ({ kind: 'lost', node: worker, epoch });
-  expect(say(0, lost(2))).toEqual(['NOT_PERMITTED', {}]);
-  say(1, lost(1));
-  expect(replica.state.tasks[0]?.[1].holder?.node).toBe(worker);
-  say(1, lost(2));
-  expect(replica.state.tasks[0]?.[1].state).toBe('ready');
 });

@@ -1,91 +1,27 @@
 /** What one member can do to the tasks of others, and what it cannot. */
 import { describe, expect, it } from 'vitest';
-import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
-import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
-import type { Value } from '../../../../../src/base/value.ts';
-import { maxAnswerBytes } from '../../../../../src/protocols/coordination/machine/limits.ts';
-import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
-import { maxFits, type TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
-import { keepOpenMs, TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
+import {
+  keepOpenMs,
+  maxFits,
+  type TaskRecord,
+} from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
+import { day, encode, Replica as Queue } from './replica.ts';
 
-const encode = (value: Value): Uint8Array => encodePayload(value, maxAnswerBytes);
 const [one, two, text] = [encode(1), encode(2), encode('x'.repeat(4_000))];
-const idOf = (number: number): string => String(number).padStart(32, '0');
-
-type Fields = { readonly [field: string]: Value };
-type Told = readonly [Value] | readonly [code: string, data: Fields];
-
-class Queue {
-  readonly machine: CoordinationMachine;
-  time = 1_000_000;
-  #seq = 0;
-
-  constructor(maxBytes?: number) {
-    this.machine = new CoordinationMachine([new TasksReducer()], maxBytes);
-  }
-
-  tell(client: string, verb: string, fields: Fields): Told {
-    this.#seq += 1;
-    const context = { seq: this.#seq, time: this.time, client: client as NodeId, validators: [] };
-    const command = { kind: `tasks.${verb}`, queue: 'q', ...fields };
-    return this.#read(this.machine.apply(encode(command), context));
-  }
-
-  add(client: string, key: string, fields: Fields = {}): Told {
-    const usual = { key, input: one, priority: 0, after: [], notBefore: 0, attempts: 1_000, backoffMs: 0 };
-    return this.tell(client, 'add', { tasks: [{ ...usual, ...fields }] });
-  }
-
-  take(client: string, id = 1, fields: Fields = {}): TaskRecord | undefined {
-    const usual = { id: idOf(id), fits: [], leaseMs: 20_000, waitMs: 0, epoch: 1 };
-    return this.tell(client, 'take', { ...usual, ...fields })[0] as unknown as TaskRecord | undefined;
-  }
-
-  held(client: string, verb: string, { key, token }: TaskRecord, fields: Fields = {}): Told {
-    return this.tell(client, verb, { key, token, ...fields });
-  }
-
-  get(key: string): TaskRecord | undefined {
-    return this.#read(this.machine.query(encode({ kind: 'tasks.get', queue: 'q', key })))[0] as unknown as TaskRecord;
-  }
-
-  criteria(): readonly Uint8Array[] {
-    const [page] = this.#read(this.machine.query(encode({ kind: 'tasks.criteria', queue: 'q' })));
-    return (page as unknown as { criteria: readonly Uint8Array[] }).criteria;
-  }
-
-  #read(answer: Uint8Array): Told {
-    const decoded = decodePayload(answer);
-    if (!decoded.ok) throw new Error(decoded.reason);
-    return decoded.value as Told;
-  }
-}
 
 describe('a member that means harm', () => {
   it('pays for what it writes into the tasks of others', () => {
-    const queue = new Queue(200_000);
-    for (let n = 0; n < 60; n++) expect(queue.add('ada', `t${n}`)).toEqual([1]);
-    let refused = 0;
+    const queue = new Queue();
+    queue.addMany(60, 't');
+    const chargeOf = (node: string): number => queue.usage().byNode.find(([other]) => other === node)?.[1] ?? 0;
+    const before = chargeOf('ada');
     for (let n = 0; n < 60; n++) {
       const task = queue.take('eve', n) as TaskRecord;
-      if (queue.held('eve', 'renew', task, { note: text }).length > 1) refused += 1;
+      queue.held('eve', 'renew', task, { note: text });
       queue.held('eve', 'fail', task, { error: 'x'.repeat(1_000), retry: false });
     }
-    expect(refused).toBeGreaterThan(10);
-    expect(queue.add('ada', 'more')).toEqual([1]);
-    expect(queue.add('eve', 'hers')).toMatchObject(['LIMIT_EXCEEDED', {}]);
-  });
-
-  it('loses its own tasks that are done before those of others', () => {
-    const queue = new Queue(100_000);
-    const finishOne = (client: string, key: string): void => {
-      queue.add(client, key);
-      queue.held('bob', 'finish', queue.take('bob') as TaskRecord, { result: text });
-    };
-    finishOne('ada', 'invoice-7');
-    for (let n = 0; n < 100; n++) finishOne('eve', `e${n}`);
-    expect(queue.get('invoice-7')?.state).toBe('done');
-    expect(queue.get('e0')).toBeUndefined();
+    expect(chargeOf('eve')).toBeGreaterThan(60 * 5_000);
+    expect(chargeOf('ada')).toBeLessThan(before);
   });
 
   it('starves no other tasks by tasks that fail again and again', () => {
@@ -120,17 +56,20 @@ describe('a member that means harm', () => {
     expect(queue.get('a')?.holder?.node).toBe('bob');
   });
 
-  it('fills no room with the names of its agents', () => {
-    const queue = new Queue(100_000);
-    let tasks = 0;
-    for (const client of ['ada', 'bob']) while (queue.add(client, `t${tasks}`).length === 1) tasks += 1;
-    for (let n = 0; n < tasks; n++)
-      expect(queue.take('eve', n, { agent: '\u4e00'.repeat(256) })?.state).toBe('running');
-    expect(queue.machine.snapshot().length).toBeLessThan(101_000);
+  it('cannot report that the process of another node has ended', () => {
+    const queue = new Queue();
+    queue.add('ada', 'a');
+    queue.take('bob', 1, { epoch: 2 });
+    const lost = (by: string, epoch: number) => queue.apply(by, { kind: 'lost', node: 'bob', epoch });
+    expect(lost('eve', 2)).toEqual(['NOT_PERMITTED', {}]);
+    lost('val', 1);
+    expect(queue.get('a')?.holder?.node).toBe('bob');
+    lost('val', 2);
+    expect(queue.get('a')?.state).toBe('ready');
   });
 });
 
-it('gives up what nobody has touched for a month, and forgets it a week later', () => {
+it('gives up what nobody has touched for a month, and forgets it a month later', () => {
   const queue = new Queue();
   queue.add('ada', 'a');
   queue.time += keepOpenMs;
@@ -194,8 +133,9 @@ describe('tasks that wait for one that fails', () => {
   it('are told without recursion', () => {
     const queue = new Queue();
     queue.add('ada', 't0', { attempts: 1 });
-    for (let n = 1; n < 5_000; n++) queue.add('ada', `t${n}`, { after: [`t${n - 1}`] });
+    queue.addMany(5_000, 't', (n) => (n === 0 ? {} : { after: [`t${n - 1}`] }));
     queue.held('bob', 'fail', queue.take('bob') as TaskRecord, { error: 'no', retry: true });
+    queue.pass();
     expect(queue.get('t4999')?.state).toBe('failed');
   });
 });
@@ -248,8 +188,6 @@ describe('a worker that was silent for longer than its lease', () => {
 });
 
 describe('what a node repeats until it has an answer', () => {
-  const hour = 3_600_000;
-
   it('is done once, also when the task has been forgotten, and the validators have started again', () => {
     const queue = new Queue();
     const order = (sent: readonly [number, number], client = 'till') => {
@@ -266,7 +204,7 @@ describe('what a node repeats until it has an answer', () => {
     };
     order([5, 1]);
     queue.held('bob', 'finish', queue.take('bob') as TaskRecord, { result: one });
-    queue.time += 2 * hour;
+    queue.time += 2 * day;
     queue.add('bob', 'later');
     expect(queue.get('order-5,1')).toBeUndefined();
     const { machine } = queue;

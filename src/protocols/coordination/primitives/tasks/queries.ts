@@ -1,0 +1,88 @@
+/** Answers the queries about tasks. Each reads one page of an index. */
+import { encodePayload } from '../../../../base/encoding/payload.ts';
+import type { Value } from '../../../../base/value.ts';
+import type { RowReader } from '../../machine/rows.ts';
+import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from './commands.ts';
+import { allLists, queues } from './queue.ts';
+import { asking, heads, listed, lists, numbers, questionOf, rankOf, readTask, recordOf, type Task } from './task.ts';
+import type { TaskState } from './tasks.ts';
+
+/** Maximum number of tasks, and of their bytes, in one page. */
+const maxPageTasks = 128;
+const maxPageBytes = 64 * 1024;
+const maxPageCriteria = 64;
+const maxPageQueues = 64;
+
+export function answerTo(query: TaskQuery, rows: RowReader): Value {
+  switch (query.kind) {
+    case 'tasks.get': {
+      const number = rows.get(numbers, [query.queue, query.key]);
+      return number === undefined ? undefined : recordOf(rows, readTask(rows, number) as Task);
+    }
+    case 'tasks.page':
+      return page(rows, query.queue, query.after, query.state);
+    case 'tasks.criteria':
+      return criteria(rows, query.queue, query.after);
+    case 'tasks.questions':
+      return [...rows.range(asking, []).take(maxPageQuestions)].map(([[number]]) => question(rows, number));
+    case 'tasks.queues':
+      return queuesAfter(rows, query.after);
+  }
+}
+
+const listsOf = (state: TaskState): number[] => (state === 'done' ? [lists.done, lists.needed] : [lists[state]]);
+
+function page(rows: RowReader, queue: string, after: number, state: TaskState | undefined): Value {
+  const tasks: TaskRecord[] = [];
+  let bytes = 0;
+  for (const number of byVersion(rows, queue, state === undefined ? allLists : listsOf(state), after)) {
+    const record = recordOf(rows, readTask(rows, number) as Task);
+    bytes += encodePayload(record, Number.POSITIVE_INFINITY).length;
+    if (tasks.length === maxPageTasks || (bytes > maxPageBytes && tasks.length > 0))
+      return { tasks, next: tasks.at(-1)?.version };
+    tasks.push(record);
+  }
+  return { tasks };
+}
+
+/** Merges lists, and yields the numbers of their tasks that changed after the version `after`. */
+function* byVersion(rows: RowReader, queue: string, wanted: readonly number[], after: number): Generator<number, void> {
+  const counts = rows.get(queues, [queue])?.[0] ?? [];
+  const next = (list: number, version: number) => rows.first(listed, [queue, list], { after: [queue, list, version] });
+  const firsts = wanted
+    .map((list) => (counts[list] ? next(list, after) : undefined))
+    .filter((row) => row !== undefined);
+  for (;;) {
+    const first = firsts.sort(([a], [b]) => b[2] - a[2]).pop();
+    if (first === undefined) return;
+    const [[, list, version], number] = first;
+    yield number;
+    const following = next(list, version);
+    if (following !== undefined) firsts.push(following);
+  }
+}
+
+function criteria(rows: RowReader, queue: string, after: readonly [priority: number, turn: number] | undefined): Value {
+  const all = rows.range(heads, [queue], { after: after && [queue, rankOf(after[0]), after[1]] });
+  const found = [...all.take(maxPageCriteria)];
+  const last = found[maxPageCriteria - 1]?.[0];
+  return { criteria: found.map(([, wanted]) => wanted), next: last && [rankOf(last[1]), last[2]] };
+}
+
+function question(rows: RowReader, number: number): Value {
+  const task = readTask(rows, number) as Task;
+  const { queue, key, holder, changedAt } = task;
+  const by = holder && { holder: { node: holder.node, ...(holder.agent !== undefined && { agent: holder.agent }) } };
+  return { queue, key, question: questionOf(rows, task), ...by, changedAt };
+}
+
+function queuesAfter(rows: RowReader, after: string | undefined): Value {
+  const found = [
+    ...rows.range(queues, [], { after: after === undefined ? undefined : [after] }).take(maxPageQueues + 1),
+  ];
+  const counted = found.slice(0, maxPageQueues).map(([[name], [counts]]) => {
+    const countOf = (state: TaskState): number => listsOf(state).reduce((sum, list) => sum + (counts[list] ?? 0), 0);
+    return [name, taskStates.map(countOf)] as const;
+  });
+  return { queues: counted, next: found.length > maxPageQueues ? counted.at(-1)?.[0] : undefined };
+}

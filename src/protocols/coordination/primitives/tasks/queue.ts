@@ -1,0 +1,168 @@
+/**
+ * The row of a queue: how many tasks each of its lists has, and when the oldest of each is due.
+ *
+ * A list is in the order of the last change, and all its tasks stay equally long. So one deadline serves the whole list,
+ * and a new retention applies at once to millions of tasks.
+ */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
+import { type Payer, table } from '../../machine/rows.ts';
+import { defaultKeepDoneMs, defaultKeepFailedMs, type Keep, keepOpenMs } from './commands.ts';
+import { deadlineKey } from './deadlines.ts';
+import { lists } from './task.ts';
+
+/** Even when space is short, an ended task stays this long, so that whoever waits for its result can read it. */
+const graceMs = 60_000;
+
+/**
+ * The deadline of a list, by the time when its oldest task changed. That task may have left since, so the deadline may
+ * find nothing to do. `isGrace`: the deadline is only the end of `graceMs`.
+ */
+type Sweep = readonly [changedAt: number, isGrace: boolean];
+
+type QueueRow = readonly [
+  counts: number[],
+  sweeps: (Sweep | undefined)[],
+  waiters: number,
+  nextPlace: number,
+  payer: NodeId,
+  keepDoneMs: number | undefined,
+  keepFailedMs: number | undefined,
+];
+
+/** A queue has a row while it has tasks or waiting workers. */
+export const queues = table<[name: string], QueueRow>('tasks.queue');
+
+export const allLists: readonly number[] = Object.values(lists);
+/** The lists whose tasks may be removed. */
+export const endedLists: readonly number[] = [lists.done, lists.failed, lists.cancelled];
+
+export class Queue {
+  readonly name: string;
+  readonly #context: RowContext;
+  readonly #payer: Payer;
+  readonly #counts: number[];
+  readonly #sweeps: (Sweep | undefined)[];
+  readonly #isStored: boolean;
+  #keep: Keep;
+  #waiters: number;
+  #nextPlace: number;
+  #hasChanged = false;
+
+  /** `node` pays for the row if the queue is new. */
+  constructor(context: RowContext, name: string, node: NodeId) {
+    const row = context.rows.get(queues, [name]);
+    this.name = name;
+    this.#context = context;
+    this.#isStored = row !== undefined;
+    this.#counts = row?.[0] ?? allLists.map(() => 0);
+    this.#sweeps = row?.[1] ?? [];
+    this.#waiters = row?.[2] ?? 0;
+    this.#nextPlace = row?.[3] ?? 0;
+    this.#payer = { node: row?.[4] ?? node, name };
+    this.#keep = { doneMs: row?.[5], failedMs: row?.[6] };
+  }
+
+  get hasWaiters(): boolean {
+    return this.#waiters > 0;
+  }
+
+  count(list: number): number {
+    return this.#counts[list] as number;
+  }
+
+  /** Returns when a task that entered this list at `changedAt` must leave it. `isShort`: space is needed. */
+  dueAt(list: number, changedAt: number, isShort = false): number {
+    if (list === lists.ready) return changedAt + keepOpenMs;
+    if (!endedLists.includes(list)) return Number.POSITIVE_INFINITY;
+    const usualMs = list === lists.failed ? defaultKeepFailedMs : defaultKeepDoneMs;
+    return changedAt + (this.#chosenMs(list) ?? (isShort ? graceMs : usualMs));
+  }
+
+  #chosenMs(list: number): number | undefined {
+    return list === lists.failed ? this.#keep.failedMs : this.#keep.doneMs;
+  }
+
+  /** Counts a task that enters a list. */
+  enter(list: number, changedAt: number): void {
+    this.#counts[list] = this.count(list) + 1;
+    this.#hasChanged = true;
+    this.sweepFor(list, changedAt);
+  }
+
+  leave(list: number): void {
+    this.#counts[list] = this.count(list) - 1;
+    this.#hasChanged = true;
+    // The ready list of a busy queue is empty again and again, and its deadline is a month away.
+    if (this.count(list) === 0 && list !== lists.ready) this.cancelSweep(list);
+  }
+
+  /** Counts a waiting worker, and returns its place in the wait list. */
+  addWaiter(): number {
+    this.#waiters += 1;
+    this.#hasChanged = true;
+    return this.#nextPlace++;
+  }
+
+  removeWaiter(): void {
+    this.#waiters -= 1;
+    this.#hasChanged = true;
+  }
+
+  /** Sets the retentions that are given, also for the tasks that have ended already. */
+  keep({ doneMs = this.#keep.doneMs, failedMs = this.#keep.failedMs }: Keep, oldestAt: (list: number) => number): void {
+    if (doneMs === this.#keep.doneMs && failedMs === this.#keep.failedMs) return;
+    const ended = endedLists.filter((list) => this.count(list) > 0);
+    for (const list of ended) this.cancelSweep(list);
+    this.#keep = { doneMs, failedMs };
+    this.#hasChanged = true;
+    for (const list of ended) this.sweepFor(list, oldestAt(list));
+  }
+
+  /** Makes sure that the list is swept in time for a task that changed then. */
+  sweepFor(list: number, changedAt: number): void {
+    if (changedAt >= (this.#sweeps[list]?.[0] ?? Number.POSITIVE_INFINITY)) return;
+    const [earliest, latest] = [this.dueAt(list, changedAt, true), this.dueAt(list, changedAt)];
+    if (latest === Number.POSITIVE_INFINITY) return;
+    this.cancelSweep(list);
+    const sweep = [changedAt, earliest < latest && earliest > this.#context.time] as const;
+    this.#sweeps[list] = sweep;
+    this.#hasChanged = true;
+    this.#context.schedule(this.#deadline(list, sweep), this.#payer);
+  }
+
+  cancelSweep(list: number): void {
+    const sweep = this.#sweeps[list];
+    if (sweep === undefined) return;
+    this.#context.unschedule(this.#deadline(list, sweep));
+    this.#sweeps[list] = undefined;
+    this.#hasChanged = true;
+  }
+
+  #deadline(list: number, [changedAt, isGrace]: Sweep): RowDeadline {
+    const isSpare = list !== lists.ready && this.#chosenMs(list) === undefined && !isGrace;
+    const key = deadlineKey('sweep', list, this.name);
+    return { at: this.dueAt(list, changedAt, isGrace), key, kind: isSpare ? 'spare' : 'retention' };
+  }
+
+  save(): void {
+    if (!this.#hasChanged) return;
+    const { rows } = this.#context;
+    if (this.#waiters === 0 && this.#counts.every((count) => count === 0)) {
+      this.cancelSweep(lists.ready);
+      if (this.#isStored) rows.delete(queues, [this.name]);
+      return;
+    }
+    const { doneMs, failedMs } = this.#keep;
+    const row = [
+      this.#counts,
+      this.#sweeps,
+      this.#waiters,
+      this.#nextPlace,
+      this.#payer.node,
+      doneMs,
+      failedMs,
+    ] as const;
+    rows.put(queues, [this.name], row, this.#payer);
+  }
+}

@@ -1,0 +1,152 @@
+/** Reads the tasks of one queue. Large inputs and results are fetched one task at a time, as the caller advances. */
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
+import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
+import { duration } from '../../../../base/reporting/duration.ts';
+import { endsNormally } from '../../../../base/runtime/closable.ts';
+import { understood } from '../../client/answers.ts';
+import type { CommandClient } from '../../client/client.ts';
+import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import { changesOf, type TaskRecord, taskPage, taskRecord } from './commands.ts';
+import { askAgainMs, errorOf, infoOf, isAbout } from './reading.ts';
+import { accepted } from './refusals.ts';
+import type { TaskInfo, Tasks } from './tasks.ts';
+
+export class TaskReader<Input, Result> {
+  readonly #client: CommandClient;
+  readonly #queue: string;
+
+  constructor(client: CommandClient, queue: string) {
+    this.#client = client;
+    this.#queue = queue;
+  }
+
+  get(key: string, options: ReadOptions | undefined): Promise<TaskInfo<Input, Result> | undefined> {
+    return this.#read(key, options, async (record) => record && this.#loaded(record, options));
+  }
+
+  result(key: string, { signal, timeoutMs: afterMs }: OrderingOptions): Promise<Result> {
+    const queue = this.#queue;
+    const late = (): Error =>
+      new QuorateError(
+        'TIMED_OUT',
+        `Task '${key}' has not ended within ${duration(afterMs ?? 0)}. It stays in '${queue}'. Raise timeoutMs, or check that the queue has a worker.`,
+        { key, afterMs },
+      );
+    const ended = this.#client.until({
+      topic: changesOf(queue),
+      isReason: isAbout(key),
+      everyMs: askAgainMs,
+      signal,
+      deadline: afterMs === undefined ? undefined : { afterMs, error: late },
+      read: (over) => this.#read(key, { signal: over }, (record) => this.#outcome(key, record, over)),
+    });
+    return ended.then(({ result }) => result);
+  }
+
+  async *list(options: NonNullable<Parameters<Tasks['list']>[0]>): AsyncGenerator<TaskInfo<Input, Result>, void> {
+    const { state, largeValues = true, ...rest } = options;
+    const query = { kind: 'tasks.page', queue: this.#queue, state };
+    const yielded = new NumberSet();
+    for await (const { tasks } of this.#client.pages(query, taskPage, ({ next }) => next, rest)) {
+      // A task that changes during the listing appears again on a later page.
+      for (const record of tasks.filter(({ number }) => yielded.add(number))) {
+        const info = largeValues ? await this.#loaded(record, rest).catch(ifReleased) : infoOf<Input, Result>(record);
+        if (info !== undefined) yield info;
+      }
+    }
+  }
+
+  async *watch(signal: AbortSignal | undefined): AsyncGenerator<TaskInfo<Input, Result>, void> {
+    const client = this.#client;
+    let after = 0;
+    const pages = client.watch({
+      topic: changesOf(this.#queue),
+      read: async (over) => {
+        const answer = await client.query({ kind: 'tasks.page', queue: this.#queue, after }, { signal: over });
+        return understood(taskPage, accepted(answer));
+      },
+      isNews: ({ tasks }) => tasks.length > 0,
+      signal,
+    });
+    // A watch outlasts times without validators.
+    const patiently = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    try {
+      for await (const { tasks } of pages) {
+        for (const record of tasks) {
+          after = record.version;
+          const info = await client.retry((within) => this.#loaded(record, within), patiently).catch(ifReleased);
+          if (info !== undefined) yield info;
+        }
+      }
+    } catch (error) {
+      if (!endsNormally(error, signal)) throw error;
+    }
+  }
+
+  /** Reads a task, and again if it was removed before `use` had fetched its values. */
+  async #read<T>(
+    key: string,
+    options: ReadOptions | undefined,
+    use: (record: TaskRecord | undefined) => Promise<T>,
+  ): Promise<T> {
+    for (let released: number | undefined, within = options; ; within = { ...options, consistency: 'linearizable' }) {
+      const found = accepted(await this.#client.query({ kind: 'tasks.get', queue: this.#queue, key }, within));
+      const record = found === undefined ? undefined : understood(taskRecord, found);
+      try {
+        return await use(record);
+      } catch (error) {
+        if (!isReleased(error) || record?.number === released) throw error;
+        released = record?.number;
+      }
+    }
+  }
+
+  /** Returns undefined while the task is open. */
+  async #outcome(
+    key: string,
+    record: TaskRecord | undefined,
+    signal: AbortSignal,
+  ): Promise<{ result: Result } | undefined> {
+    if (record === undefined) {
+      const text = `There is no task '${key}' in '${this.#queue}'. Check the key. Tasks that are done are kept for a day, unless the queue's keepDoneMs says otherwise.`;
+      throw new QuorateError('NOT_FOUND', text, { key });
+    }
+    const { state, result } = record;
+    if (result !== undefined) return { result: await this.#client.loadValue<Result>(result, { signal }) };
+    if (state !== 'failed' && state !== 'cancelled') return undefined;
+    const error = errorOf(record);
+    const why = `${state === 'failed' ? 'failed' : 'was cancelled'}${error === undefined ? '.' : `: ${error}`}`;
+    throw new QuorateError('HANDLER_FAILED', `Task '${key}' ${why}`, { key, state, error });
+  }
+
+  async #loaded(record: TaskRecord, options: OrderingOptions | undefined): Promise<TaskInfo<Input, Result>> {
+    let info = infoOf<Input, Result>(record);
+    for (const field of ['input', 'result'] as const) {
+      const stored = record[field];
+      if (stored !== undefined && referenceIn(stored) !== undefined)
+        info = { ...info, [field]: await this.#client.loadValue(stored, options) };
+    }
+    return info;
+  }
+}
+
+const isReleased = (error: unknown): boolean =>
+  isQuorateError(error, 'NOT_FOUND') && error.data['reason'] === 'value-released';
+
+/** A task whose values were released has been removed, and a list leaves it out. */
+function ifReleased(error: unknown): undefined {
+  if (!isReleased(error)) throw error;
+}
+
+/** Holds millions of numbers that are close to each other, in a few bits each. */
+class NumberSet {
+  readonly #words = new Map<number, number>();
+
+  /** Returns false if the number was there already. */
+  add(number: number): boolean {
+    const [at, bit] = [Math.floor(number / 30), 1 << (number % 30)];
+    const word = this.#words.get(at) ?? 0;
+    this.#words.set(at, word | bit);
+    return (word & bit) === 0;
+  }
+}

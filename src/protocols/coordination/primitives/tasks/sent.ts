@@ -1,0 +1,32 @@
+/** The last sequence number that each node's outbox sent to each queue. */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
+import { type RowReader, table } from '../../machine/rows.ts';
+import { deadlineKey } from './deadlines.ts';
+
+type Sequence = readonly [epoch: number, count: number];
+
+/** An outbox gives a message up after a month of trying, but its node may be switched off for longer. */
+const keepSentMs = 366 * 86_400_000;
+
+/** By node id, a space and the queue. */
+const sent = table<[sender: string], readonly [...Sequence, until: number]>('tasks.sent');
+
+export function wasSent(rows: RowReader, node: NodeId, queue: string, [epoch, count]: Sequence): boolean {
+  const last = rows.get(sent, [`${node} ${queue}`]);
+  return last !== undefined && (epoch < last[0] || (epoch === last[0] && count <= last[1]));
+}
+
+export function noteSent(context: RowContext, node: NodeId, queue: string, sequence: Sequence): void {
+  const sender = `${node} ${queue}`;
+  const endAt = (at: number): RowDeadline => ({ at, key: deadlineKey('sent', 0, sender), kind: 'retention' });
+  const last = context.rows.get(sent, [sender]);
+  if (last !== undefined) context.unschedule(endAt(last[2]));
+  const until = context.time + keepSentMs;
+  context.rows.put(sent, [sender], [...sequence, until], { node, name: queue });
+  context.schedule(endAt(until), { node, name: queue });
+}
+
+export function forgetSent(context: RowContext, sender: string): void {
+  context.rows.delete(sent, [sender]);
+}

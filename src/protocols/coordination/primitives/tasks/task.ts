@@ -1,0 +1,266 @@
+/** A task as the reducer sees it, and its rows. */
+import { hash } from 'node:crypto';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { Value } from '../../../../base/value.ts';
+import { type RowReader, table } from '../../machine/rows.ts';
+import { type Cause, type Holder, type TaskRecord, taskStates } from './commands.ts';
+import type { TaskState } from './tasks.ts';
+
+/** The fields of `TaskRecord` that have the same name mean the same. What may be long is in other rows. */
+export interface Task {
+  readonly number: number;
+  readonly queue: string;
+  readonly key: string;
+  readonly addedBy: NodeId;
+  readonly addedAt: number;
+  readonly priority: number;
+  readonly attempts: number;
+  readonly backoffMs: number;
+  readonly maxLosses: number | undefined;
+  readonly for: Uint8Array | undefined;
+  readonly trace: string | undefined;
+  /** Only if it is so short that a row of its own would cost more. Likewise `result`. */
+  readonly input: Uint8Array | undefined;
+  result: Uint8Array | undefined;
+  state: TaskState;
+  /** 0 until the task is stored. */
+  version: number;
+  changedAt: number;
+  turn: number;
+  notBefore: number;
+  failures: number;
+  losses: number;
+  token: number;
+  /** The task's own deadline: the end of a lease, of a delay, or of the wait for an answer. */
+  dueAt: number | undefined;
+  holder: Holder | undefined;
+  former: Holder | undefined;
+  /** The dependencies that are not done yet. */
+  after: readonly Dependency[];
+  /** The numbers of the dependencies that are done. Their results are kept for this task. */
+  needs: readonly number[];
+  /** How many tasks depend on this one, and may still run. */
+  dependents: number;
+  /** The error, if the validators ended the task. */
+  cause: Cause | undefined;
+  noteBy: NodeId | undefined;
+  errorBy: NodeId | undefined;
+  questionBy: NodeId | undefined;
+  /** How many questions have been answered. */
+  answers: number;
+}
+
+export type Dependency = readonly [key: string, number: number];
+export type GivenAnswer = NonNullable<TaskRecord['answers']>[number];
+
+export const records = table<[number: number], Value>('tasks.record');
+export const numbers = table<[queue: string, key: string], number>('tasks.key');
+export const inputs = table<[number: number], Uint8Array>('tasks.input');
+export const results = table<[number: number], Uint8Array>('tasks.result');
+/** What workers and people add to a task. Each row is charged to its writer. */
+export const remarks = table<[number: number, kind: RemarkKind], string | Uint8Array>('tasks.remark');
+export const answers = table<[number: number, at: number], GivenAnswer>('tasks.answer');
+export type RemarkKind = 'note' | 'error' | 'question';
+
+/** The tasks of each list of a queue, in the order of their last change. */
+export const listed = table<[queue: string, list: number, version: number], number>('tasks.list');
+/** The ready tasks with the same criteria, in the order in which workers get them. */
+export const ready = table<[queue: string, criteria: string, rank: number, turn: number], number>('tasks.ready');
+/** The criteria of ready tasks, each at the position of its first task. */
+export const heads = table<[queue: string, rank: number, turn: number], Uint8Array>('tasks.head');
+export const asking = table<[number: number]>('tasks.asking');
+
+/** A queue has a list for each state, and one more for the done tasks that others need. Retention skips that one. */
+export const lists = { waiting: 0, ready: 1, running: 2, asking: 3, done: 4, failed: 5, cancelled: 6, needed: 7 };
+export const listOf = ({ state, dependents }: Task): number =>
+  state === 'done' && dependents > 0 ? lists.needed : lists[state];
+
+/** Turns a priority into a part of a key, and back. Never returns -0. */
+export const rankOf = (priority: number): number => 0 - priority;
+
+export const criteriaKey = (criteria: Uint8Array | undefined): string =>
+  criteria === undefined ? '' : hash('sha256', criteria, 'hex').slice(0, 32);
+
+export const ifShort = (value: Uint8Array): Uint8Array | undefined => (value.length <= 32 ? value : undefined);
+
+export const inputOf = (rows: RowReader, task: Task): Uint8Array =>
+  task.input ?? (rows.get(inputs, [task.number]) as Uint8Array);
+
+export const answersOf = (rows: RowReader, { number, answers: count }: Task): GivenAnswer[] =>
+  count === 0 ? [] : [...rows.range(answers, [number])].map(([, answer]) => answer);
+
+export const questionOf = (rows: RowReader, { number, questionBy }: Task): string | undefined =>
+  questionBy === undefined ? undefined : (rows.get(remarks, [number, 'question']) as string);
+
+/** Returns the task as clients read it. */
+export function recordOf(rows: RowReader, task: Task): TaskRecord {
+  const { number, state, noteBy, errorBy, questionBy } = task;
+  const record: TaskRecord = {
+    key: task.key,
+    input: inputOf(rows, task),
+    priority: task.priority,
+    after: task.after.map(([key]) => key),
+    notBefore: task.notBefore,
+    attempts: task.attempts,
+    backoffMs: task.backoffMs,
+    state,
+    number,
+    turn: task.turn,
+    version: task.version,
+    addedBy: task.addedBy,
+    addedAt: task.addedAt,
+    changedAt: task.changedAt,
+    failures: task.failures,
+    losses: task.losses,
+    token: task.token,
+  };
+  if (task.for !== undefined) record.for = task.for;
+  if (task.maxLosses !== undefined) record.maxLosses = task.maxLosses;
+  if (task.trace !== undefined) record.trace = task.trace;
+  if (task.holder !== undefined) record.holder = task.holder;
+  if (task.former !== undefined) record.former = task.former;
+  if (noteBy !== undefined) Object.assign(record, { noteBy, note: rows.get(remarks, [number, 'note']) });
+  if (errorBy !== undefined) Object.assign(record, { errorBy, error: rows.get(remarks, [number, 'error']) });
+  if (task.cause !== undefined) Object.assign(record, { errorBy: task.addedBy, error: task.cause });
+  if (questionBy !== undefined) Object.assign(record, { questionBy, question: questionOf(rows, task) });
+  if (task.answers > 0) record.answers = answersOf(rows, task);
+  if (state === 'done') record.result = task.result ?? rows.get(results, [number]);
+  return record;
+}
+
+export type PackedHolder = readonly [
+  NodeId,
+  id: string,
+  leaseMs: number,
+  epoch: number,
+  knows: boolean,
+  agent?: string,
+];
+
+export const packHolder = ({ node, id, leaseMs, epoch, knows, agent }: Holder): PackedHolder =>
+  agent === undefined ? [node, id, leaseMs, epoch, knows] : [node, id, leaseMs, epoch, knows, agent];
+
+export const unpackHolder = ([node, id, leaseMs, epoch, knows, agent]: PackedHolder): Holder =>
+  agent === undefined ? { node, id, leaseMs, epoch, knows } : { node, id, leaseMs, epoch, knows, agent };
+
+/** The order is part of the stored format. The fields that most tasks lack come last, and are cut off. */
+function fieldsOf(task: Task) {
+  return [
+    task.queue,
+    task.key,
+    task.addedBy,
+    task.addedAt,
+    task.priority,
+    task.attempts,
+    task.backoffMs,
+    lists[task.state],
+    task.version,
+    task.changedAt,
+    task.turn,
+    task.notBefore,
+    task.failures,
+    task.losses,
+    task.token,
+    task.input,
+    task.result,
+    task.dueAt,
+    task.holder && packHolder(task.holder),
+    task.trace,
+    task.after.length === 0 ? undefined : task.after,
+    task.needs.length === 0 ? undefined : task.needs,
+    task.dependents || undefined,
+    task.for,
+    task.maxLosses,
+    task.noteBy,
+    task.errorBy,
+    task.cause,
+    task.former && packHolder(task.former),
+    task.questionBy,
+    task.answers || undefined,
+  ] as const;
+}
+
+export function pack(task: Task): Value {
+  const fields = fieldsOf(task);
+  return fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1);
+}
+
+export function readTask(rows: RowReader, number: number): Task | undefined {
+  const row = rows.get(records, [number]) as ReturnType<typeof fieldsOf> | undefined;
+  if (row === undefined) return undefined;
+  return {
+    number,
+    queue: row[0],
+    key: row[1],
+    addedBy: row[2],
+    addedAt: row[3],
+    priority: row[4],
+    attempts: row[5],
+    backoffMs: row[6],
+    state: taskStates[row[7]] as TaskState,
+    version: row[8],
+    changedAt: row[9],
+    turn: row[10],
+    notBefore: row[11],
+    failures: row[12],
+    losses: row[13],
+    token: row[14],
+    input: row[15],
+    result: row[16],
+    dueAt: row[17],
+    holder: row[18] && unpackHolder(row[18]),
+    trace: row[19],
+    after: row[20] ?? [],
+    needs: row[21] ?? [],
+    dependents: row[22] ?? 0,
+    for: row[23],
+    maxLosses: row[24],
+    noteBy: row[25],
+    errorBy: row[26],
+    cause: row[27],
+    former: row[28] && unpackHolder(row[28]),
+    questionBy: row[29],
+    answers: row[30] ?? 0,
+  };
+}
+
+type Given = Pick<TaskRecord, 'key' | 'input' | 'priority' | 'notBefore' | 'attempts' | 'backoffMs'> &
+  Pick<TaskRecord, 'for' | 'maxLosses' | 'trace'>;
+
+/** Returns a task that is not stored yet. Its fields are in the order of `readTask`, so that V8 sees one shape. */
+export function newTask(number: number, queue: string, given: Given, addedBy: NodeId, addedAt: number): Task {
+  return {
+    number,
+    queue,
+    key: given.key,
+    addedBy,
+    addedAt,
+    priority: given.priority,
+    attempts: given.attempts,
+    backoffMs: given.backoffMs,
+    state: 'waiting',
+    version: 0,
+    changedAt: addedAt,
+    turn: number,
+    notBefore: given.notBefore,
+    failures: 0,
+    losses: 0,
+    token: 0,
+    input: ifShort(given.input),
+    result: undefined,
+    dueAt: undefined,
+    holder: undefined,
+    trace: given.trace,
+    after: [],
+    needs: [],
+    dependents: 0,
+    for: given.for,
+    maxLosses: given.maxLosses,
+    noteBy: undefined,
+    errorBy: undefined,
+    cause: undefined,
+    former: undefined,
+    questionBy: undefined,
+    answers: 0,
+  };
+}

@@ -1,0 +1,57 @@
+/** How one task moves between its states. `dependencies.ts` passes its end on to other tasks. */
+import { type Cause, type Holder, keepOpenMs, readyOf } from './commands.ts';
+import type { Changes, TaskStore } from './store.ts';
+import type { Task } from './task.ts';
+import { leaveLine, nextWaiter } from './workers.ts';
+
+/** A waiting worker must confirm an assigned task within this time, or it is presumed dead. */
+export const confirmMs = 2_000;
+
+/** Takes a task from its holder, if any: it becomes waiting, asking or ready, or is assigned to a waiting worker. */
+export function requeue(store: TaskStore, task: Task, changes: Changes = {}): void {
+  const { context } = store;
+  const { after = task.after, notBefore = task.notBefore } = changes;
+  const free = (state: Task['state'], dueAt?: number): void =>
+    store.change(task, { ...changes, holder: undefined, state, dueAt });
+  if (after.length > 0) free('waiting');
+  else if (notBefore > context.time) free('waiting', notBefore);
+  else if (task.questionBy !== undefined) free('asking', context.time + keepOpenMs);
+  else if (task.for !== undefined) {
+    free('ready');
+    context.emit(readyOf(task.queue), { for: task.for });
+  } else {
+    const queue = store.queue(task.queue);
+    const waiter = nextWaiter(context, queue);
+    if (waiter === undefined) free('ready');
+    else {
+      leaveLine(context, queue, waiter);
+      hold(store, task, waiter.holder, confirmMs, changes);
+      context.emit(readyOf(task.queue), { id: waiter.holder.id });
+    }
+  }
+}
+
+export function hold(store: TaskStore, task: Task, holder: Holder, leaseMs: number, changes: Changes = {}): void {
+  const { context } = store;
+  const [token, dueAt] = [context.nextToken(), context.time + leaseMs];
+  store.change(task, { ...changes, holder, former: undefined, token, state: 'running', dueAt });
+}
+
+/** Returns a task to its former holder, which responded before another worker took the task. */
+export function regain(store: TaskStore, task: Task, changes: Changes, leaseMs: number): void {
+  const state = task.questionBy === undefined ? 'running' : 'asking';
+  store.change(task, { ...changes, state, dueAt: store.context.time + leaseMs });
+}
+
+export function end(store: TaskStore, task: Task, state: 'done' | 'failed' | 'cancelled', changes: Changes = {}): void {
+  store.dropRemark(task, 'question');
+  // Answers are kept only for a failed task, which can be retried.
+  if (state !== 'failed') store.dropAnswers(task);
+  store.change(task, { ...changes, state, holder: undefined, dueAt: undefined });
+}
+
+/** Replaces the task's error by one of the validators. Must be followed by a change. */
+export function blame(store: TaskStore, task: Task, cause: Cause): void {
+  store.dropRemark(task, 'error');
+  task.cause = cause;
+}

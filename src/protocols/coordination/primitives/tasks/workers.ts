@@ -1,0 +1,101 @@
+/** The rows of the workers that hold a task or wait for one. */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
+import { type RowReader, table } from '../../machine/rows.ts';
+import type { Holder } from './commands.ts';
+import { deadlineKey } from './deadlines.ts';
+import type { Queue } from './queue.ts';
+import { type PackedHolder, packHolder, type Task, unpackHolder } from './task.ts';
+
+/** A worker in the wait list of a queue. */
+export interface Waiter {
+  readonly place: number;
+  readonly holder: Holder;
+  readonly until: number;
+}
+
+export const roles = { waits: 0, holds: 1 };
+
+/** `number` is the worker's place in the wait list, or the number of its task. */
+export const workers =
+  table<[node: NodeId, epoch: number, queue: string, role: number, id: string, number: number]>('tasks.worker');
+const line = table<[queue: string, place: number], readonly [PackedHolder, until: number]>('tasks.line');
+
+/** A node has one process at a time. Late commands of earlier ones may bring back a few. */
+const maxEpochs = 4;
+/** How many workers whose wait is over may be skipped. They are found only while deadlines are handled late. */
+const maxSkipped = 8;
+
+type Worker = Pick<Holder, 'node' | 'epoch' | 'id'>;
+
+export const holdingKey = ({ queue, number }: Task, { node, epoch, id }: Worker) =>
+  [node, epoch, queue, roles.holds, id, number] satisfies [NodeId, number, string, number, string, number];
+
+/** Returns the number of the task that this worker holds. */
+export const heldBy = (rows: RowReader, queue: string, { node, epoch, id }: Worker): number | undefined =>
+  rows.first(workers, [node, epoch, queue, roles.holds, id])?.[0][5];
+
+/** Returns the epochs in which the node has workers, newest first. */
+export function epochsOf(rows: RowReader, node: NodeId): number[] {
+  const epochs: number[] = [];
+  let found = rows.first(workers, [node], { reverse: true });
+  while (found !== undefined && epochs.push(found[0][1]) < maxEpochs) {
+    found = rows.first(workers, [node], { reverse: true, after: [node, found[0][1]] });
+  }
+  return epochs;
+}
+
+export function waiterAt(rows: RowReader, queue: string, place: number): Waiter | undefined {
+  const row = rows.get(line, [queue, place]);
+  return row && { place, holder: unpackHolder(row[0]), until: row[1] };
+}
+
+export function findWaiter(rows: RowReader, queue: Queue, { node, epoch, id }: Worker): Waiter | undefined {
+  const found = queue.hasWaiters ? rows.first(workers, [node, epoch, queue.name, roles.waits, id]) : undefined;
+  return found && waiterAt(rows, queue.name, found[0][5]);
+}
+
+/** Returns the worker that has waited longest. */
+export function nextWaiter(context: RowContext, queue: Queue): Waiter | undefined {
+  if (!queue.hasWaiters) return undefined;
+  let skipped = 0;
+  for (const [[, place], [holder, until]] of context.rows.range(line, [queue.name])) {
+    const waiter = { place, holder: unpackHolder(holder), until };
+    if (until > context.time || skipped++ === maxSkipped) return waiter;
+    leaveLine(context, queue, waiter);
+  }
+  return undefined;
+}
+
+export function joinLine(context: RowContext, queue: Queue, holder: Holder, until: number): void {
+  const waiter = { place: queue.addWaiter(), holder, until };
+  context.rows.put(workers, waitingKey(queue, waiter), true, { node: holder.node, name: queue.name });
+  putWaiter(context, queue, waiter);
+}
+
+export function waitUntil(context: RowContext, queue: Queue, waiter: Waiter, until: number): void {
+  context.unschedule(endOf(queue, waiter));
+  putWaiter(context, queue, { ...waiter, until });
+}
+
+export function leaveLine(context: RowContext, queue: Queue, waiter: Waiter): void {
+  queue.removeWaiter();
+  context.rows.delete(workers, waitingKey(queue, waiter));
+  context.rows.delete(line, [queue.name, waiter.place]);
+  context.unschedule(endOf(queue, waiter));
+}
+
+function putWaiter(context: RowContext, queue: Queue, waiter: Waiter): void {
+  const payer = { node: waiter.holder.node, name: queue.name };
+  context.rows.put(line, [queue.name, waiter.place], [packHolder(waiter.holder), waiter.until], payer);
+  context.schedule(endOf(queue, waiter), payer);
+}
+
+const waitingKey = ({ name }: Queue, { holder: { node, epoch, id }, place }: Waiter) =>
+  [node, epoch, name, roles.waits, id, place] satisfies [NodeId, number, string, number, string, number];
+
+const endOf = ({ name }: Queue, { place, until }: Waiter): RowDeadline => ({
+  at: until,
+  key: deadlineKey('waiter', place, name),
+  kind: 'timer',
+});

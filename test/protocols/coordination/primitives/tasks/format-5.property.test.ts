@@ -1,0 +1,61 @@
+/** Below the limits of format 5, rows behave like its reducer, from the start or after a conversion at any point. */
+import fc from 'fast-check';
+import * as v from 'valibot';
+import { expect, it } from 'vitest';
+import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
+import * as released from '../../../../../src/node/files/format-5/tasks/commands.ts';
+import { runs } from '../../../../simulation/seeds.ts';
+import { day, nothing, Replica } from './replica.ts';
+import { play, queues, type Step, steps } from './steps.ts';
+
+/** Everything that a released client can read, checked with its schemas. */
+function seen(replica: Replica): unknown {
+  return {
+    queues: v.parse(released.queuesPage, replica.query({ kind: 'tasks.queues' })),
+    questions: v.parse(released.openQuestions, replica.query({ kind: 'tasks.questions' })),
+    each: queues.map((queue) => ({
+      tasks: v.parse(v.array(released.taskRecord), replica.list(queue)),
+      byState: released.taskStates.map((state) => replica.list(queue, state).map(({ key }) => key)),
+      criteria: v.parse(released.criteriaPage, replica.query({ kind: 'tasks.criteria', queue })),
+    })),
+  };
+}
+
+/** Rows announce their usage too, which shifts the revisions. */
+const eventsOf = ({ machine }: Replica): unknown =>
+  machine
+    .takeEvents()
+    .filter(({ topic }) => topic.startsWith('tasks/'))
+    .map(({ topic, payload }) => [topic, decodeValue(payload)]);
+
+function compare(all: readonly Step[], convertAt: number): void {
+  const [old, rows] = [new Replica({ format: 5 }), new Replica({ format: convertAt < 0 ? 6 : 5 })];
+  // Format 5 orders the deadlines of one instant by their text, which is by number only for numbers of one length.
+  for (const { machine } of [old, rows]) machine.skipTo(100_000);
+  all.forEach((step, at) => {
+    if (at === convertAt) rows.machine.toRows();
+    // The extra millisecond keeps the deadlines of different commands apart.
+    const later = { ...step, afterMs: step.afterMs + 1 };
+    expect(play(rows, later, at)).toEqual(play(old, later, at));
+    expect(eventsOf(rows)).toEqual(eventsOf(old));
+    if (at % 8 === 0 || at === convertAt) expect(seen(rows)).toEqual(seen(old));
+  });
+  if (convertAt >= all.length) rows.machine.toRows();
+  expect(seen(rows)).toEqual(seen(old));
+  rows.pass(400 * day);
+  expect(rows.remains()).toEqual(nothing);
+}
+
+// Format 5 forgets a task after an hour.
+const withinAnHour = steps([0, 0, 0, 0, 0, 0, 0, 1_500, 1_500, 25_000]);
+
+it('gives the answers and events of format 5, and leaves nothing', () => {
+  fc.assert(
+    fc.property(withinAnHour, (all) => compare(all, -1)),
+    { numRuns: runs(300) },
+  );
+});
+
+it('takes over the state of format 5 at any point', () => {
+  fc.assert(fc.property(withinAnHour, fc.nat(80), compare), { numRuns: runs(300) });
+});
