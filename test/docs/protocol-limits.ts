@@ -159,7 +159,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['resources of an agent', 'maxResources'],
     ['`timeoutMs` of an agent', 'maxTimeoutMs', 'Health'],
     ['custom fields', 'bytes', 'Health'],
-    ['custom fields, `inputSchema`, `methods`', 'depth'],
+    ['custom fields, `inputSchema`, `methods`', 'depth', 'Health'],
     ['custom fields, `inputSchema`, `methods`', 'values'],
     ['certificate in a registry entry', 'maxProofBytes', 'Health'],
     ["stamp ahead of the receiver's clock", 'defaultMaxAheadMs'],

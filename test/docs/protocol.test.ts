@@ -28,7 +28,7 @@ function limitsOfPage(text: string) {
 
 /** What the name is set to in the source: a number, a product of numbers, or one shifted left. */
 function numberInSource(source: string, name: string): number[] {
-  const number = '(?:0x)?[\\da-f][\\da-f_]*';
+  const number = '(?:0x)?[\\da-f][\\da-f_]*(?:\\.\\d+)?';
   const found = source.matchAll(
     new RegExp(`\\b${name}\\s*(?:[:=]|\\?\\?)\\s*(${number}(?:\\s*(?:\\*|<<)\\s*${number})*)(?=[,;}\\s])`, 'g'),
   );
@@ -44,11 +44,14 @@ function numberInSource(source: string, name: string): number[] {
 }
 
 /** The source files that set the name to a number, and that export `beside` if it is given. */
-function sourcesOf(name: string, beside: string | undefined) {
+function sourcesOf(name: string, beside: string | undefined, isOfFormat5: boolean) {
   const exported = new RegExp(`^export [a-z ]+ ${beside}\\b`, 'm');
   return sources.filter(
-    ({ text }) =>
-      text.includes(name) && (beside === undefined || exported.test(text)) && numberInSource(text, name).length > 0,
+    ({ file, text }) =>
+      file.includes('format-5') === isOfFormat5 &&
+      text.includes(name) &&
+      (beside === undefined || exported.test(text)) &&
+      numberInSource(text, name).length > 0,
   );
 }
 
@@ -76,8 +79,8 @@ describe('the pages of the wire protocol', () => {
     expect(limits.length).toBeGreaterThan(90);
   });
 
-  test.each(limits)('$page, $what: $value, from $name', ({ name, value, beside }) => {
-    const found = sourcesOf(name, beside);
+  test.each(limits)('$page, $what: $value, from $name', ({ what, name, value, beside }) => {
+    const found = sourcesOf(name, beside, what.endsWith('in format 5'));
     const files = found.map(({ file }) => file);
     expect(files, `protocol-limits.ts must lead to one file that sets ${name}`).toHaveLength(1);
     const values = new Set(found.flatMap(({ text }) => numberInSource(text, name)));

@@ -3,7 +3,7 @@ import type { Totals } from './accounts.ts';
 import type { Need } from './row-reducer.ts';
 
 /** The quota until a validator declares one. */
-export const firstQuotaBytes = 4 * 2 ** 30;
+export const firstQuotaBytes = 4 * 1024 * 1024 * 1024;
 /** From here on, default retentions end early. So what is above it cannot be freed without the application. */
 export const spareShare = 0.75;
 /** From here on, health warns. */
