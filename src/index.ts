@@ -131,6 +131,7 @@ export type {
   Tasks,
   WorkerOptions,
 } from './protocols/coordination/primitives/tasks/tasks.ts';
+export type { StorageUsage, StorageUser } from './protocols/coordination/storage/usage.ts';
 export type {
   BreakerChange,
   BreakerOptions,

@@ -87,6 +87,19 @@ export const milliseconds: Kind<number> = {
   parse: number,
 };
 
+const inBytes = 'must be a size such as 500MB, 50GB or 1.5TiB';
+/** A number of bytes. `GB` is a power of ten, and `GiB` a power of two. */
+export const size: Kind<number> = {
+  schema: v.pipe(v.number(inBytes), v.safeInteger(inBytes)),
+  parse(typed) {
+    const [, amount, prefix = '', isBinary] = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(i)?)?b?$/i.exec(typed) ?? [];
+    if (amount === undefined) return typed;
+    return Math.round(
+      Number(amount) * (isBinary ? 1024 : 1000) ** ['', 'k', 'm', 'g', 't'].indexOf(prefix.toLowerCase()),
+    );
+  },
+};
+
 export function oneOf<const Choice extends string>(...choices: Choice[]): Kind<Choice> {
   return { schema: v.picklist(choices, `must be one of ${choices.join(', ')}`), parse: word };
 }

@@ -208,6 +208,7 @@ export async function assemble<Custom>(
     messaging,
     membership,
     coordination: coordination.coordination,
+    lookAtStorage: coordination.lookAtStorage,
     agents: supervised,
     agentsHeld: () => platform.resumption?.complaint,
     workflows,

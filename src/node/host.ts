@@ -1,5 +1,6 @@
 import type { Identity } from '../base/identity/identity.ts';
 import type { Network } from '../p2p/network.ts';
+import type { Room } from '../protocols/coordination/storage/quota-declaration.ts';
 import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
@@ -20,6 +21,8 @@ export interface Host {
   readonly journal?: FeedJournal | undefined;
   /** Checks the disk that holds the journal. */
   readonly lookAtDisk?: (() => Promise<DiskRoom>) | undefined;
+  /** Measures the room of a validator here. Undefined in a simulation, where the first quota stays. */
+  readonly room?: (() => Promise<Room | undefined>) | undefined;
   /** Default: one that uses the thread pool. */
   readonly verifier?: SignatureVerifier;
   /** As in `ClientDriver`. */

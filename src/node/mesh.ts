@@ -388,11 +388,12 @@ class Node<Custom> implements Mesh<Custom> {
   }
 
   #watchHealth(): HealthWatch {
-    const { membership, coordination, isolation, lookAtDisk } = this.#running;
+    const { membership, coordination, isolation, lookAtDisk, lookAtStorage } = this.#running;
     return new HealthWatch({
       clock: this.#faultBoundary.clockOf('health'),
       events: this.#events,
       lookAtDisk,
+      lookAtStorage,
       facts: () => ({
         state: this.#state,
         isDrained: this.#isDrained,

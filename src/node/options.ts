@@ -15,6 +15,7 @@ import { type Logger, type LogLevels, logLevels, logParts } from '../base/report
 import { printable } from '../base/reporting/printable.ts';
 import { callListener } from '../base/runtime/emitter.ts';
 import type { Value } from '../base/value.ts';
+import { leastQuotaBytes, mostQuotaBytes } from '../protocols/coordination/machine/quota.ts';
 
 /**
  * The options of `createMesh`. All are optional: `createMesh()` starts a single-process mesh.
@@ -231,6 +232,13 @@ export interface CoordinationOptions {
    * The application's state machines (see `defineStateMachine`). Give the same list to every validator. Default none.
    */
   readonly machines?: readonly DefinedStateMachine[];
+  /**
+   * How many bytes of tasks, runs of workflows, maps and saved states the mesh may keep; at least 1 MiB. Give the same
+   * number to every node that may be a validator. Open work may go on to 150 %, and the files take up to twice that.
+   *
+   * Default: a third of the free disk space, which follows the disk. Without a disk, an eighth of the memory.
+   */
+  readonly quotaBytes?: number;
 }
 
 /** The fields of a `defineStateMachine` result that the options need. */
@@ -287,6 +295,7 @@ export interface ResolvedCoordination {
   readonly promoteUpTo: number | undefined;
   readonly zoneValidators: readonly (NodeId | 'self')[] | undefined;
   readonly machines: readonly DefinedStateMachine[];
+  readonly quotaBytes: number | undefined;
 }
 
 const silent = (): void => undefined;
@@ -396,6 +405,7 @@ const coordination = v.object({
   timeoutMs: v.optional(numberFrom(1, 86_400_000), 10_000),
   changes: v.optional(v.picklist(['vote', 'trust'], "must be 'vote' or 'trust'")),
   promoteUpTo: v.optional(wholeFrom(0, 64)),
+  quotaBytes: v.optional(wholeFrom(leastQuotaBytes, mostQuotaBytes)),
   machines: v.optional(
     v.array(
       hasMethods('start', 'checkCommand', 'checkQuery') as v.GenericSchema<unknown, DefinedStateMachine>,
@@ -542,6 +552,7 @@ export function resolveOptions<Custom>(written: MeshOptions<Custom>): ResolvedOp
       f: agreement.f,
       changes: agreement.changes,
       promoteUpTo: agreement.promoteUpTo,
+      quotaBytes: agreement.quotaBytes,
       zoneValidators: agreement.zoneValidators,
       group: agreement.group?.toLowerCase(),
     },

@@ -103,6 +103,8 @@ export interface MeshParts<Custom> {
   readonly messaging: LocalMessaging;
   readonly membership: Membership;
   readonly coordination: Coordination;
+  /** As in `CoordinationParts`. */
+  readonly lookAtStorage: () => void;
   readonly agents: Agents & { drain(): Promise<void> };
   /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
   readonly agentsHeld: () => string | undefined;

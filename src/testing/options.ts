@@ -129,6 +129,7 @@ const coordinationNames: OptionNames<NonNullable<SimulatedNodeOptions['coordinat
   timeoutMs: true,
   changes: true,
   promoteUpTo: true,
+  quotaBytes: true,
   machines: true,
 };
 

@@ -5,7 +5,18 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { type NodeHealth, unready } from '../../base/reporting/finding.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { flag, flagOrText, type Kind, names, oneOf, option, text, wholeFrom, words } from '../../control/field.ts';
+import {
+  flag,
+  flagOrText,
+  type Kind,
+  names,
+  oneOf,
+  option,
+  size,
+  text,
+  wholeFrom,
+  words,
+} from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given, type Input } from '../../control/operation.ts';
 import { describeEvent, type WatchEvent } from '../../control/operations/watch.ts';
@@ -78,6 +89,11 @@ const input = {
     'keep the validator log in memory only; such a validator must never be restarted',
     flag,
   ),
+  quotaBytes: option(
+    '--quota <size>',
+    'how much the mesh may store, e.g. 50GB (default: a third of the free disk)',
+    size,
+  ),
   echo: option('--echo [id]', 'register an agent that echoes its messages (default id: echo)', flagOrText),
   load: option(
     '--load <module...>',
@@ -139,6 +155,7 @@ function meshOptions(options: Options, logger: Logger): MeshOptions {
     f,
     group,
     found,
+    quotaBytes: options.quotaBytes,
     durable: durable === false || (options.ephemeral && dataDir === undefined) ? false : undefined,
     changes: trustChanges ? 'trust' : undefined,
   };

@@ -5,6 +5,7 @@
  * checks have separate thresholds for starting and ending. Checks run only after the first call of `health()`.
  */
 
+import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
@@ -15,6 +16,7 @@ import { describeFounding } from '../../protocols/coordination/group/founding.ts
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { MeshEvents } from '../parts.ts';
 import type { MeshStatus } from './status.ts';
+import { ofStorage, wantedDiskBytes } from './storage.ts';
 
 /** The inputs of the health checks. */
 export interface HealthFacts {
@@ -32,12 +34,16 @@ export interface HealthFacts {
   /** Undefined if the node has no data directory, or the disk has not been checked yet. */
   readonly disk: DiskRoom | undefined;
   readonly nameOf: (node: string) => string;
+  /** The time on the wall clock. */
+  readonly now: number;
 }
 
 const lookMs = 1_000;
 /** In milliseconds. A guess: longer than a transient problem, and shorter than an operator will wait. */
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
+/** The checks whose findings are reported at once. */
+const neverTransient = /^(zone )?(stopping|storage|retention)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -67,17 +73,21 @@ export function* symptoms(
     const advice = 'Stop it, or start it again to have agents run here.';
     yield unready('stopping', 'this node was drained, and takes no more agents', advice);
   }
-  if (disk !== undefined) yield* ofDisk(disk, open('disk'));
+  // A hybrid node depends only on the validators of its zone.
+  const group = mode === 'hybrid' ? coordination.zone : coordination;
+  if (disk !== undefined) yield* ofDisk(disk, group ? wantedDiskBytes(group) : 0, open('disk'));
   if (exceeds(latenessMs, lateMs, open('event loop'))) {
     const advice =
       'A long computation is blocking this process. Move it to a worker thread, or split it into short steps.';
     yield unready('event loop', `this process is too busy: its timers fire ${duration(latenessMs)} late`, advice);
   }
-  // A hybrid node depends only on the validators of its zone.
-  const group = mode === 'hybrid' ? coordination.zone : coordination;
   const lost = group && (ofGroups(group, facts) ?? ofAgreement(group, open('agreement'), facts.nameOf));
   if (lost !== undefined) yield lost;
   if (group !== undefined) yield* ofValidator(group, open('validator'));
+  yield* ofStorage(coordination, facts.now, facts.nameOf);
+  for (const finding of coordination.zone ? ofStorage(coordination.zone, facts.now, facts.nameOf) : []) {
+    yield { ...finding, check: `zone ${finding.check}`, found: `in this zone, ${finding.found}` };
+  }
   if (facts.agentsHeld !== undefined) {
     yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
   }
@@ -107,7 +117,7 @@ const exceeds = (value: number, { begins, ends }: Measure, open: Finding | undef
 const fallsBelow = (value: number, { begins, ends }: Measure, open: Finding | undefined): boolean =>
   value < (open === undefined ? begins : ends);
 
-function* ofDisk({ freeBytes, problem }: DiskRoom, open: Finding | undefined): Generator<Finding> {
+function* ofDisk({ freeBytes, problem }: DiskRoom, wantedBytes: number, open: Finding | undefined): Generator<Finding> {
   const found = `${Math.floor(freeBytes / 2 ** 20)} MiB are left where this node keeps its data`;
   const advice = 'Free some disk space. This node then recovers by itself.';
   if (problem !== undefined) {
@@ -118,6 +128,10 @@ function* ofDisk({ freeBytes, problem }: DiskRoom, open: Finding | undefined): G
     );
   } else if (fallsBelow(freeBytes, noRoomBytes, open?.unready && open)) yield unready('disk', found, advice);
   else if (fallsBelow(freeBytes, littleRoomBytes, open)) yield warn('disk', found, advice);
+  else if (freeBytes < wantedBytes) {
+    const lower = 'Free some disk space, or lower coordination.quotaBytes (--quota): a full disk stops this validator.';
+    yield warn('disk', `${found}, which is less than the quota still admits`, lower);
+  }
 }
 
 /** Checks that there is exactly one group of validators. */
@@ -176,12 +190,19 @@ function ofAgreement(
   );
 }
 
-function* ofValidator({ failure, replica, awaitsSeat }: OrderingStatus, open: Finding | undefined): Generator<Finding> {
+function* ofValidator(status: OrderingStatus, open: Finding | undefined): Generator<Finding> {
+  const { failure, replica, awaitsSeat, copying } = status;
   const behind = replica?.behind ?? 0;
   if (failure !== undefined) {
     const advice =
       'Follow the advice in that message. The other validators decide without this one while enough of them answer.';
     yield fail('validator', `the validator here does not run: ${failure}`, advice);
+  } else if (copying !== undefined) {
+    const found = `the validator here copies the state from the others: ${byteSize(copying.bytes)} so far`;
+    const advice = 'Stop no other validator until it is done. If the number does not grow, check the network to them.';
+    // A rolling update must wait for a copy that the group needs, but not for that of a further candidate.
+    const isNeeded = awaitsSeat === true || exceeds(behind, manyBatches, open);
+    yield (isNeeded ? unready : warn)('validator', found, advice);
   } else if (awaitsSeat === true) {
     // A rolling update must not stop the next host before this one has the state.
     const advice = "It gets the state within seconds, if the others can decide. See 'quorate validators'.";
@@ -230,8 +251,7 @@ export class Findings {
       const before = this.#noted.get(found.check);
       const beganAt = before?.beganAt ?? now;
       const finding = { ...found, since: before?.finding.since ?? wallNow };
-      // Stopping is never transient, so report it immediately.
-      const isSure = before?.isSure === true || found.check === 'stopping' || now - beganAt >= beginsAfterMs;
+      const isSure = before?.isSure === true || neverTransient.test(found.check) || now - beganAt >= beginsAfterMs;
       this.#noted.set(found.check, { finding, beganAt, seenAt: now, isSure });
       const isNews =
         before?.isSure !== true || before.finding.level !== found.level || before.finding.unready !== found.unready;
@@ -262,8 +282,9 @@ export function announceUnready(events: Emitter<MeshEvents>, announce: (unready:
 export interface HealthWatchParts {
   readonly clock: Clock;
   readonly events: Emitter<MeshEvents>;
-  readonly facts: () => Omit<HealthFacts, 'disk'>;
+  readonly facts: () => Omit<HealthFacts, 'disk' | 'now'>;
   readonly lookAtDisk: (() => Promise<DiskRoom>) | undefined;
+  readonly lookAtStorage: () => void;
 }
 
 export class HealthWatch {
@@ -298,18 +319,21 @@ export class HealthWatch {
 
   #start(): () => void {
     this.#lookAtDisk();
+    this.#parts.lookAtStorage();
     return every(this.#parts.clock, lookMs, (late) => {
       this.#late.push(late);
       if (this.#late.length > looks) this.#late.shift();
       this.#look();
       this.#lookAtDisk();
+      this.#parts.lookAtStorage();
     });
   }
 
   #look(): void {
     const { clock, events, facts } = this.#parts;
     const lateness = this.#late.toSorted((a, b) => a - b)[looks >> 1] ?? 0;
-    const seen = symptoms({ ...facts(), disk: this.#disk }, lateness, (check) => this.#findings.open(check));
+    const all = { ...facts(), disk: this.#disk, now: clock.wallNow() };
+    const seen = symptoms(all, lateness, (check) => this.#findings.open(check));
     const changes = this.#findings.look([...seen], clock.now(), clock.wallNow());
     for (const change of changes) events.emit('health', change);
   }

@@ -23,6 +23,7 @@ import { witnessHomes } from '../../protocols/coordination/primitives/barrier/wi
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
+import { declareQuota } from '../../protocols/coordination/storage/quota-declaration.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { MeshMembership } from '../../protocols/membership/mesh-membership.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -32,6 +33,7 @@ import type { PlatformCoordination } from '../assemble.ts';
 import { migratingMachine } from '../files/format-1/load.ts';
 import { createMachine } from '../files/format-5/machine.ts';
 import { noDirectory, type ValidatorFiles } from '../files/validator-files.ts';
+import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
@@ -88,6 +90,7 @@ export class FollowedGroup<Custom> {
   readonly #stopping = new AbortController();
   #stopWitnessing: (() => void) | undefined;
   #rivalryTimer: Timer | undefined;
+  #declaring: AbortController | undefined;
 
   /** Must be called before the network starts. */
   constructor(assembly: Assembly<Custom>, host: Host, parts: GroupParts) {
@@ -139,6 +142,7 @@ export class FollowedGroup<Custom> {
 
   async #stop(): Promise<void> {
     this.#promotion?.stop();
+    this.#declaring?.abort();
     this.#stopping.abort(new QuorateError('STOPPED', 'This mesh has stopped.'));
     await this.#primitives.stop();
     await this.#ordering.stop();
@@ -216,6 +220,7 @@ export class FollowedGroup<Custom> {
         },
       }),
       validators: new GroupValidators(ordering, this.#nameOf, ofZone),
+      onUsage: usageLogger(options.logger, clock, this.#nameOf),
       status: () => ({
         ...statusOf(ordering, needsValidators),
         awaitsSeat: this.#isCandidate && awaitsSeat(this.#seats),
@@ -231,9 +236,10 @@ export class FollowedGroup<Custom> {
     }
     // Declare on both events, because this node may not be a validator yet when its replica starts.
     if (this.#isValidator && (event.kind === 'validating' || event.kind === 'group')) {
-      void declare(this.#tools, declaredBy(this.#machines), this.#stopping.signal);
+      void this.#declare();
       this.#stopWitnessing ??= witnessHomes(this.#tools);
     } else if (event.kind === 'group' || event.kind === 'switched') {
+      this.#declaring?.abort();
       this.#stopWitnessing?.();
       this.#stopWitnessing = undefined;
     }
@@ -251,6 +257,16 @@ export class FollowedGroup<Custom> {
       );
     }
     reportGroupEvent(this.#assembly, event, this.#nameOf, this.#parts.name);
+  }
+
+  /** Tells the group which machines this validator runs, and then how much it can store. */
+  async #declare(): Promise<void> {
+    this.#declaring?.abort();
+    this.#declaring = new AbortController();
+    const { signal } = this.#declaring;
+    await declare(this.#tools, declaredBy(this.#machines), this.#stopping.signal);
+    const quota = this.#assembly.options.coordination.quotaBytes ?? this.#host.room;
+    if (quota !== undefined) await declareQuota(this.#tools, quota, signal);
   }
 
   /** A restarted validator reports its own former process, because there may be no other validator to notice the exit. */

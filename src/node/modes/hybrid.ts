@@ -96,6 +96,10 @@ export function hybridCoordination<Custom>(
     },
     registryNames: scopedNames(zone, ofCluster.registryNames, { ofZone: ofZone.registryNames }),
     giveUpSeat: ofZone.giveUpSeat,
+    lookAtStorage() {
+      ofZone.lookAtStorage();
+      ofCluster.lookAtStorage();
+    },
     async start() {
       await ofZone.start();
       if (mayDecide && isOpen) clock.after(0, found);

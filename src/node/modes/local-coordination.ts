@@ -10,10 +10,13 @@ import { witnessHomes } from '../../protocols/coordination/primitives/barrier/wi
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
 import { coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { scoped } from '../../protocols/coordination/scope.ts';
+import { quotaFor } from '../../protocols/coordination/storage/quota-declaration.ts';
 import { LocalValidators } from '../../protocols/coordination/validators.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { foundingGroup } from '../../protocols/pbft/group.ts';
+import { memoryBytes } from '../../storage/memory-room.ts';
 import type { PlatformCoordination } from '../assemble.ts';
+import { usageLogger } from '../health/storage.ts';
 import type { Assembly } from '../parts.ts';
 import {
   declare,
@@ -32,9 +35,11 @@ export function localCoordination<Custom>(
   locate: Locate,
 ): PlatformCoordination {
   const verify = verifyWith(new SignatureVerifier());
+  const room = { freeDiskBytes: Number.POSITIVE_INFINITY, memoryBytes: memoryBytes() };
+  const { quotaBytes = quotaFor(room) } = assembly.options.coordination;
   const ordering = new LocalOrdering({
     identity,
-    machine: new CoordinationMachine(createReducers(verify, stateMachines(assembly))),
+    machine: new CoordinationMachine(createReducers(verify, stateMachines(assembly)), undefined, { quotaBytes }),
     clock: assembly.clock,
     onListenerError: assembly.onError,
   });
@@ -43,6 +48,7 @@ export function localCoordination<Custom>(
   const group = localGroupId(identity.id);
   const parts = coordinationOver(tools, {
     validators: new LocalValidators(identity.id, group),
+    onUsage: usageLogger(assembly.options.logger, assembly.clock, nameOf),
     status: () => ({
       group: Buffer.from(group).toString('hex'),
       validators: [identity.id],

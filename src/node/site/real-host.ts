@@ -2,11 +2,13 @@
 import { mkdir } from 'node:fs/promises';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../p2p/libp2p/network.ts';
+import type { Room } from '../../protocols/coordination/storage/quota-declaration.ts';
 import { FeedJournal, type FeedJournalParts } from '../../protocols/replication/feed-journal.ts';
 import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
 import { lookAtDisk } from '../../storage/disk-room.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
+import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
 import { migrateFiles } from '../files/format-1/load.ts';
 import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
@@ -41,8 +43,17 @@ export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host
     files: validatorFiles(dataDir, coordination.durable),
     journal: await openJournal(assembly),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
+    room: () => roomIn(coordination.durable ? dataDir : undefined),
     ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable) }),
   };
+}
+
+/** Measures the room for a validator's state: in a directory, or else in memory. */
+async function roomIn(directory: string | undefined): Promise<Room | undefined> {
+  if (directory === undefined) return { freeDiskBytes: Number.POSITIVE_INFINITY, memoryBytes: memoryBytes() };
+  const { freeBytes, problem } = await lookAtDisk(directory);
+  if (problem !== undefined) return undefined;
+  return { freeDiskBytes: freeBytes, memoryBytes: areChunksInMemory ? memoryBytes() : Number.POSITIVE_INFINITY };
 }
 
 async function openJournal<Custom>({ options, clock }: Assembly<Custom>): Promise<FeedJournal | undefined> {

@@ -4,6 +4,7 @@
  */
 import type { NodeHealth } from '../../base/reporting/finding.ts';
 import type { Facts, Telemetry } from '../../base/reporting/telemetry.ts';
+import type { StorageUsage } from '../../protocols/coordination/storage/usage.ts';
 import type { MeshStatus } from '../health/status.ts';
 
 export interface Figure {
@@ -61,6 +62,14 @@ const endingAtZero = (figure: Figure): Figure => ({ ...figure, endsAtZero: true 
 
 const sum = <Item>(items: readonly Item[], of: (item: Item) => number): number =>
   items.reduce((total, item) => total + of(item), 0);
+
+/** Returns the storage of the mesh, and that of a hybrid node's zone, each with its label. */
+const storagesOf = ({ coordination }: Now): (readonly [StorageUsage, Facts])[] =>
+  Object.entries({ cluster: coordination.storage, zone: coordination.zone?.storage }).flatMap(([scope, usage]) =>
+    usage === undefined ? [] : [[usage, { 'quorate.scope': scope }] as const],
+  );
+const ofStorage = (now: Now, of: (usage: StorageUsage) => number): Reading[] =>
+  storagesOf(now).map(([usage, scope]) => [of(usage), scope]);
 
 export const figures: readonly Figure[] = [
   histogram('rpc.client.call.duration', 'Duration of calls to agents as seen by the caller, including retries'),
@@ -148,6 +157,29 @@ export const figures: readonly Figure[] = [
   gauge('quorate.validator.log', 'By', 'Size of the log of the validator here', ({ coordination }) => {
     return coordination.replica?.logBytes;
   }),
+  gauge('quorate.storage.used', 'By', 'What the validators store; new work is refused from 90 % of the quota', (now) =>
+    ofStorage(now, ({ usedBytes }) => usedBytes),
+  ),
+  gauge('quorate.storage.quota', 'By', 'The quota of the validators', (now) =>
+    ofStorage(now, ({ quotaBytes }) => quotaBytes),
+  ),
+  gauge('quorate.storage.level', '{level}', '0: ok, 1: nearly full, 2: full', (now) =>
+    ofStorage(now, ({ level }) => ['ok', 'warning', 'full'].indexOf(level)),
+  ),
+  gauge(
+    'quorate.storage.largest',
+    'By',
+    'What the ten largest queues, workflows, maps and kinds of agents use',
+    (now) =>
+      storagesOf(now).flatMap(([{ largest }, scope]) =>
+        largest.map(
+          ({ kind, name, bytes }): Reading => [bytes, { ...scope, 'quorate.kind': kind, 'quorate.name': name }],
+        ),
+      ),
+  ),
+  counter('quorate.storage.forgotten', '{item}', 'Ended tasks and runs that were forgotten early to make room', (now) =>
+    ofStorage(now, ({ forgotten }) => forgotten),
+  ),
 
   gauge('quorate.variable.contributions', '{node}', 'Nodes whose value of a variable counts', ({ variables }) =>
     variables.map(({ name, contributions }): Reading => [contributions, { 'quorate.variable': name }]),

@@ -7,9 +7,11 @@
  * (`NO_QUORUM`) from one that may have run (`UNKNOWN_OUTCOME`).
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { InScope, OrderingOptions } from './client/ordering.ts';
 import type { FoundingStatus } from './group/founding.ts';
 import type { BarrierCounters } from './primitives/barrier/barrier.ts';
 import type * as list from './primitives/list.ts';
+import type { StorageUsage } from './storage/usage.ts';
 import type { Progress, Validators } from './validators.ts';
 
 /** The intersection of the methods of all listed primitives. */
@@ -22,6 +24,11 @@ export type PrimitiveMethods = {
 export interface Coordination extends PrimitiveMethods {
   /** Lists the validators, reports their health, and changes them. */
   readonly validators: Validators;
+  /**
+   * Asks the validators how much of their quota is in use, and by what. In `hybrid` mode, `scope: 'zone'` asks those of
+   * this node's zone. Rejects with `WRONG_VERSION` while a validator runs a release that has no quota.
+   */
+  storage(options?: OrderingOptions & InScope): Promise<StorageUsage>;
   /** Returns this node's local view of coordination, without contacting other nodes. */
   status(): CoordinationStatus;
 }
@@ -65,6 +72,14 @@ export interface OrderingStatus {
   readonly lacksValidators?: boolean;
   /** True if this node is a new validator that lacks the state, or is about to replace a missing one. */
   readonly awaitsSeat?: boolean;
+  /** The use of the storage when this node last read it. It reads it after its first command, or for `health()`. */
+  readonly storage?: StorageUsage | undefined;
+  /** The validators whose upgrade the group waits for, before it takes large values and has a quota. */
+  readonly notUpgraded?: readonly NodeId[] | undefined;
+  /** Set while the validator here copies the state from the others. `bytes` is how much it has copied. */
+  readonly copying?: { readonly bytes: number } | undefined;
+  /** How many large values the validator here has yet to fetch. */
+  readonly missingValues?: number | undefined;
 }
 
 export interface RivalGroup {

@@ -8,6 +8,8 @@ import * as list from './primitives/list.ts';
 import { NameClaims } from './primitives/names/name-claims.ts';
 import type { ClientParts, Groups, Primitive, ReducerParts } from './primitives/primitive.ts';
 import { OrderedQuotas, type Quotas } from './primitives/quotas/quotas.ts';
+import { StorageWatch } from './storage/storage-watch.ts';
+import type { StorageUsage } from './storage/usage.ts';
 import type { Validators } from './validators.ts';
 
 const primitives: readonly Primitive<object>[] = Object.values(list);
@@ -28,20 +30,27 @@ export interface CoordinationParts {
   readonly names: NameClaims;
   /** For strict rate limits, and for totals. */
   readonly quotas: Quotas;
+  /** Keeps the storage in `coordination.status()` fresh. Call it every second or so. */
+  lookAtStorage(): void;
   /** Stops taking tasks, and gives running tasks some time to finish. */
   drain(): Promise<void>;
   /** Releases what it can, and stops voting and bidding for agents. The owner of the ordering must stop that itself. */
   stop(): Promise<void>;
 }
 
+interface OfGroup {
+  readonly zone?: ZoneParts;
+  readonly validators: Validators;
+  readonly status: () => OrderingStatus;
+  /** Called with each usage of the storage that this node reads. */
+  readonly onUsage: (usage: StorageUsage) => void;
+}
+
 export function coordinationOver(
   tools: CoordinationTools,
-  {
-    zone,
-    validators,
-    status,
-  }: { readonly zone?: ZoneParts; readonly validators: Validators; readonly status: () => OrderingStatus },
+  { zone, validators, status, onUsage }: OfGroup,
 ): CoordinationParts {
+  const storage = new StorageWatch(tools, status, onUsage);
   const instances = new Map<unknown, unknown>();
   const shared: ClientParts['shared'] = (Client) => {
     if (!instances.has(Client)) instances.set(Client, new Client(tools, zone));
@@ -52,14 +61,17 @@ export function coordinationOver(
     coordination: {
       ...joined(clients.map(({ methods }) => methods)),
       validators,
-      status: () => ({ ...status(), barriers: { ...shared(OrderedBarriers).counters } }),
+      storage: (options) => storage.usage(options),
+      status: () => ({ ...status(), ...storage.known, barriers: { ...shared(OrderedBarriers).counters } }),
     },
     names: shared(NameClaims),
     quotas: shared(OrderedQuotas),
+    lookAtStorage: () => storage.look(),
     async drain() {
       await Promise.all(clients.map((client) => client.drain?.()));
     },
     async stop() {
+      storage.stop();
       await Promise.all(clients.map((client) => client.stop?.()));
       tools.client.stop();
     },

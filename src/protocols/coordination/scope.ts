@@ -33,7 +33,11 @@ export function scoped({ zone, ofCluster, ofZone = ofCluster, rng, checkZone }: 
     return ofZone;
   };
   const all = [...new Set([ofCluster, ofZone])];
-  return { ...ofCluster, ...scopedMethods({ prefix, newId: () => newId({ rng }), all, ownerOf }) };
+  return {
+    ...ofCluster,
+    ...scopedMethods({ prefix, newId: () => newId({ rng }), all, ownerOf }),
+    storage: (options) => (options?.scope === 'zone' ? ofZone : ofCluster).storage(options),
+  };
 }
 
 /**

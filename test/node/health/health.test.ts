@@ -23,6 +23,7 @@ const group = {
 const well: HealthFacts = {
   state: 'running',
   isDrained: false,
+  now: 1e12,
   mode: 'cluster',
   coordination: group as unknown as HealthFacts['coordination'],
   failing: [],
@@ -64,11 +65,45 @@ describe('a node', () => {
       deciding({ lacksValidators: true, founding: { hosts: 3, needed: 2, waitingFor: ['x', 'y'] } }),
     ],
     ['validator', 'has no copy of the state yet', deciding({ awaitsSeat: true })],
+    [
+      'validator',
+      'copies the state from the others: 3 MiB',
+      deciding({ awaitsSeat: true, copying: { bytes: 3 << 20 } }),
+    ],
     ['agents', 'saved states that this node may lack', { agentsHeld: 'Start b.' }],
     ['validator', '65 batches behind', deciding({ replica })],
   ])('is not ready: %s, %s', (check, found, changes) => {
     const said = expect.stringContaining(found);
     expect(look(changes)).toMatchObject([{ check, unready: true, found: said, advice: expect.any(String) }]);
+  });
+
+  const storage = { usedBytes: 4e9, quotaBytes: 50e9, level: 'ok', largest: [], nodes: [], forgotten: 1_200 };
+  const forgotAgo = (ms: number) => deciding({ storage: { ...storage, forgottenAt: well.now - ms } });
+  const onDisk = (freeBytes: number, more = {}) => ({
+    ...deciding({ storage, replica: {}, ...more }),
+    disk: { freeBytes },
+  });
+
+  it.each<[string, string, Partial<HealthFacts>]>([
+    ['retention', 'forgotten early to make room: 1,200 so far', forgotAgo(60_000)],
+    ['upgrade', 'these validators: node b, node c', deciding({ notUpgraded: ['c', 'b', 'removed'] })],
+    ['validator', 'copies the state', deciding({ copying: { bytes: 0 } })],
+    ['values', 'lacks large values that the others have stored: 3', deciding({ missingValues: 3 })],
+    ['disk', 'less than the quota still admits', onDisk(9e8)],
+    [
+      'zone storage',
+      'in this zone, the storage is nearly full',
+      { mode: 'hybrid', ...deciding({ zone: { ...group, storage: { ...storage, level: 'warning' } } }) },
+    ],
+  ])('warns, and stays ready: %s, %s', (check, found, changes) => {
+    const advice = expect.any(String);
+    expect(look(changes)).toEqual([{ check, level: 'warn', found: expect.stringContaining(found), advice }]);
+  });
+
+  it('is well an hour after work was forgotten, and with a disk that has room or holds no state', () => {
+    for (const facts of [forgotAgo(3_600_000), onDisk(2e9), onDisk(9e8, { replica: undefined })]) {
+      expect(look(facts)).toEqual([]);
+    }
   });
 
   it('is not ready while its event loop stands still most of the time', () => {
@@ -218,7 +253,13 @@ it('asks a disk that hangs only once, and is not ready until it answers', async 
   const answer = Promise.withResolvers<{ freeBytes: number }>();
   const lookAtDisk = vi.fn(() => answer.promise);
   const events = new Emitter<MeshEvents>(() => undefined);
-  const watch = new HealthWatch({ clock: realClock, events, facts: () => well, lookAtDisk });
+  const watch = new HealthWatch({
+    clock: realClock,
+    events,
+    facts: () => well,
+    lookAtDisk,
+    lookAtStorage: () => undefined,
+  });
   expect(watch.now().ready).toBe(true);
   await vi.advanceTimersByTimeAsync(20_000);
   expect([watch.now().ready, lookAtDisk.mock.calls.length]).toEqual([false, 1]);

@@ -4,6 +4,8 @@ import type { Need } from './row-reducer.ts';
 
 /** The quota until a validator declares one. */
 export const firstQuotaBytes = 4 * 1024 * 1024 * 1024;
+export const leastQuotaBytes = 1024 * 1024;
+export const mostQuotaBytes = 1024 * 1024 * 1024 * 1024 * 1024;
 /** From here on, default retentions end early. So what is above it cannot be freed without the application. */
 export const spareShare = 0.75;
 /** From here on, health warns. */

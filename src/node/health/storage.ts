@@ -1,0 +1,90 @@
+/** What health says about the storage of the validators. None of it makes a node unready: open work must finish. */
+import { byteSize } from '../../base/reporting/byte-size.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { type Finding, fail, warn } from '../../base/reporting/finding.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import { reserveShare, spareShare } from '../../protocols/coordination/machine/quota.ts';
+import { overhead } from '../../protocols/coordination/storage/quota-declaration.ts';
+import type { StorageUsage, StorageUser } from '../../protocols/coordination/storage/usage.ts';
+
+type NameOf = (node: string) => string;
+
+/** How long forgotten work is reported, and how often a finding is logged, in milliseconds. */
+const hourMs = 3_600_000;
+const maxNamed = 3;
+/** Room for a few of the largest values. */
+const fewValuesBytes = 256 << 20;
+
+const raise = 'give every validator a larger disk, or a larger coordination.quotaBytes (--quota)';
+const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>> = {
+  queue: (name) => `Finish or cancel tasks of ${name}, and delete the ended ones: quorate tasks delete ${name} --ended`,
+  workflow: (name) => `Let runs of ${name} end, and delete them: quorate workflows delete --workflow ${name} --ended`,
+  map: (name) => `Delete entries of ${name}: quorate map delete ${name} KEY`,
+  agents: () => 'Delete the states of agents that are no longer needed: quorate agents delete ID',
+  uploads: () => 'Wait for the uploads to finish or expire',
+};
+
+function describeUser({ kind, name, bytes }: StorageUser): string {
+  return `${kind === 'uploads' ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
+}
+
+/** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */
+export function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<Finding> {
+  const { usedBytes, quotaBytes, level, largest, nodes, forgotten, forgottenAt } = usage;
+  if (level !== 'ok') {
+    const used = `${byteSize(usedBytes)} of ${byteSize(quotaBytes)} (${Math.round((100 * usedBytes) / quotaBytes)} %)`;
+    const writers = nodes.slice(0, maxNamed).map(({ node, bytes }) => `${nameOf(node)} (${byteSize(bytes)})`);
+    const [first] = largest;
+    const users = first === undefined ? '' : `; most by ${largest.slice(0, maxNamed).map(describeUser).join(', ')}`;
+    const facts = `${used} are in use${users}${writers.length === 0 ? '' : `; stored by ${writers.join(', ')}`}`;
+    const advice = `${first === undefined ? 'Delete what is not needed' : howToFree[first.kind](first.name)}. Or ${raise}.`;
+    const refused =
+      usedBytes >= quotaBytes * reserveShare * 0.99 ? 'even open work cannot save' : 'new work is refused';
+    yield level === 'full'
+      ? fail('storage', `the storage is full, and ${refused}: ${facts}`, advice)
+      : warn('storage', `the storage is nearly full: ${facts}`, advice);
+  }
+  if (forgottenAt !== undefined && now - forgottenAt < hourMs) {
+    const found = `ended tasks and runs are forgotten early to make room: ${forgotten.toLocaleString('en-US')} so far, the last ${duration(Math.max(0, now - forgottenAt))} ago`;
+    const advice = `This happens above ${100 * spareShare} % of the quota. To keep them, set the retention of their queue or workflow, or ${raise}.`;
+    yield warn('retention', found, advice);
+  }
+}
+
+/** Yields the findings about one group's storage, and about the copy of the validator here. Pure. */
+export function* ofStorage(status: OrderingStatus, now: number, nameOf: NameOf): Generator<Finding> {
+  const { storage, notUpgraded = [], validators, missingValues = 0 } = status;
+  if (storage !== undefined) yield* ofUsage(storage, now, nameOf);
+  const old = notUpgraded.filter((id) => validators.includes(id)).map(nameOf);
+  // While none is upgraded, nothing is half done. A new group is in that state for a moment.
+  if (old.length > 0 && old.length < validators.length) {
+    const found = `large values and the quota wait for the upgrade of these validators: ${old.sort().join(', ')}`;
+    yield warn('upgrade', found, 'Upgrade and start them, one at a time. Until then, the former limits apply.');
+  }
+  if (missingValues > 0) {
+    const found = `the validator here lacks large values that the others have stored: ${missingValues.toLocaleString('en-US')}`;
+    const advice = 'It fetches them by itself. Stop no other validator until then. If this lasts, check its network.';
+    yield warn('values', found, advice);
+  }
+}
+
+/** Returns the free space below which the disk of a validator is nearly full, if it fills before the quota does. */
+export function wantedDiskBytes({ storage, replica }: OrderingStatus): number {
+  if (storage === undefined || replica === undefined) return 0;
+  const { usedBytes, quotaBytes } = storage;
+  return Math.min(overhead * (quotaBytes - usedBytes), Math.max(fewValuesBytes, usedBytes / 4));
+}
+
+/** Returns a function that logs the findings about a usage, for programs that never look at their health. */
+export function usageLogger(logger: Logger, clock: Clock, nameOf: NameOf): (usage: StorageUsage) => void {
+  const loggedAt = new Map<string, number>();
+  return (usage) => {
+    for (const { check, level, found, advice } of ofUsage(usage, clock.wallNow(), nameOf)) {
+      if (clock.now() - (loggedAt.get(check + level) ?? Number.NEGATIVE_INFINITY) < hourMs) continue;
+      loggedAt.set(check + level, clock.now());
+      logger.warn(`${found.charAt(0).toUpperCase()}${found.slice(1)}. ${advice}`);
+    }
+  };
+}

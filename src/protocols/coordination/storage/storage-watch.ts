@@ -1,0 +1,186 @@
+/**
+ * Keeps this node's picture of the storage fresh, for its health and its metrics.
+ *
+ * The validators announce each twentieth of the quota and each refusal, and this node reads the usage then. In between
+ * it reads only if it is asked for its health and has seen work, so an idle mesh sends nothing.
+ */
+import * as v from 'valibot';
+import { checkCall } from '../../../base/checks/arguments.ts';
+import { encodePayload } from '../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { Allowance } from '../../../p2p/limits/allowance.ts';
+import { accepted, understood } from '../client/answers.ts';
+import { orderingOptions } from '../client/arguments.ts';
+import { isExpected } from '../client/client.ts';
+import type { InScope, OrderingOptions } from '../client/ordering.ts';
+import type { CoordinationTools } from '../client/tools.ts';
+import type { OrderingStatus } from '../coordination.ts';
+import { commonShare, warningShare } from '../machine/quota.ts';
+import { knownNode } from '../machine/shapes.ts';
+import { type Usage, usageSchema, usageTopic } from '../machine/storage-reducer.ts';
+import { formatMachine } from '../primitives/state-machines/format-machine.ts';
+import { topicOf } from '../primitives/state-machines/reducer.ts';
+import type { StorageUsage, StorageUser } from './usage.ts';
+
+/** The least time between two reads that no event has asked for, in milliseconds. */
+const freshMs = 10_000;
+/** Shorter than the wait for which health blames the validators. */
+const readMs = 3_000;
+/** A refusal keeps the level at `full` for this long, since a large write is refused below the line too. */
+const refusalMs = 300_000;
+
+const kinds = new Map<string, StorageUser['kind']>([
+  ['tasks', 'queue'],
+  ['journal', 'workflow'],
+  ['map', 'map'],
+  ['states', 'agents'],
+  ['values', 'uploads'],
+]);
+
+const usageArguments = v.object({ ...orderingOptions, scope: v.optional(v.picklist(['zone', 'cluster'])) });
+
+/** `now` is the time on the wall clock. Pure. */
+export function describeUsage(usage: Usage, now: number): StorageUsage {
+  const { bytes: usedBytes, quota, forgotten, forgottenAt, refusedAt, byName, byNode } = usage;
+  // Writes stop just short of the line.
+  const isFull = usedBytes >= quota * (commonShare - 0.005) || now - refusedAt < refusalMs;
+  return {
+    usedBytes,
+    quotaBytes: quota,
+    level: usedBytes < quota * warningShare ? 'ok' : isFull ? 'full' : 'warning',
+    largest: byName.flatMap(([reducer, name, bytes]) => {
+      const kind = kinds.get(reducer);
+      return kind === undefined ? [] : [{ kind, name, bytes }];
+    }),
+    nodes: byNode.flatMap(([node, bytes]) => (node === '' ? [] : [{ node, bytes }])),
+    forgotten,
+    forgottenAt: forgottenAt || undefined,
+    refusedAt: refusedAt || undefined,
+  };
+}
+
+export class StorageWatch {
+  readonly #tools: CoordinationTools;
+  readonly #status: () => OrderingStatus;
+  readonly #onUsage: (usage: StorageUsage) => void;
+  readonly #alarm: Alarm;
+  /** Enough for one way through all the twentieths. */
+  readonly #reads: Allowance;
+  #unsubscribe: readonly (() => void)[] | undefined;
+  #usage: Usage | undefined;
+  #notUpgraded: readonly NodeId[] | undefined;
+  #isReading = false;
+  #isDue = false;
+  #isWatched = false;
+  #isStopped = false;
+  #commands = 0;
+  /** What `look` saw when it last asked for a read, and when. */
+  #seen = { work: '', at: Number.NEGATIVE_INFINITY, isEarly: false };
+
+  constructor(tools: CoordinationTools, status: () => OrderingStatus, onUsage: (usage: StorageUsage) => void) {
+    this.#tools = tools;
+    this.#status = status;
+    this.#onUsage = onUsage;
+    this.#alarm = new Alarm(tools.clock, () => this.#readSoon());
+    this.#reads = new Allowance(tools.clock, 1, 32);
+    // A node that writes knows of a full store at the first look at its health.
+    tools.client.onLatency(() => {
+      this.#commands += 1;
+      this.#follow();
+    });
+  }
+
+  /** What was read last. */
+  get known(): Pick<OrderingStatus, 'storage' | 'notUpgraded'> {
+    const storage = this.#usage && describeUsage(this.#usage, this.#tools.clock.wallNow());
+    return { storage, notUpgraded: this.#notUpgraded };
+  }
+
+  /** Asks the validators. */
+  async usage(options: OrderingOptions & InScope = {}): Promise<StorageUsage> {
+    checkCall('storage', usageArguments, options);
+    const { client } = this.#tools;
+    const within = { signal: options.signal, timeoutMs: options.timeoutMs };
+    if (!(await client.isUpgraded(within))) await this.#askWhoLacksFormat(within);
+    return this.#readUsage(within);
+  }
+
+  /** Reads the usage again if it may have changed. The health checks call it every second. */
+  look(): void {
+    const now = this.#tools.clock.now();
+    const { group, present, replica } = this.#status();
+    // Before the upgrade, each read is a command itself.
+    const work = `${group} ${present} ${this.#usage && [this.#commands, replica?.executed]}`;
+    this.#isWatched = true;
+    const isNews = work !== this.#seen.work;
+    if ((isNews || this.#seen.isEarly) && now - this.#seen.at >= freshMs) {
+      // A validator declares its format a moment after it is present, and no event tells of that.
+      this.#seen = { work, at: now, isEarly: isNews && this.#notUpgraded !== undefined };
+      this.#isDue = true;
+    }
+    this.#follow();
+    if (this.#isDue) this.#readSoon();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#alarm.cancel();
+    for (const unsubscribe of this.#unsubscribe ?? []) unsubscribe();
+  }
+
+  /** A node that has no use for validators must not look for them, and a read without a quorum would only wait. */
+  get #canRead(): boolean {
+    const { present, quorum } = this.#status();
+    return !this.#isStopped && quorum > 0 && present.length >= quorum;
+  }
+
+  #follow(): void {
+    if (this.#unsubscribe !== undefined || !this.#canRead) return;
+    const read = (): void => this.#readSoon();
+    this.#unsubscribe = [usageTopic, topicOf(formatMachine.name)].map((topic) =>
+      this.#tools.client.subscribe(topic, { onEvent: read, onGap: read }),
+    );
+    read();
+  }
+
+  #readSoon(): void {
+    this.#isDue = true;
+    if (this.#isReading || !this.#canRead) return;
+    if (this.#reads.allows()) void this.#read();
+    else this.#alarm.setBy(this.#tools.clock.now() + this.#reads.waitFor(1) + 1);
+  }
+
+  async #read(): Promise<void> {
+    const { client, onError } = this.#tools;
+    const within = { timeoutMs: readMs };
+    [this.#isReading, this.#isDue] = [true, false];
+    try {
+      if (await client.isUpgraded(within)) await this.#readUsage(within);
+      else if (this.#isWatched) await this.#askWhoLacksFormat(within);
+    } catch (error) {
+      this.#seen.work = ''; // `look` tries again.
+      if (!isExpected(error) && !this.#isStopped) onError(error, 'reading the use of the storage');
+    }
+    this.#isReading = false;
+    if (this.#isDue) this.#readSoon();
+  }
+
+  async #readUsage(within: OrderingOptions): Promise<StorageUsage> {
+    const { client, clock } = this.#tools;
+    this.#usage = understood(usageSchema, accepted(await client.query({ kind: 'storage.usage' }, within)));
+    this.#notUpgraded = undefined;
+    const usage = describeUsage(this.#usage, clock.wallNow());
+    this.#onUsage(usage);
+    return usage;
+  }
+
+  /** Earlier releases have no query for this. They name the validators when they refuse a command of the machine. */
+  async #askWhoLacksFormat(within: OrderingOptions): Promise<void> {
+    const { name, version } = formatMachine;
+    const command = { kind: 'machines.submit', name, version, command: encodePayload(null, 8) };
+    const answer = await this.#tools.client.submit(command, within);
+    this.#usage = undefined;
+    this.#notUpgraded = answer.ok ? undefined : understood(v.array(knownNode), answer.data['waitingFor']);
+  }
+}

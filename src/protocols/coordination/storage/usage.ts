@@ -1,0 +1,30 @@
+/** How much the validators store, and for whom. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+
+export interface StorageUsage {
+  /** The bytes of all tasks, runs of workflows, maps and saved states. The files are larger. */
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+  /**
+   * - `warning`: 80 % of the quota is in use.
+   * - `full`: new work is refused with `LIMIT_EXCEEDED`. Open work can finish, and deletes go on.
+   */
+  readonly level: 'ok' | 'warning' | 'full';
+  /** The ten largest users of the space, the largest first. */
+  readonly largest: readonly StorageUser[];
+  /** The ten nodes that have stored the most, the largest first. */
+  readonly nodes: readonly { readonly node: NodeId; readonly bytes: number }[];
+  /** How many ended tasks and runs were ever forgotten before their default retention was over, to make room. */
+  readonly forgotten: number;
+  /** When the last of those was forgotten, in milliseconds since 1970. */
+  readonly forgottenAt: number | undefined;
+  /** When a write was last refused for lack of room, in milliseconds since 1970. */
+  readonly refusedAt: number | undefined;
+}
+
+export interface StorageUser {
+  /** `agents` are the saved states of one kind of agent. `uploads` are large values that nothing refers to yet. */
+  readonly kind: 'queue' | 'workflow' | 'map' | 'agents' | 'uploads';
+  readonly name: string;
+  readonly bytes: number;
+}
