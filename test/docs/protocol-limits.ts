@@ -245,6 +245,11 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['topics of one peer', 'maxTopicsPerPeer'],
     ['events of a topic that fewer than f + 1 validators have sent', 'maxOpen', 'EventFeed'],
   ],
+  'docs/protocol/rows.md': [
+    ['size of a page that can split', 'defaultPageBytes'],
+    ['keys in a page', 'maxKeys', 'decodePage'],
+    ['length of a key', 'maxKeyLength', 'decodePage'],
+  ],
   'docs/protocol/state.md': [
     ['quota until a validator declares one', 'firstQuotaBytes'],
     ['spare share', 'spareShare'],
