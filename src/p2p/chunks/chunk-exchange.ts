@@ -1,0 +1,163 @@
+/**
+ * Moves chunks between peers by their hash: pages of the agreed state, and parts of large values and saved states.
+ * The node that needs a chunk asks for it, and checks it. So nobody can push bytes at it, and nobody need be trusted.
+ *
+ * Each source has its own channel to a peer. Serving is paced here, and is not charged to the peer's `InboundBudget`:
+ * a node that reads much still gets its commands through.
+ */
+import { keepNewest } from '../../base/collections/newest.ts';
+import { stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { Pacer } from '../../base/runtime/pacer.ts';
+import type { Sliced } from '../../base/runtime/sliced.ts';
+import type { Channel, Network } from '../network.ts';
+import { ChunkFetch } from './chunk-fetch.ts';
+import { ChunkLink } from './chunk-link.ts';
+import { chunkProtocol, decodeRequest, encodeAnswer, type Hash, maxChunkBytes, maxWindow } from './frames.ts';
+
+/** How long a peer that lied, failed or was slow is asked last, in milliseconds. */
+const distrustMs = 30_000;
+const maxDistrusted = 1_024;
+
+export interface ExchangeParts {
+  /** Names the chunks that this exchange serves and fetches. It is part of the protocol's name. */
+  readonly source: string;
+  readonly network: Network;
+  readonly clock: Clock;
+  /** Default: only connected peers are asked. */
+  readonly ensureConnected?: ((peer: NodeId, signal: AbortSignal) => Promise<void>) | undefined;
+  /** Returns a chunk of at most 1 MiB for a peer. */
+  readonly read: (hash: Hash, peer: NodeId) => Uint8Array | undefined;
+  /** Called if `read` throws. */
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+export interface FetchOptions {
+  /** In order of preference. This node is skipped. */
+  readonly peers: readonly NodeId[];
+  /** Called once for each chunk, after it was checked, in any order. If it throws, the fetch rejects. */
+  readonly onChunk: (hash: Hash, chunk: Uint8Array) => void;
+  /** Called when a peer answers that it does not have a chunk. */
+  readonly onLacking?: ((peer: NodeId) => void) | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export class ChunkExchange {
+  readonly #parts: ExchangeParts;
+  readonly #protocol: string;
+  readonly #pacer: Pacer;
+  readonly #links = new Map<NodeId, ChunkLink>();
+  readonly #served = new Set<Channel>();
+  readonly #fetches = new Set<ChunkFetch>();
+  /** Until when each peer is asked last. */
+  readonly #distrusted = new Map<NodeId, number>();
+  #hasStopped = false;
+
+  /** Must be called before the network starts. */
+  constructor(parts: ExchangeParts) {
+    this.#parts = parts;
+    this.#protocol = `${chunkProtocol}/${parts.source}`;
+    this.#pacer = new Pacer(parts.clock);
+    const limits = { maxFrameBytes: 1 + maxChunkBytes, maxInboundPerPeer: 2 };
+    parts.network.handle(this.#protocol, limits, (channel) => this.#accept(channel));
+  }
+
+  /**
+   * Fetches chunks, and resolves with the hashes that no peer supplied. A peer is given up when it is silent for ten
+   * seconds, not when the whole takes long.
+   */
+  async fetch(hashes: readonly Hash[], { peers, onChunk, onLacking, signal }: FetchOptions): Promise<Hash[]> {
+    signal?.throwIfAborted();
+    if (this.#hasStopped) throw stopped();
+    const { clock, network } = this.#parts;
+    const now = clock.now();
+    const rank = (peer: NodeId): number => Math.max(now, this.#distrusted.get(peer) ?? 0);
+    const fetch = new ChunkFetch({
+      hashes,
+      peers: [...new Set(peers)].filter((peer) => peer !== network.self).sort((a, b) => rank(a) - rank(b)),
+      clock,
+      onChunk,
+      onLacking,
+      linkTo: (peer) => this.#linkTo(peer),
+      onSlow: (peer) => this.#distrust(peer),
+    });
+    const onAbort = (): void => fetch.fail(signal?.reason);
+    signal?.addEventListener('abort', onAbort, { once: true });
+    this.#fetches.add(fetch);
+    try {
+      return await fetch.start();
+    } finally {
+      this.#fetches.delete(fetch);
+      signal?.removeEventListener('abort', onAbort);
+    }
+  }
+
+  /** Returns the peers from which chunks are being fetched. Their connections must be kept. */
+  peers(): NodeId[] {
+    return [...this.#links].filter(([, link]) => link.isBusy).map(([peer]) => peer);
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
+    for (const fetch of this.#fetches) fetch.fail(stopped());
+    for (const link of [...this.#links.values()]) link.end(false);
+    for (const channel of [...this.#served]) channel.abort(stopped());
+  }
+
+  #linkTo(peer: NodeId): ChunkLink {
+    const { network, clock, ensureConnected } = this.#parts;
+    const onEnd = (hasFailed: boolean): void => {
+      this.#links.delete(peer);
+      if (hasFailed) this.#distrust(peer);
+    };
+    const link =
+      this.#links.get(peer) ??
+      new ChunkLink({ peer, network, clock, ensureConnected, protocol: this.#protocol, onEnd });
+    this.#links.set(peer, link);
+    return link;
+  }
+
+  #distrust(peer: NodeId): void {
+    keepNewest(this.#distrusted, peer, this.#parts.clock.now() + distrustMs, maxDistrusted);
+  }
+
+  #accept(channel: Channel): void {
+    if (this.#hasStopped) {
+      channel.abort(stopped());
+      return;
+    }
+    const asked: Hash[] = [];
+    let isServing = false;
+    const serve = async (): Promise<void> => {
+      isServing = true;
+      try {
+        while (asked.length > 0 && !channel.closed) {
+          await this.#pacer.run(this.#answer(channel, asked));
+          await channel.drained().catch(() => undefined); // It rejects if the channel closes, which ends the loop.
+        }
+      } catch (error) {
+        this.#parts.onError(error, 'serving chunks');
+        channel.abort(new Error('A chunk could not be read.'));
+      }
+      isServing = false;
+    };
+    this.#served.add(channel);
+    channel.listen({
+      onFrame: (frame) => {
+        const hashes = decodeRequest(frame);
+        if (hashes === undefined || asked.push(...hashes) > maxWindow) channel.abort(new Error('A bad request.'));
+        else if (!isServing) void serve();
+      },
+      onClose: () => this.#served.delete(channel),
+    });
+  }
+
+  /** Answers until nothing more is asked, or the channel is full. */
+  *#answer(channel: Channel, asked: Hash[]): Sliced<void> {
+    for (let hash = asked.shift(); hash !== undefined && !channel.closed; hash = asked.shift()) {
+      if (!channel.send(encodeAnswer(this.#parts.read(hash, channel.peer)))) return;
+      yield;
+    }
+  }
+}
