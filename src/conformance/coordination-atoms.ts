@@ -98,7 +98,7 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
   'unsupported values, oversized values and invalid names are rejected': async ({ nodes: [node] }) => {
     const map = node.map<unknown>('m');
     await failure('UNSUPPORTED_VALUE', () => map.set('k', () => 1));
-    await failure('PAYLOAD_TOO_LARGE', () => map.set('k', 'x'.repeat(40_000)));
+    await failure('PAYLOAD_TOO_LARGE', () => map.set('k', 'x'.repeat(70_000_000)));
     await failure('INVALID_ARGUMENT', () => node.map(''));
     await failure('INVALID_ARGUMENT', () => node.counter('x'.repeat(257)));
     assert.deepEqual(await Array.fromAsync(map.entries()), []);

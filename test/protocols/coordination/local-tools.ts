@@ -15,6 +15,7 @@ import type { Ordering, Topics } from '../../../src/protocols/coordination/clien
 import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
 import type { Reducers } from '../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine, tickCommand } from '../../../src/protocols/coordination/machine/machine.ts';
+import { LocalValues } from '../../../src/protocols/coordination/values/local-values.ts';
 
 export class ManualClock implements Clock {
   #now = 5_000;
@@ -132,6 +133,7 @@ export class SharedOrder {
   #late: (() => void)[] = [];
   #seq = 0;
   #time = 0;
+  #values: LocalValues | undefined;
 
   constructor(reducers: Reducers, clock = new ManualClock(), maxBytes?: number) {
     this.clock = clock;
@@ -141,8 +143,15 @@ export class SharedOrder {
   node(identity: Identity = createIdentity()): TestTools {
     const subscriptions: Topics = new Emitter(rethrow);
     this.#subscriptions.set(identity.id, subscriptions);
+    this.#values ??= new LocalValues({
+      self: identity.id,
+      values: this.machine.values,
+      clock: this.clock,
+      onError: rethrow,
+    });
     const ordering: Ordering = {
       self: identity.id,
+      values: this.#values,
       submit: async (command) => {
         await undefined;
         const fault = this.#faults.get(identity.id)?.shift();

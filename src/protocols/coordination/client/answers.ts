@@ -1,7 +1,7 @@
 /** Interprets the machine's answers: checks the shape of values, and turns refusals into errors. */
 import * as v from 'valibot';
 import { decodeLarge } from '../../../base/encoding/codec.ts';
-import { type ErrorCode, type ErrorData, QuorateError } from '../../../base/errors.ts';
+import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { byteSize } from '../../../base/reporting/byte-size.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Answer } from '../machine/context.ts';
@@ -57,6 +57,10 @@ export function decodeStored<V>(bytes: Uint8Array): V {
   if (decoded.ok) return decoded.value as V;
   throw otherVersion();
 }
+
+/** Returns true if a large value could not be loaded because nothing refers to it any more. */
+export const isReleased = (error: unknown): boolean =>
+  isQuorateError(error, 'NOT_FOUND') && error.data['reason'] === 'value-released';
 
 export const notSettled = (): QuorateError =>
   new QuorateError('NOT_SETTLED', 'There is nothing to certify: the result is unknown or not final yet.');

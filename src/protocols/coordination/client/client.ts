@@ -2,6 +2,7 @@
 
 import type * as v from 'valibot';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { type ErrorCode, isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import { Backoff } from '../../../base/runtime/backoff.ts';
@@ -13,14 +14,12 @@ import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
 import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
 import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
-import type { Ordering, OrderingOptions, ReadOptions } from './ordering.ts';
+import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { Upgrade } from './upgrade.ts';
+import { ValueLoader } from './value-loader.ts';
+import { ValueSender } from './value-sender.ts';
 
-/** A command or query before the machine checks it. */
-export interface Sent {
-  readonly kind: string;
-  readonly [field: string]: unknown;
-}
+export type { RetryOptions, Sent };
 
 const retryable: ReadonlySet<string> = new Set(['NO_QUORUM', 'NO_VALIDATORS', 'UNKNOWN_OUTCOME', 'REJECTED']);
 
@@ -34,21 +33,6 @@ const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 /** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
 const rereadMs = 2_000;
-
-/** How a command with large values is sent. */
-export interface SubmitOptions extends OrderingOptions {
-  /** How far its large values may fill the quota (see `Need`). Default `new`. */
-  readonly need?: 'new' | 'open' | undefined;
-  /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
-  readonly lane?: string | undefined;
-}
-
-export interface RetryOptions extends SubmitOptions {
-  /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
-  readonly withinMs?: number | undefined;
-  /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */
-  readonly isPatient?: boolean;
-}
 
 export interface Follow {
   readonly topics: readonly string[];
@@ -103,6 +87,8 @@ interface ClientParts {
 export class CommandClient {
   readonly #parts: ClientParts;
   readonly #upgrade: Upgrade;
+  readonly #sender: ValueSender;
+  readonly #loader: ValueLoader;
   readonly #latencyListeners = new Set<(ms: number) => void>();
   /** For each `follow` in progress, the function that tells it of the stop. */
   readonly #followers = new Set<() => void>();
@@ -110,12 +96,16 @@ export class CommandClient {
 
   constructor(parts: ClientParts) {
     this.#parts = parts;
+    this.#sender = new ValueSender({ ...parts, repeat: (command, options) => this.#repeat(command, options) });
+    this.#loader = new ValueLoader({ ...parts, query: (query, options) => this.query(query, options) });
     this.#upgrade = new Upgrade(parts.clock, (options) => this.#ask({ kind: 'storage.ready' }, options));
   }
 
   /** Ends all waits and watches with `STOPPED`. They would otherwise notice only at their next read. */
   stop(): void {
     this.#hasStopped = true;
+    this.#sender.stop();
+    this.#loader.stop();
     for (const onStop of [...this.#followers]) onStop();
   }
 
@@ -136,8 +126,20 @@ export class CommandClient {
     return timeoutMs ?? this.#parts.timeoutMs;
   }
 
-  /** Sends a command once, and returns the machine's answer, refusals included. Rejects as `Ordering.submit` does. */
-  async submit(command: Sent, options?: SubmitOptions): Promise<Answer> {
+  /**
+   * Sends a command once, and returns the machine's answer, refusals included. Rejects as `Ordering.submit` does. Each
+   * `Uint8Array` above `maxValueBytes` is uploaded first; the timeout then counts from the last progress.
+   */
+  submit(command: Sent, options?: SubmitOptions): Promise<Answer> {
+    if (!this.#sender.isNeededFor(command, options?.lane)) return this.#order(command, options);
+    return this.#send(command, options ?? {}, (small) => this.#order(small, options));
+  }
+
+  async #send(command: Sent, options: RetryOptions, order: (command: Sent) => Promise<Answer>): Promise<Answer> {
+    return this.#sender.send(command, options, options.withinMs ?? this.patience(options.timeoutMs), order);
+  }
+
+  async #order(command: Sent, options: OrderingOptions | undefined): Promise<Answer> {
     this.patience(options?.timeoutMs);
     const began = this.#parts.clock.now();
     const bytes = encodePayload(command, maxCommandBytes);
@@ -150,7 +152,12 @@ export class CommandClient {
 
   /** Like `submit`, but for an idempotent command: resends it until it is answered or the time is up. */
   repeat(command: Sent, options?: RetryOptions): Promise<Answer> {
-    return this.retry((within) => this.submit(command, within), options);
+    if (!this.#sender.isNeededFor(command, options?.lane)) return this.#repeat(command, options);
+    return this.#send(command, options ?? {}, (small) => this.#repeat(small, options));
+  }
+
+  #repeat(command: Sent, options: RetryOptions | undefined): Promise<Answer> {
+    return this.retry((within) => this.#order(command, within), options);
   }
 
   /**
@@ -201,8 +208,10 @@ export class CommandClient {
    * Returns the encoded value that `stored` holds or refers to. Rejects with `NOT_FOUND` if the value was released
    * meanwhile: read its row again. The timeout counts from the last progress.
    */
-  async load(stored: Uint8Array, _options?: OrderingOptions): Promise<Uint8Array> {
-    return stored;
+  async load(stored: Uint8Array, options?: OrderingOptions): Promise<Uint8Array> {
+    const reference = referenceIn(stored);
+    if (reference === undefined) return stored;
+    return this.#loader.load(reference, options?.timeoutMs ?? this.#parts.timeoutMs, options?.signal);
   }
 
   /** Loads and decodes a stored value. The type `V` is not checked. */

@@ -9,6 +9,7 @@ import { Emitter } from '../../../base/runtime/emitter.ts';
 import { type ClockReading, readClock } from '../../pbft/agreed-time.ts';
 import { type Certificate, localGroupId, statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, type MachineEvent, tickCommand } from '../machine/machine.ts';
+import { LocalValues } from '../values/local-values.ts';
 import { notSettled } from './answers.ts';
 import type { Ordering, OrderingOptions, Subscriber, Topics } from './ordering.ts';
 
@@ -20,6 +21,7 @@ interface LocalParts {
 }
 
 export class LocalOrdering implements Ordering {
+  readonly values: LocalValues;
   readonly #parts: LocalParts;
   readonly #topics: Topics;
   readonly #group: Uint8Array;
@@ -35,7 +37,9 @@ export class LocalOrdering implements Ordering {
   #stopped = false;
 
   constructor(parts: LocalParts) {
+    const { identity, machine, clock, onListenerError: onError } = parts;
     this.#parts = parts;
+    this.values = new LocalValues({ self: identity.id, values: machine.values, clock, onError });
     this.#topics = new Emitter((error, topic) => parts.onListenerError(error, `subscriber of '${topic}'`));
     this.#alarm = new Alarm(parts.clock, () => this.#apply(tickCommand));
     this.#group = localGroupId(parts.identity.id);
@@ -75,6 +79,7 @@ export class LocalOrdering implements Ordering {
 
   stop(): void {
     this.#stopped = true;
+    this.values.stop();
     this.#alarm.cancel();
   }
 

@@ -3,6 +3,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Emitter } from '../../../base/runtime/emitter.ts';
 import type { Certificate } from '../certificates/certificate.ts';
+import type { ValueCarrier } from '../values/carrier.ts';
 
 /**
  * How fresh a read is. A `linearizable` read sees every command acknowledged before it began. A `local` read is
@@ -14,6 +15,27 @@ export interface OrderingOptions {
   readonly signal?: AbortSignal | undefined;
   /** Default: `coordination.timeoutMs` of the mesh. */
   readonly timeoutMs?: number | undefined;
+}
+
+/** How a command with large values is sent. */
+export interface SubmitOptions extends OrderingOptions {
+  /** How far its large values may fill the quota (see `Need`). Default `new`. */
+  readonly need?: 'new' | 'open' | undefined;
+  /** Commands of one lane are sent in the order of the calls, even if an earlier one must first upload a value. */
+  readonly lane?: string | undefined;
+}
+
+export interface RetryOptions extends SubmitOptions {
+  /** The time for all attempts together; `timeoutMs` applies to each attempt. Default: `timeoutMs`. */
+  readonly withinMs?: number | undefined;
+  /** Also retries a command that has certainly not run. By default, retries start only after an unknown outcome. */
+  readonly isPatient?: boolean;
+}
+
+/** A command or query before the machine checks it. */
+export interface Sent {
+  readonly kind: string;
+  readonly [field: string]: unknown;
 }
 
 export interface ReadOptions extends OrderingOptions {
@@ -40,6 +62,7 @@ export type Topics = Emitter<Record<string, Uint8Array | undefined>>;
 export interface Ordering {
   /** The node that submits the commands; reducers see it as `client`. */
   readonly self: NodeId;
+  readonly values: ValueCarrier;
   /**
    * Runs a command once, and returns the machine's answer. Rejects with `NO_VALIDATORS`, `NO_QUORUM` (it has certainly
    * not run), `UNKNOWN_OUTCOME` (it may have run, or may still), `REJECTED` (too many commands are queued),

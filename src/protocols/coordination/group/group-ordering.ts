@@ -12,6 +12,7 @@ import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Ordering, OrderingOptions, ReadOptions, Subscriber } from '../client/ordering.ts';
+import { GroupValues } from '../values/group-values.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import { type FinderParts, GroupFinder } from './finder.ts';
 import type { FoundingStatus } from './founding.ts';
@@ -72,6 +73,7 @@ interface Subscription {
 }
 
 export class GroupOrdering implements Ordering {
+  readonly values: GroupValues;
   readonly #parts: GroupOrderingParts;
   readonly #tools: GroupTools;
   readonly #traffic: GroupTraffic;
@@ -129,6 +131,13 @@ export class GroupOrdering implements Ordering {
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
     this.#switching = this.#makeSwitching();
+    this.values = new GroupValues({
+      ...{ network, protocolSuffix, clock, ensureConnected },
+      group: (epoch) => (epoch === undefined ? this.group : this.groupAt(epoch)),
+      keeper: () => undefined,
+      onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
+      onError: parts.onListenerError,
+    });
     this.#founding =
       parts.founding &&
       new FoundingDriver({
@@ -289,6 +298,7 @@ export class GroupOrdering implements Ordering {
   async #stop(): Promise<void> {
     this.#stopping.abort(stopped());
     const found = this.#finder.stop();
+    this.values.stop();
     this.#founding?.stop();
     this.#switching.stop();
     this.#session?.stop();

@@ -91,7 +91,8 @@ export interface StrongMap<V = Value> {
   get(key: string, options?: ReadOptions): Promise<Versioned<V> | undefined>;
   /**
    * Writes an entry and resolves with its new version. Rejects with `CONFLICT` if `ifVersion` does not match,
-   * `LIMIT_EXCEEDED` if the maps are full, and `PAYLOAD_TOO_LARGE` above 32 KiB.
+   * `LIMIT_EXCEEDED` if the storage is full, and `PAYLOAD_TOO_LARGE` above 64 MiB. Writes of one key are sent in the
+   * order of the calls. The timeout of a large value counts from the last progress of its upload.
    */
   set(key: string, value: V, options?: WriteOptions): Promise<{ readonly version: number }>;
   /**

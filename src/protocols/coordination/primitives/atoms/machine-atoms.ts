@@ -3,26 +3,20 @@
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { entriesOrPage, watchOptions } from '../../../../base/deprecated.ts';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import type { ErrorData } from '../../../../base/errors.ts';
 import type { Value } from '../../../../base/value.ts';
-import { decodeStored, understood } from '../../client/answers.ts';
-import {
-  checkNames,
-  encodedWithin,
-  orderingOptions,
-  readArguments,
-  readOptions,
-  signalArguments,
-} from '../../client/arguments.ts';
+import { understood } from '../../client/answers.ts';
+import { checkNames, orderingOptions, readArguments, readOptions, signalArguments } from '../../client/arguments.ts';
 import type { CommandClient } from '../../client/client.ts';
-import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
+import type { OrderingOptions, ReadOptions, Sent } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
-import { maxNameLength, maxValueBytes } from '../../machine/limits.ts';
+import { maxNameLength } from '../../machine/limits.ts';
 import { integer } from '../../machine/shapes.ts';
-import type { Atoms, Counter, MapEntry, StrongMap, WatchOptions } from './atoms.ts';
-import { conflictSchema, type MapPage, maxPageEntries, pageSchema, storedSchema } from './map-reducer.ts';
+import type { Atoms, Counter, StrongMap, WatchOptions } from './atoms.ts';
+import { MapReader } from './map-reader.ts';
+import { conflictSchema, maxPageEntries, pageSchema } from './map-reducer.ts';
 import { watchMap } from './map-watch.ts';
 import { maxReserved } from './number-reducers.ts';
 import { accepted, refusalError } from './refusals.ts';
@@ -97,31 +91,35 @@ function number(answer: Answer, whose: string): number {
 }
 
 function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
+  const reader = new MapReader<V>(client, name);
+  // Writes of one key keep their order, although a large value is uploaded first.
+  const submit = (command: Sent & { key: string }, options: OrderingOptions | undefined) =>
+    client.submit(command, { ...options, lane: `map ${name} ${command.key}` });
   const submitSet = (of: string, value: V, ifVersion: number | undefined, options: OrderingOptions | undefined) => {
-    const bytes = encodedWithin(maxValueBytes, 'A map entry', value, encodePayload);
-    return client.submit({ kind: 'map.set', name, key: of, value: bytes, ...conditionOf(ifVersion) }, options);
+    const bytes = encodeLarge('A map entry', value, 'as-given');
+    return submit({ kind: 'map.set', name, key: of, value: bytes, ...conditionOf(ifVersion) }, options);
   };
   const readAll = (given: ReadOptions | undefined) => {
     const { prefix: from, ...options } = checkCall('map.entries', entriesArguments, given);
     const query = { kind: 'map.page', name, prefix: from, limit: maxPageEntries };
-    return entriesOf<V>(client.pages(query, pageSchema, ({ next }) => next, options));
+    return reader.entriesOf(
+      client.pages(query, pageSchema, ({ next }) => next, options),
+      options,
+    );
   };
   /** Reads one page, for deprecated calls of `entries`. */
   const readPage = async (given: ReadOptions | undefined) => {
     const { prefix: from, limit, after, ...options } = checkCall('map.entries', pageArguments, given);
     const query = { kind: 'map.page', name, prefix: from, limit: Math.min(limit, maxPageEntries) };
     const answer = await client.query(after === undefined ? query : { ...query, after }, options);
-    const { entries, next } = understood(pageSchema, accepted(answer));
-    return { entries: entries.map(entryOf<V>), next };
+    const page = understood(pageSchema, accepted(answer));
+    return { entries: await Array.fromAsync(reader.entriesOf([page], options)), next: page.next };
   };
   return {
     name,
     async get(of, options) {
       checkCall('map.get', getArguments, options, { key: of });
-      const found = accepted(await client.query({ kind: 'map.get', name, key: of }, options));
-      if (found === undefined) return undefined;
-      const [bytes, version] = understood(storedSchema, found);
-      return { value: decodeStored<V>(bytes), version };
+      return reader.get(of, options);
     },
     async set(of, value, options) {
       const { ifVersion } = checkCall('map.set', writeArguments, options, { key: of });
@@ -134,12 +132,13 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
         return { ok: true, version: understood(integer, written(answer)) };
       }
       const { actual, value: bytes } = understood(conflictSchema, answer.data);
-      return { ok: false, version: actual, value: bytes && decodeStored<V>(bytes) };
+      const present = bytes && (await reader.loaded(of, [bytes, actual], options));
+      return { ok: false, version: present?.version ?? 0, value: present?.value };
     },
     async delete(of, given) {
       const { ifVersion, ...options } = checkCall('map.delete', writeArguments, given, { key: of });
       const command = { kind: 'map.delete', name, ...conditionOf(ifVersion), key: of };
-      return written(await client.submit(command, options)) === true;
+      return written(await submit(command, options)) === true;
     },
     entries: (options) =>
       entriesOrPage(
@@ -153,16 +152,6 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
       return watchMap<V>({ client, map: name, prefix: of ?? from, exact: of !== undefined, signal });
     },
   };
-}
-
-async function* entriesOf<V>(pages: AsyncIterable<MapPage>): AsyncGenerator<MapEntry<V>, void> {
-  for await (const { entries } of pages) {
-    for (const entry of entries) yield entryOf<V>(entry);
-  }
-}
-
-function entryOf<V>([key, bytes, version]: MapPage['entries'][number]): MapEntry<V> {
-  return { key, value: decodeStored<V>(bytes), version };
 }
 
 function written(answer: Answer): Value {

@@ -6,11 +6,12 @@
  * and compared with what the reader has seen, and the chain resumes from there.
  */
 import type * as v from 'valibot';
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
 import { ignorePromise } from '../../../../base/runtime/emitter.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import type { Value } from '../../../../base/value.ts';
-import { decodeStored, understood } from '../../client/answers.ts';
+import { decodeStored, isReleased, understood } from '../../client/answers.ts';
 import type { CommandClient, Following } from '../../client/client.ts';
 import { integer } from '../../machine/shapes.ts';
 import type { MapChange } from './atoms.ts';
@@ -39,28 +40,39 @@ async function* changesFrom<V>(source: MapSource, signal: AbortSignal): AsyncGen
   /** The version of each key that the reader has seen. */
   const yielded = new Map<string, number>();
   let skipped = false;
+  /** The keys of which a change was left out, because its large value was already replaced. A later change follows. */
+  const leftOut = new Set<string>();
+  async function* written(key: string, version: number, stored: Uint8Array, isSkipping: boolean) {
+    const bytes = referenceIn(stored) === undefined ? stored : await source.load(stored);
+    if (bytes === undefined) leftOut.add(key);
+    else {
+      yielded.set(key, version);
+      const value = decodeStored<V>(bytes);
+      yield { key, version, skipped: leftOut.delete(key) || isSkipping, deleted: false, value } as const;
+    }
+  }
   try {
     for (;;) {
       const { entries, last } = await source.read();
+      leftOut.clear();
       for (const key of yielded.keys()) {
         if (entries.has(key)) continue;
         yielded.delete(key);
         yield { key, version: last, skipped, deleted: true, value: undefined };
       }
       for (const [key, { value, version }] of entries) {
-        if (yielded.get(key) === version) continue;
-        yielded.set(key, version);
-        yield { key, version, skipped, deleted: false, value: decodeStored<V>(value) };
+        if (yielded.get(key) !== version) yield* written(key, version, value, skipped);
       }
       skipped = true;
       for (let change = await source.next(); change !== undefined; change = await source.next()) {
         const { key, version, value } = change;
         // Pages that were read after this change contain it already.
         if (!source.concerns(key) || (yielded.get(key) ?? 0) >= version) continue;
-        if (value !== undefined) {
-          yielded.set(key, version);
-          yield { key, version, skipped: false, deleted: false, value: decodeStored<V>(value) };
-        } else if (yielded.delete(key)) yield { key, version, skipped: false, deleted: true, value };
+        if (value !== undefined) yield* written(key, version, value, false);
+        else {
+          const wasLeftOut = leftOut.delete(key);
+          if (yielded.delete(key)) yield { key, version, skipped: wasLeftOut, deleted: true, value };
+        }
       }
     }
   } catch (error) {
@@ -131,6 +143,18 @@ class MapSource {
     const reading = this.#reading ?? this.#readMap();
     this.#reading = undefined;
     return reading;
+  }
+
+  /** Loads a large value, and outlasts a lost quorum as the watch does. Returns undefined if it was released. */
+  async load(stored: Uint8Array): Promise<Uint8Array | undefined> {
+    const { client } = this.#target;
+    const patience = { signal: this.#over.signal, isPatient: true, withinMs: Number.POSITIVE_INFINITY };
+    try {
+      return await client.retry((options) => client.load(stored, options), patience);
+    } catch (error) {
+      if (isReleased(error)) return undefined;
+      throw error;
+    }
   }
 
   /** Returns the next change of any key, or undefined if the chain is broken. */

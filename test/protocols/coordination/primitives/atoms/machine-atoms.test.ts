@@ -46,8 +46,8 @@ test('an unknown outcome is told as such, and leaves a gap at most', async () =>
 
 describe('maps', () => {
   test('say how large an entry can be', async () => {
-    await expect(alone().map('m').set('k', 'x'.repeat(40_000))).rejects.toThrow(
-      'A map entry can have at most 32768 bytes, encoded; this has 40003.',
+    await expect(alone().map('m').set('k', 'x'.repeat(70_000_000))).rejects.toThrow(
+      'A map entry can have at most 64 MiB (67108864 bytes), encoded; this has at least 70000000.',
     );
   });
 
@@ -82,7 +82,7 @@ describe('maps', () => {
   test('what cannot be stored is refused before anything is sent', async () => {
     const map = alone().map<unknown>('m');
     await expect(map.set('a', () => 1)).rejects.toMatchObject({ code: 'UNSUPPORTED_VALUE' });
-    await expect(map.set('a', 'x'.repeat(40_000))).rejects.toMatchObject({ code: 'PAYLOAD_TOO_LARGE' });
+    await expect(map.set('a', 'x'.repeat(70_000_000))).rejects.toMatchObject({ code: 'PAYLOAD_TOO_LARGE' });
     await expect(map.set('\ud800', 1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     await expect(map.set('a', 1, { ifVersion: -1 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     expect(() => map.entries({ prefix: '\ud800' })).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));

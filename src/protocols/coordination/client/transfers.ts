@@ -1,0 +1,119 @@
+/**
+ * Limits the uploads or loads that run at once, and times each out from its last progress. One that waits for its turn
+ * shares the progress of those that run, so it never times out merely by queueing.
+ */
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
+
+export interface Patience {
+  /** The longest time without progress, in milliseconds. */
+  readonly stallMs: number;
+  readonly signal?: AbortSignal | undefined;
+  /** Returns the error for a stall. */
+  readonly stalled: () => Error;
+}
+
+export interface Transfer {
+  /** Aborts on a stall, on the caller's signal, and at the stop. */
+  readonly signal: AbortSignal;
+  onProgress(): void;
+}
+
+interface Place {
+  readonly weight: number;
+  readonly start: () => void;
+}
+
+export class Transfers {
+  readonly #clock: Clock;
+  readonly #capacity: number;
+  readonly #queue = new Set<Place>();
+  readonly #open = new Set<AbortController>();
+  #weight = 0;
+  #progressAt = Number.NEGATIVE_INFINITY;
+  #stop: Error | undefined;
+
+  /** No weight may exceed `capacity`. */
+  constructor(clock: Clock, capacity: number) {
+    this.#clock = clock;
+    this.#capacity = capacity;
+  }
+
+  async run<T>(weight: number, patience: Patience, work: (transfer: Transfer) => Promise<T>): Promise<T> {
+    const turn = Promise.withResolvers<void>();
+    const place = { weight, start: turn.resolve };
+    this.#queue.add(place);
+    this.#admit();
+    try {
+      if (this.#queue.has(place)) await this.behind(turn.promise, patience);
+      let progressAt = this.#clock.now();
+      const onProgress = (): void => {
+        progressAt = this.#clock.now();
+        this.#progressAt = progressAt;
+      };
+      return await this.#watched(
+        patience,
+        () => progressAt,
+        (signal) => work({ signal, onProgress }),
+      );
+    } finally {
+      if (!this.#queue.delete(place)) this.#weight -= weight;
+      this.#admit();
+    }
+  }
+
+  /** Waits for something that other transfers hold up, for as long as any of them makes progress. */
+  behind<T>(promise: Promise<T>, patience: Patience): Promise<T> {
+    return this.#watched(
+      patience,
+      () => this.#progressAt,
+      () => promise,
+    );
+  }
+
+  /** Notes progress that was made outside `run`. */
+  onProgress(): void {
+    this.#progressAt = this.#clock.now();
+  }
+
+  stop(reason: Error): void {
+    this.#stop = reason;
+    for (const one of this.#open) one.abort(reason);
+  }
+
+  #admit(): void {
+    for (const place of this.#queue) {
+      if (this.#weight + place.weight > this.#capacity) return;
+      this.#queue.delete(place);
+      this.#weight += place.weight;
+      place.start();
+    }
+  }
+
+  async #watched<T>(
+    { stallMs, signal, stalled }: Patience,
+    progressAt: () => number,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    signal?.throwIfAborted();
+    if (this.#stop !== undefined) throw this.#stop;
+    const clock = this.#clock;
+    const over = new AbortController();
+    const alarm = new Alarm(clock, () => {
+      if (clock.now() < progressAt() + stallMs) alarm.set(progressAt() + stallMs);
+      else over.abort(stalled());
+    });
+    alarm.set(clock.now() + stallMs);
+    const onAbort = (): void => over.abort(signal?.reason);
+    signal?.addEventListener('abort', onAbort, { once: true });
+    this.#open.add(over);
+    try {
+      return await untilAborted(work(over.signal), over.signal);
+    } finally {
+      alarm.cancel();
+      this.#open.delete(over);
+      signal?.removeEventListener('abort', onAbort);
+    }
+  }
+}

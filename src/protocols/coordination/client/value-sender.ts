@@ -1,0 +1,231 @@
+/**
+ * Sends commands that have large values: reserves each value, uploads it, and orders the command with references.
+ *
+ * Other commands overtake an upload, except those of the same lane. Uploads of one lane run side by side, and only
+ * their commands wait for each other.
+ */
+import { encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
+import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
+import type { Clock } from '../../../base/runtime/clock.ts';
+import { ignorePromise } from '../../../base/runtime/emitter.ts';
+import { Pacer } from '../../../base/runtime/pacer.ts';
+import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { firstOf } from '../../../base/runtime/waiting.ts';
+import type { Answer } from '../machine/context.ts';
+import { maxValueBytes } from '../machine/limits.ts';
+import { reservationMs } from '../machine/values-reducer.ts';
+import { keyOf, maxUploads } from '../values/carrier.ts';
+import { type CutValue, cut } from '../values/chunk-tree.ts';
+import type { Ordering, RetryOptions, Sent } from './ordering.ts';
+import { type Patience, type Transfer, Transfers } from './transfers.ts';
+
+/** A slow upload renews its reservation this often, in milliseconds. */
+const renewMs = reservationMs / 10;
+/** A reservation ends early only if another command of this node has the same value. */
+const maxAttempts = 10;
+
+export interface SenderParts {
+  readonly ordering: Pick<Ordering, 'values'>;
+  readonly clock: Clock;
+  /** Sends a command without large values until it is answered. */
+  readonly repeat: (command: Sent, options: RetryOptions) => Promise<Answer>;
+}
+
+/** One call of `send`. */
+interface Sending {
+  readonly options: RetryOptions;
+  readonly patience: Patience;
+  readonly cuts: Map<Uint8Array, CutValue>;
+  /** True if a reservation may have ended: another command has had one of these values. */
+  isShared: boolean;
+}
+
+export class ValueSender {
+  readonly #parts: SenderParts;
+  readonly #pacer: Pacer;
+  readonly #transfers: Transfers;
+  /** For each lane with an upload, resolves when its last command has had its turn. */
+  readonly #lanes = new Map<string, Promise<unknown>>();
+  /** The calls in progress, by value. They share one reservation. */
+  readonly #users = new Map<string, Set<Sending>>();
+
+  constructor(parts: SenderParts) {
+    this.#parts = parts;
+    this.#pacer = new Pacer(parts.clock);
+    this.#transfers = new Transfers(parts.clock, maxUploads);
+  }
+
+  /** Returns false if the command can be ordered at once, as it is. */
+  isNeededFor(command: Sent, lane: string | undefined): boolean {
+    return (lane !== undefined && this.#lanes.has(lane)) || hasLarge(command);
+  }
+
+  /** `stallMs` is the longest time without progress. A refused reservation is returned as the command's answer. */
+  async send(
+    command: Sent,
+    options: RetryOptions,
+    stallMs: number,
+    order: (command: Sent) => Promise<Answer>,
+  ): Promise<Answer> {
+    const failed = new AbortController();
+    const patience = { stallMs, signal: firstOf(failed.signal, options.signal), stalled: () => notStored(stallMs) };
+    const sending: Sending = { options, patience, cuts: new Map(), isShared: false };
+    const { before, pass } = this.#enterLane(options.lane);
+    const values = new Set<Uint8Array>();
+    replaced(command, (value) => values.add(value));
+    let answer: Answer | undefined;
+    try {
+      for (let attempt = 1; ; attempt++) {
+        const [began, { epoch }] = [this.#parts.clock.now(), this.#parts.ordering.values];
+        answer = await this.#storeAll(values, sending);
+        if (answer !== undefined) return answer;
+        if (before !== undefined) await this.#transfers.behind(before, patience);
+        const ordered = order(replaced(command, (value) => referenceOf(value, sending)) as Sent);
+        // A command that may have to be sent again must not be overtaken.
+        if (!sending.isShared && this.#parts.clock.now() < began + reservationMs / 2) pass();
+        answer = await ordered;
+        this.#transfers.onProgress();
+        if (answer.ok && epoch !== this.#parts.ordering.values.epoch) await this.#storeAgain(values, sending);
+        if (answer.ok || answer.data['reason'] !== 'value-expired' || attempt === maxAttempts) return answer;
+      }
+    } finally {
+      failed.abort();
+      pass();
+      this.#leave(sending, answer?.ok === true);
+    }
+  }
+
+  stop(): void {
+    this.#transfers.stop(stopped());
+  }
+
+  #enterLane(lane: string | undefined): { readonly before?: Promise<unknown> | undefined; pass(): void } {
+    if (lane === undefined) return { pass: () => {} };
+    const before = this.#lanes.get(lane);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const last = Promise.all([before, promise]).then(() => {
+      if (this.#lanes.get(lane) === last) this.#lanes.delete(lane);
+    });
+    this.#lanes.set(lane, last);
+    return { before, pass: resolve };
+  }
+
+  /** Returns the first refusal, if any. */
+  #storeAll(values: ReadonlySet<Uint8Array>, sending: Sending): Promise<Answer | undefined> {
+    return new Promise((resolve, reject) => {
+      const all = [...values].map(async (value) => {
+        const refusal = await this.#transfers.run(1, sending.patience, (run) => this.#store(value, sending, run));
+        if (refusal !== undefined) resolve(refusal);
+      });
+      Promise.all(all).then(() => resolve(undefined), reject);
+    });
+  }
+
+  /** Validators that took over between the upload and the command copied only the values that were in use then. */
+  async #storeAgain(values: ReadonlySet<Uint8Array>, sending: Sending): Promise<void> {
+    try {
+      await this.#storeAll(values, sending);
+    } catch (cause) {
+      if (!isQuorateError(cause, 'NO_QUORUM')) throw cause;
+      const message =
+        'The command has run, but the validators changed meanwhile, and the new ones have not confirmed that they have its value.';
+      throw new QuorateError('UNKNOWN_OUTCOME', message, {}, { cause });
+    } finally {
+      for (const { reference } of sending.cuts.values()) this.#release(reference, sending);
+    }
+  }
+
+  async #store(bytes: Uint8Array, sending: Sending, { signal, onProgress }: Transfer): Promise<Answer | undefined> {
+    const { ordering, clock } = this.#parts;
+    const value = sending.cuts.get(bytes) ?? (await this.#pacer.run(reporting(cut(bytes), onProgress), signal));
+    signal.throwIfAborted();
+    sending.cuts.set(bytes, value);
+    this.#join(value.reference, sending);
+    const answer = await this.#reserve(value.reference, sending, signal);
+    if (!answer.ok) return answer;
+    onProgress();
+    let reservedAt = clock.now();
+    const renewAfter = (ms: number): void => {
+      if (clock.now() < reservedAt + ms) return;
+      reservedAt = clock.now();
+      // If it fails and the reservation has ended, the upload stalls and reports that.
+      ignorePromise(this.#reserve(value.reference, sending, signal));
+    };
+    await ordering.values.upload(value, {
+      signal,
+      onProgress: () => {
+        onProgress();
+        renewAfter(renewMs);
+      },
+      onUnknown: () => renewAfter(sending.isShared ? 0 : 5_000),
+    });
+    onProgress();
+    return undefined;
+  }
+
+  async #reserve(value: ValueReference, { options }: Sending, signal: AbortSignal): Promise<Answer> {
+    const { need = 'new', lane: _, ...retry } = options;
+    try {
+      return await this.#parts.repeat({ kind: 'values.reserve', ...value, need }, { ...retry, signal });
+    } catch (cause) {
+      if (!isQuorateError(cause, 'UNKNOWN_OUTCOME')) throw cause;
+      const message =
+        'The validators did not answer the request to store a large value. Nothing was changed. Try again when a quorum is running.';
+      throw new QuorateError('NO_QUORUM', message, cause.data, { cause });
+    }
+  }
+
+  #join(value: ValueReference, sending: Sending): void {
+    const users = this.#users.get(keyOf(value)) ?? new Set();
+    this.#users.set(keyOf(value), users.add(sending));
+    // All but the first were marked when they joined.
+    if (users.size > 1) for (const user of [sending, ...users.values().take(1)]) user.isShared = true;
+  }
+
+  #leave(sending: Sending, isUsed: boolean): void {
+    for (const { reference } of sending.cuts.values()) {
+      if (!isUsed) this.#release(reference, sending);
+      const users = this.#users.get(keyOf(reference));
+      if (users?.delete(sending) === true && users.size === 0) this.#users.delete(keyOf(reference));
+    }
+  }
+
+  /** Ends a reservation that no other command needs. If this fails, it expires. */
+  #release(value: ValueReference, sending: Sending): void {
+    const users = this.#users.get(keyOf(value));
+    if (users?.size === 1 && users.has(sending))
+      ignorePromise(this.#parts.repeat({ kind: 'values.release', ...value }, {}));
+  }
+}
+
+const referenceOf = (value: Uint8Array, { cuts }: Sending): Uint8Array =>
+  encodeReference((cuts.get(value) as CutValue).reference);
+
+function* reporting<T>(work: Sliced<T>, onStep: () => void): Sliced<T> {
+  for (let step = work.next(); ; step = work.next()) {
+    if (step.done === true) return step.value;
+    onStep();
+    yield;
+  }
+}
+
+function hasLarge(part: unknown): boolean {
+  if (typeof part !== 'object' || part === null) return false;
+  if (part instanceof Uint8Array) return part.length > maxValueBytes;
+  return (Array.isArray(part) ? part : Object.values(part)).some(hasLarge);
+}
+
+/** Returns a command, or a part of one, with each large value replaced. */
+function replaced(part: unknown, replace: (value: Uint8Array) => unknown): unknown {
+  if (!hasLarge(part)) return part;
+  if (part instanceof Uint8Array) return replace(part);
+  if (Array.isArray(part)) return part.map((item) => replaced(item, replace));
+  return Object.fromEntries(Object.entries(part as object).map(([key, item]) => [key, replaced(item, replace)]));
+}
+
+const notStored = (ms: number): QuorateError =>
+  new QuorateError(
+    'NO_QUORUM',
+    `The upload of a large value has made no progress for ${ms} ms: too few validators are reachable, or can write to their disks. This command was not sent. Try again; 'quorate doctor' says which are down.`,
+    { reason: 'value-not-stored' },
+  );

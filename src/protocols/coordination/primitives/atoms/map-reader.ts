@@ -1,0 +1,66 @@
+/** Reads entries with their values. A large value may be replaced while it is loaded; its entry is then read again. */
+import { QuorateError } from '../../../../base/errors.ts';
+import { isReleased, understood } from '../../client/answers.ts';
+import type { CommandClient } from '../../client/client.ts';
+import type { ReadOptions } from '../../client/ordering.ts';
+import type { MapEntry } from './atoms.ts';
+import { type MapPage, storedSchema } from './map-reducer.ts';
+import { accepted } from './refusals.ts';
+
+const maxLoads = 10;
+
+type Stored = readonly [bytes: Uint8Array, version: number];
+type Loaded<V> = Omit<MapEntry<V>, 'key'> | undefined;
+
+export class MapReader<V> {
+  readonly #client: CommandClient;
+  readonly #name: string;
+
+  constructor(client: CommandClient, name: string) {
+    this.#client = client;
+    this.#name = name;
+  }
+
+  async get(key: string, options: ReadOptions | undefined): Promise<Loaded<V>> {
+    return this.loaded(key, await this.#stored(key, options), options);
+  }
+
+  async *entriesOf(
+    pages: AsyncIterable<MapPage> | Iterable<MapPage>,
+    options: ReadOptions | undefined,
+  ): AsyncGenerator<MapEntry<V>, void> {
+    for await (const { entries } of pages) {
+      for (const [key, ...stored] of entries) {
+        const entry = await this.loaded(key, stored, options);
+        if (entry !== undefined) yield { key, ...entry };
+      }
+    }
+  }
+
+  /** Returns the entry that was read, or a later one. Undefined if it was deleted meanwhile. */
+  async loaded(key: string, first: Stored | undefined, options: ReadOptions | undefined): Promise<Loaded<V>> {
+    let stored = first;
+    for (let loads = 1; stored !== undefined; loads++) {
+      try {
+        return { value: await this.#client.loadValue<V>(stored[0], options), version: stored[1] };
+      } catch (error) {
+        if (!isReleased(error)) throw error;
+        if (loads === maxLoads) throw tooHot(key);
+      }
+      stored = await this.#stored(key, { ...options, consistency: 'linearizable' });
+    }
+    return undefined;
+  }
+
+  async #stored(key: string, options: ReadOptions | undefined): Promise<Stored | undefined> {
+    const found = accepted(await this.#client.query({ kind: 'map.get', name: this.#name, key }, options));
+    return found === undefined ? undefined : understood(storedSchema, found);
+  }
+}
+
+const tooHot = (key: string): QuorateError =>
+  new QuorateError(
+    'TIMED_OUT',
+    `The value of '${key}' was replaced ${maxLoads} times before this node could load it. Write it less often, or under new keys.`,
+    { key },
+  );

@@ -1,0 +1,27 @@
+/** How large values get to those who keep them, and back: within one process, or between a node and its validators. */
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { CutValue } from './chunk-tree.ts';
+import type { FetchChunks } from './tree-walk.ts';
+
+/** The most uploads of one node at once. */
+export const maxUploads = 32;
+
+export interface UploadOptions {
+  readonly signal: AbortSignal;
+  /** Called whenever a quorum is nearer to having the value. */
+  onProgress(): void;
+  /** Called when a validator does not know the value. Its reservation may have ended. */
+  onUnknown(): void;
+}
+
+export interface ValueCarrier {
+  /** Resolves when a quorum has this reserved value on disk. It keeps trying until `signal` aborts. */
+  upload(value: CutValue, options: UploadOptions): Promise<void>;
+  /** Returns a function that asks each validator once. */
+  fetcher(signal: AbortSignal): FetchChunks;
+  /** The epoch of the validators. */
+  readonly epoch: number;
+}
+
+/** The same hash with another size is another value. */
+export const keyOf = ({ hash, bytes }: ValueReference): string => `${hash} ${bytes}`;

@@ -1,0 +1,178 @@
+/** The traffic of large values in one group: this node's uploads and loads, and those of others if it is a validator. */
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Clock, every } from '../../../base/runtime/clock.ts';
+import { Pacer } from '../../../base/runtime/pacer.ts';
+import { untilAborted } from '../../../base/runtime/waiting.ts';
+import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
+import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
+import type { Network } from '../../../p2p/network.ts';
+import type { Hash } from '../../../storage/chunk-store.ts';
+import type { Group } from '../../pbft/group.ts';
+import { quorum } from '../../pbft/quorum.ts';
+import { keyOf, maxUploads, type UploadOptions, type ValueCarrier } from './carrier.ts';
+import type { CutValue } from './chunk-tree.ts';
+import { decodeValueFrame, encodeValueFrame, type ValueFrame, valueFrameBytes, valuesProtocol } from './frames.ts';
+import { type FetchChunks, localFirst } from './tree-walk.ts';
+import { Upload } from './upload.ts';
+import type { Supply, ValueKeeper } from './value-keeper.ts';
+
+/** A validator that has not confirmed is asked again this often, in milliseconds. */
+const askAgainMs = 500;
+/** The most uploads of one peer that a validator works on. Twice its limit, because it leaves a slow validator behind. */
+export const maxKeepsPerPeer = 2 * maxUploads;
+
+export interface GroupValuesParts {
+  readonly network: Network;
+  readonly protocolSuffix: string;
+  readonly clock: Clock;
+  readonly ensureConnected: (peer: NodeId, signal?: AbortSignal) => Promise<void>;
+  /** Returns the validators of an epoch, by default the current one. */
+  readonly group: (epoch?: number) => Group | undefined;
+  /** Undefined unless this node runs a validator. */
+  readonly keeper: () => ValueKeeper | undefined;
+  readonly onMalformed: (peer: NodeId) => void;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+export class GroupValues implements ValueCarrier {
+  readonly #parts: GroupValuesParts;
+  readonly #pacer: Pacer;
+  readonly #chunks: ChunkExchange;
+  readonly #frames: PeerChannels;
+  readonly #uploads = new Set<Upload>();
+  /** The values that are being fetched from each uploader. */
+  readonly #keeping = new Map<NodeId, Set<string>>();
+
+  /** Must be called before the network starts. */
+  constructor(parts: GroupValuesParts) {
+    const { network, protocolSuffix, clock, ensureConnected, onError } = parts;
+    const common = { network, clock, ensureConnected };
+    this.#parts = parts;
+    this.#pacer = new Pacer(clock);
+    this.#chunks = new ChunkExchange({
+      ...common,
+      source: `values${protocolSuffix}`,
+      read: (hash, peer) => this.#uploaded(hash, peer) ?? parts.keeper()?.chunk(hash),
+      onError,
+    });
+    this.#frames = new PeerChannels({
+      ...common,
+      protocol: valuesProtocol + protocolSuffix,
+      maxFrameBytes: valueFrameBytes,
+      maxQueuedBytes: 4 * maxKeepsPerPeer * valueFrameBytes,
+      drops: 'oldest',
+      pauses: true,
+      shared: true,
+      onFrame: (from, bytes) => this.#onFrame(from, bytes),
+    });
+  }
+
+  get epoch(): number {
+    return this.#parts.group()?.epoch ?? 0;
+  }
+
+  async upload(value: CutValue, options: UploadOptions): Promise<void> {
+    const upload = new Upload(value, options, () => this.#parts.group());
+    const ask = (): void => {
+      upload.check();
+      for (const validator of upload.pending) this.#send(validator, { type: 'keep', value: value.reference });
+    };
+    this.#uploads.add(upload);
+    const stopAsking = every(this.#parts.clock, askAgainMs, ask);
+    try {
+      ask();
+      await untilAborted(upload.done, options.signal);
+    } finally {
+      stopAsking();
+      this.#uploads.delete(upload);
+    }
+  }
+
+  fetcher(signal: AbortSignal): FetchChunks {
+    const remote: FetchChunks = (hashes, onChunk) =>
+      this.#chunks.fetch(hashes, { peers: this.#sources(), onChunk, signal });
+    return localFirst(this.#pacer, (hash) => this.#parts.keeper()?.chunk(hash), remote, signal);
+  }
+
+  /** For this node's keeper. */
+  supply(uploader: NodeId | undefined, signal: AbortSignal): Supply {
+    const { self } = this.#parts.network;
+    let isExhausted = true;
+    const remote: FetchChunks = async (hashes, onChunk) => {
+      const peers = [...(uploader === undefined ? [] : [uploader]), ...this.#sources()];
+      const answered = new Set<NodeId>();
+      const onLacking = (peer: NodeId): void => void answered.add(peer);
+      const missing = await this.#chunks.fetch(hashes, { peers, onChunk, onLacking, signal });
+      if (missing.length > 0 && !this.#areEnough(answered)) isExhausted = false;
+    };
+    const own = (hash: Hash): Uint8Array | undefined => this.#uploaded(hash, self);
+    return {
+      fetch: uploader === self ? localFirst(this.#pacer, own, remote, signal) : remote,
+      isExhausted: () => isExhausted,
+    };
+  }
+
+  /** Returns the peers whose connections must be kept. */
+  peers(): NodeId[] {
+    return this.#chunks.peers();
+  }
+
+  stop(): void {
+    this.#chunks.stop();
+    this.#frames.stop();
+  }
+
+  /** Returns the validators, and then those before them. Nodes begin with different ones, to spread the load. */
+  #sources(): NodeId[] {
+    const { group, network } = this.#parts;
+    const validators = group()?.validators ?? [];
+    const first = network.self.charCodeAt(network.self.length - 1) % validators.length;
+    const former = this.epoch > 0 ? group(this.epoch - 1)?.validators : undefined;
+    return [...validators.slice(first), ...validators.slice(0, first), ...(former ?? [])];
+  }
+
+  /** Returns true for a quorum of other validators, or all of them. One of these had every acknowledged value. */
+  #areEnough(peers: ReadonlySet<NodeId>): boolean {
+    const group = this.#parts.group();
+    if (group === undefined) return false;
+    const others = group.validators.filter((id) => id !== this.#parts.network.self);
+    return (
+      others.filter((id) => peers.has(id)).length >= Math.min(others.length, quorum(group.validators.length, group.f))
+    );
+  }
+
+  #uploaded(hash: Hash, peer: NodeId): Uint8Array | undefined {
+    for (const upload of this.#uploads) {
+      const chunk = upload.chunk(hash, peer);
+      if (chunk !== undefined) return chunk;
+    }
+    return undefined;
+  }
+
+  #send(to: NodeId, frame: ValueFrame): void {
+    this.#frames.send(to, encodeValueFrame(frame));
+  }
+
+  #onFrame(from: NodeId, bytes: Uint8Array): void {
+    const frame = decodeValueFrame(bytes);
+    if (frame === undefined) this.#parts.onMalformed(from);
+    else if (frame.type === 'keep') void this.#keep(from, frame.value);
+    else {
+      const key = keyOf(frame.value);
+      for (const upload of this.#uploads) if (keyOf(upload.value.reference) === key) upload.onAnswer(from, frame.type);
+    }
+  }
+
+  /** What is ignored here is asked again. */
+  async #keep(from: NodeId, value: ValueReference): Promise<void> {
+    const keeper = this.#parts.keeper();
+    const keeping = this.#keeping.get(from) ?? new Set();
+    if (keeper === undefined || keeping.has(keyOf(value)) || keeping.size >= maxKeepsPerPeer) return;
+    this.#keeping.set(from, keeping.add(keyOf(value)));
+    const type = await keeper.keep(value, from);
+    keeping.delete(keyOf(value));
+    if (keeping.size === 0) this.#keeping.delete(from);
+    this.#send(from, { type, value });
+  }
+}

@@ -1,0 +1,78 @@
+/** The large values of a single process, in memory. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import { Pacer } from '../../../base/runtime/pacer.ts';
+import { type Hash, MemoryChunkStore } from '../../../storage/chunk-store.ts';
+import type { MachineValues } from '../machine/value-counts.ts';
+import type { UploadOptions, ValueCarrier } from './carrier.ts';
+import type { CutValue } from './chunk-tree.ts';
+import { type FetchChunks, localFirst } from './tree-walk.ts';
+import { ValueKeeper } from './value-keeper.ts';
+
+/** Short, because released values take memory, and no reader is far away. Milliseconds. */
+const graceMs = 1_000;
+
+export interface LocalValuesParts {
+  readonly self: NodeId;
+  readonly values: MachineValues;
+  readonly clock: Clock;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+export class LocalValues implements ValueCarrier {
+  readonly epoch = 0;
+  readonly store = new MemoryChunkStore();
+  readonly #parts: LocalValuesParts;
+  readonly #pacer: Pacer;
+  readonly #keeper: ValueKeeper;
+  readonly #uploads = new Map<UploadOptions, CutValue>();
+
+  constructor(parts: LocalValuesParts) {
+    const { values, clock, onError } = parts;
+    this.#parts = parts;
+    this.#pacer = new Pacer(clock);
+    this.#keeper = new ValueKeeper({
+      store: this.store,
+      values,
+      clock,
+      graceMs,
+      known: async (asked) => asked.map((value) => values.stateOf(value) !== undefined),
+      supply: (_first, signal) => ({
+        fetch: localFirst(this.#pacer, (hash) => this.#uploaded(hash), undefined, signal),
+        isExhausted: () => true,
+      }),
+      onFailed: (error) => onError(error, 'keeping large values'),
+    });
+  }
+
+  async upload(value: CutValue, options: UploadOptions): Promise<void> {
+    const { self, clock } = this.#parts;
+    this.#uploads.set(options, value);
+    try {
+      while ((await this.#keeper.keep(value.reference, self)) !== 'whole') {
+        options.onUnknown();
+        await pause(clock, 1, options.signal);
+      }
+    } finally {
+      this.#uploads.delete(options);
+    }
+  }
+
+  fetcher(signal: AbortSignal): FetchChunks {
+    return localFirst(this.#pacer, (hash) => this.#keeper.chunk(hash), undefined, signal);
+  }
+
+  stop(): void {
+    this.#keeper.stop();
+  }
+
+  #uploaded(hash: Hash): Uint8Array | undefined {
+    for (const [{ onProgress }, value] of this.#uploads) {
+      const chunk = value.chunk(hash);
+      if (chunk === undefined) continue;
+      onProgress();
+      return chunk;
+    }
+    return undefined;
+  }
+}

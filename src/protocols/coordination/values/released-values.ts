@@ -1,0 +1,104 @@
+/**
+ * Deletes the values that a validator holds and the agreed state no longer has.
+ *
+ * The validator's own machine is not enough to say so. It may be replaying its log, or be far behind, while the value
+ * is in use again and this disk is one of the quorum that has it. So the group is asked as well.
+ */
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import { type Clock, pause } from '../../../base/runtime/clock.ts';
+import type { MachineValues } from '../machine/value-counts.ts';
+import { keyOf } from './carrier.ts';
+import type { ValueStore } from './value-store.ts';
+
+/** More are found by a sweep. */
+const maxWaitingValues = 10_000;
+/** The most values in one query. */
+const batchValues = 256;
+const lookMs = 500;
+
+export interface ReleasedParts {
+  readonly store: ValueStore;
+  readonly values: Pick<MachineValues, 'stateOf'>;
+  readonly clock: Clock;
+  /** How long a released value stays for those who are reading it, in milliseconds. */
+  readonly graceMs: number;
+  /** Asks the group, linearizably, which values are reserved or used. Returns undefined if it does not answer. */
+  readonly known: (values: readonly ValueReference[], signal: AbortSignal) => Promise<readonly boolean[] | undefined>;
+  readonly signal: AbortSignal;
+  readonly onError: (error: unknown) => void;
+}
+
+interface Released extends ValueReference {
+  readonly until: number;
+}
+
+/** A validator holds a value under its size, because a hash that is declared with a wrong size is another value. */
+export const holderOf = ({ bytes }: ValueReference): string => String(bytes);
+
+export class ReleasedValues {
+  readonly #parts: ReleasedParts;
+  /** Oldest first. */
+  readonly #waiting = new Map<string, Released>();
+  #isRunning = false;
+
+  constructor(parts: ReleasedParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns false if too many are waiting. Does not touch the disk. */
+  add({ hash, bytes }: ValueReference): boolean {
+    const value = { hash, bytes, until: this.#parts.clock.now() + this.#parts.graceMs };
+    if (this.#waiting.has(keyOf(value))) return true;
+    if (this.#waiting.size >= maxWaitingValues) return false;
+    this.#waiting.set(keyOf(value), value);
+    if (!this.#isRunning) this.#run().catch(this.#parts.onError);
+    return true;
+  }
+
+  /** The value exists again. This also voids an answer of the group that is on its way. */
+  remove(value: ValueReference): void {
+    this.#waiting.delete(keyOf(value));
+  }
+
+  async #run(): Promise<void> {
+    const { clock, signal } = this.#parts;
+    this.#isRunning = true;
+    try {
+      for (let isHurried = false; this.#waiting.size > 0; ) {
+        if (!isHurried) await pause(clock, lookMs, signal);
+        const due = this.#due();
+        const isAnswered = due.length > 0 && (await this.#delete(due));
+        isHurried = isAnswered && due.length === batchValues;
+      }
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  #due(): Released[] {
+    const now = this.#parts.clock.now();
+    return this.#waiting
+      .values()
+      .take(batchValues)
+      .filter(({ until }) => until <= now)
+      .toArray();
+  }
+
+  async #delete(due: readonly Released[]): Promise<boolean> {
+    const { store, values, known, signal } = this.#parts;
+    const references = due.map(({ hash, bytes }) => ({ hash, bytes }));
+    const answers = await known(references, signal);
+    signal.throwIfAborted();
+    if (answers === undefined) return false;
+    for (const [index, value] of due.entries()) {
+      if (this.#waiting.get(keyOf(value)) !== value) continue;
+      this.remove(value);
+      if (values.stateOf(value) !== undefined) continue;
+      // Asked again later: this replica may skip, by a state transfer, the time in which the value existed.
+      if (answers[index] === false) store.release(value.hash, holderOf(value));
+      else this.add(value);
+    }
+    await store.collect(signal);
+    return answers.includes(false);
+  }
+}

@@ -1,0 +1,307 @@
+/**
+ * Keeps a validator's large values in step with its machine: stores uploads, fetches what it lacks, and deletes what
+ * was released. Agreement never waits for any of this.
+ *
+ * It follows the machine's changes, and remembers a bounded number of them. Whatever that misses (a restart, a state
+ * transfer, an overflow, a failed fetch) is found by a sweep, which compares the machine with the disk.
+ */
+import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import { stopped } from '../../../base/errors.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { Alarm } from '../../../base/runtime/alarm.ts';
+import { Pacer } from '../../../base/runtime/pacer.ts';
+import type { Sliced } from '../../../base/runtime/sliced.ts';
+import { untilAborted, within } from '../../../base/runtime/waiting.ts';
+import type { ChunkStore, Hash } from '../../../storage/chunk-store.ts';
+import type { KnownValue, MachineValues } from '../machine/value-counts.ts';
+import { keyOf } from './carrier.ts';
+import { holderOf, type ReleasedParts, ReleasedValues } from './released-values.ts';
+import type { FetchChunks, Flaw } from './tree-walk.ts';
+import { ValueStore } from './value-store.ts';
+
+/** How long an upload waits for this replica to execute its reservation, in milliseconds. */
+const lagMs = 1_000;
+/** The most newly used values that wait to be checked, and the most that are fetched at once. */
+const maxRecent = 10_000;
+const maxFetches = 8;
+const pageValues = 32;
+/** The pause before a sweep that tries again, in milliseconds. It is longer if sweeps cost much. */
+const firstRetryMs = 500;
+const lastRetryMs = 30_000;
+
+/** One attempt to get chunks from other nodes. */
+export interface Supply {
+  readonly fetch: FetchChunks;
+  /** Returns true if enough validators said that they lack a chunk, as opposed to not answering. */
+  isExhausted(): boolean;
+}
+
+export interface KeeperParts extends Pick<ReleasedParts, 'clock' | 'graceMs' | 'known'> {
+  readonly store: ChunkStore;
+  readonly values: MachineValues;
+  /** Asks `first`, if given, and then the validators. */
+  readonly supply: (first: NodeId | undefined, signal: AbortSignal) => Supply;
+  /** Called once, if the disk fails. The keeper has then stopped. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+export type Kept = 'whole' | 'unknown' | Flaw;
+/** `lost`: no validator has it, or it is no value. */
+type Fetched = 'done' | 'lost' | 'failed';
+
+export class ValueKeeper {
+  readonly #parts: KeeperParts;
+  readonly #store: ValueStore;
+  readonly #released: ReleasedValues;
+  readonly #pacer: Pacer;
+  readonly #alarm: Alarm;
+  readonly #stopping = new AbortController();
+  readonly #unlisten: () => void;
+  readonly #reservations = new Map<string, PromiseWithResolvers<void>>();
+  /** The latest upload in progress of each value. */
+  readonly #uploads = new Map<string, Promise<unknown>>();
+  readonly #recent = new Map<string, ValueReference>();
+  #fetchers = 0;
+  #missing = 0;
+  #isSweeping = false;
+  /** When the next sweep is due. */
+  #sweepAt = Number.POSITIVE_INFINITY;
+  #retryMs = firstRetryMs;
+  /** Those who wait for a sweep that begins after now, and leaves nothing that could be fetched. */
+  #waiting: (() => void)[] = [];
+
+  constructor(parts: KeeperParts) {
+    const { clock, values } = parts;
+    const { signal } = this.#stopping;
+    this.#parts = parts;
+    this.#store = new ValueStore(parts.store, clock, () => this.#sweepIn(this.#retryMs));
+    this.#released = new ReleasedValues({ ...parts, store: this.#store, signal, onError: this.#fail });
+    this.#pacer = new Pacer(clock);
+    this.#alarm = new Alarm(clock, () => this.#sweep().catch(this.#fail));
+    this.#unlisten = values.listen((change) => this.#onChange(change));
+  }
+
+  /** The number of used values that this disk lacks, and of damaged chunks. An upload on its way does not count. */
+  get missing(): number {
+    return this.#missing + this.#store.damaged;
+  }
+
+  /** Call it at the start, and whenever the machine's state was replaced. */
+  onReplaced(): void {
+    this.#sweepIn(0);
+  }
+
+  /** Returns a chunk if it is here and sound. */
+  chunk(hash: Hash): Uint8Array | undefined {
+    if (this.#stopping.signal.aborted) return undefined;
+    try {
+      return this.#store.chunk(hash);
+    } catch (error) {
+      this.#fail(error);
+      return undefined;
+    }
+  }
+
+  /** Fetches a reserved or used value from its uploader. `whole` means that it is on disk. Never rejects. */
+  async keep(value: ValueReference, from: NodeId): Promise<Kept> {
+    const key = keyOf(value);
+    const { signal } = this.#stopping;
+    const upload = this.#whenKnown(value)
+      .then((isKnown) => (isKnown ? this.#fill(value, this.#parts.supply(from, signal)) : ('unknown' as const)))
+      .catch((error: unknown): Kept => {
+        this.#fail(error);
+        return 'incomplete';
+      });
+    this.#uploads.set(key, upload);
+    const outcome = await upload;
+    if (this.#uploads.get(key) === upload) this.#uploads.delete(key);
+    return outcome;
+  }
+
+  /** Resolves once every value that is in use now is on this disk, or is released, or is on no validator's. */
+  complete(signal?: AbortSignal): Promise<void> {
+    if (this.#stopping.signal.aborted) return Promise.reject(this.#stopping.signal.reason);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#waiting.push(resolve);
+    this.#sweepIn(0);
+    return untilAborted(untilAborted(promise, this.#stopping.signal), signal);
+  }
+
+  /** Afterwards the store is not used any more. */
+  stop(): void {
+    this.#stopping.abort(stopped());
+    this.#alarm.cancel();
+    this.#unlisten();
+    for (const { resolve } of this.#reservations.values()) resolve();
+  }
+
+  readonly #fail = (error: unknown): void => {
+    if (this.#stopping.signal.aborted) return;
+    this.stop();
+    this.#parts.onFailed(error);
+  };
+
+  /** Runs inside the machine, so it must not read or throw. */
+  #onChange({ state, ...value }: KnownValue<'reserved' | 'used' | 'released'>): void {
+    const key = keyOf(value);
+    if (state === 'released') {
+      this.#recent.delete(key);
+      if (!this.#released.add(value)) this.#sweepIn(this.#parts.graceMs);
+      else if (this.#missing > 0) this.#sweepIn(this.#retryMs);
+      return;
+    }
+    this.#released.remove(value);
+    this.#reservations.get(key)?.resolve();
+    if (state === 'reserved') return;
+    if (this.#recent.size >= maxRecent) this.#sweepIn(0);
+    else this.#recent.set(key, value);
+    if (this.#fetchers < maxFetches) this.#fetchRecent().catch(this.#fail);
+  }
+
+  async #whenKnown(value: ValueReference): Promise<boolean> {
+    const { values, clock } = this.#parts;
+    this.#stopping.signal.throwIfAborted();
+    if (values.stateOf(value) !== undefined) return true;
+    const key = keyOf(value);
+    const reserved = this.#reservations.get(key) ?? Promise.withResolvers<void>();
+    this.#reservations.set(key, reserved);
+    await within(clock, lagMs, reserved.promise);
+    this.#reservations.delete(key);
+    this.#stopping.signal.throwIfAborted();
+    return values.stateOf(value) !== undefined;
+  }
+
+  async #fill(value: ValueReference, { fetch }: Supply): Promise<Kept> {
+    const { signal } = this.#stopping;
+    signal.throwIfAborted();
+    if (this.#parts.values.stateOf(value) === undefined) return 'unknown';
+    this.#released.remove(value);
+    this.#store.hold(value, holderOf(value));
+    const outcome = await this.#store.fill(value, fetch, signal);
+    if (outcome !== 'malformed') return outcome;
+    // Its lists might keep the chunks of other values, far beyond the size that the quota has counted.
+    this.#store.release(value.hash, holderOf(value));
+    await this.#store.collect(signal);
+    return outcome;
+  }
+
+  async #fetchRecent(): Promise<void> {
+    this.#fetchers += 1;
+    await Promise.resolve(); // Leaves the machine.
+    for (const [key, value] of this.#recent) {
+      this.#recent.delete(key);
+      if ((await this.#fetch(value)) === 'done') continue;
+      this.#missing += 1;
+      this.#sweepIn(this.#retryMs);
+    }
+    this.#fetchers -= 1;
+  }
+
+  async #fetch(value: ValueReference): Promise<Fetched> {
+    const { signal } = this.#stopping;
+    await this.#uploads.get(keyOf(value));
+    signal.throwIfAborted();
+    if (this.#has(value)) return 'done';
+    const supply = this.#parts.supply(undefined, signal);
+    const outcome = await this.#fill(value, supply);
+    signal.throwIfAborted();
+    if (outcome === 'whole' || this.#parts.values.stateOf(value) !== 'used') return 'done';
+    return outcome === 'malformed' || supply.isExhausted() ? 'lost' : 'failed';
+  }
+
+  #has(value: ValueReference): boolean {
+    return this.#store.holdOf(value.hash, holderOf(value))?.isWhole === true;
+  }
+
+  #sweepIn(ms: number): void {
+    this.#sweepAt = Math.min(this.#sweepAt, this.#parts.clock.now() + ms);
+    if (!this.#isSweeping && !this.#stopping.signal.aborted) this.#alarm.set(this.#sweepAt);
+  }
+
+  async #sweep(): Promise<void> {
+    const { clock, store, supply } = this.#parts;
+    const { signal } = this.#stopping;
+    const waiting = this.#waiting.splice(0);
+    this.#isSweeping = true;
+    this.#sweepAt = Number.POSITIVE_INFINITY;
+    const began = clock.now();
+    await this.#store.collect(signal);
+    await this.#pacer.run(this.#findReleased(), signal);
+    this.#missing = await this.#pacer.run(this.#countMissing(), signal);
+    const costMs = clock.now() - began;
+    const repairs = supply(undefined, signal);
+    await this.#store.repair(repairs.fetch, signal);
+    const isFetched = this.#missing === 0 || (await this.#fetchMissing());
+    signal.throwIfAborted();
+    await store.flush();
+    if (isFetched && (this.#store.damaged === 0 || repairs.isExhausted())) for (const resolve of waiting) resolve();
+    else this.#waiting.push(...waiting);
+    this.#isSweeping = false;
+    const isDone = isFetched && this.missing === 0;
+    this.#retryMs = isDone ? firstRetryMs : Math.min(lastRetryMs, 2 * this.#retryMs);
+    const restMs = this.#waiting.length > 0 ? firstRetryMs : this.#retryMs;
+    this.#sweepIn(isDone ? Number.POSITIVE_INFINITY : Math.max(restMs, 10 * costMs));
+  }
+
+  *#findReleased(): Sliced<void> {
+    let holds = this.#store.held(undefined, pageValues);
+    for (; holds.length > 0; holds = this.#store.held(holds.at(-1), pageValues)) {
+      for (const hold of holds) {
+        if (this.#parts.values.stateOf(hold) !== undefined || this.#released.add(hold)) continue;
+        this.#sweepIn(this.#parts.graceMs);
+        return;
+      }
+      yield;
+    }
+  }
+
+  *#countMissing(): Sliced<number> {
+    let missing = 0;
+    for (const page of this.#lacking()) {
+      missing += page.length;
+      // A backup tells by the holds which values it lacks.
+      for (const value of page) this.#store.hold(value, holderOf(value));
+      yield;
+    }
+    return missing;
+  }
+
+  /** Yields the used values that are not whole here, a page of the machine's values at a time. */
+  *#lacking(): Generator<ValueReference[], void> {
+    const { values } = this.#parts;
+    for (
+      let page = values.after(undefined, pageValues);
+      page.length > 0;
+      page = values.after(page.at(-1), pageValues)
+    ) {
+      yield page.filter((value) => value.state === 'used' && !this.#has(value));
+    }
+  }
+
+  /** Returns false if a value is still missing that a later attempt may get. */
+  async #fetchMissing(): Promise<boolean> {
+    const pages = this.#lacking();
+    const found: ValueReference[] = [];
+    function* next(): Sliced<ValueReference | undefined> {
+      while (found.length === 0) {
+        const page = pages.next();
+        if (page.done === true) break;
+        found.push(...page.value);
+        yield;
+      }
+      return found.shift();
+    }
+    const take = (): Promise<ValueReference | undefined> => this.#pacer.run(next(), this.#stopping.signal);
+    const left = { done: 0, lost: 0, failed: 0 };
+    const work = async (): Promise<void> => {
+      for (let value = await take(); value !== undefined; value = await take()) {
+        const outcome = await this.#fetch(value);
+        left[outcome] += 1;
+        if (outcome === 'done') this.#missing = Math.max(0, this.#missing - 1);
+      }
+    };
+    await Promise.all(Array.from({ length: maxFetches }, work));
+    this.#missing = left.lost + left.failed;
+    return left.failed === 0;
+  }
+}
