@@ -1,0 +1,31 @@
+/**
+ * Agreed state on disk, with three validators in processes of their own.
+ * `npm run bench -- storage [--backlog 1000000] [--transferMB 1000] [--tasks 10000] [--json]`
+ * A quick run: `--backlog 20000 --transferMB 50 --tasks 2000`.
+ */
+import { benchArguments, report } from './harness.ts';
+import { backlogFigures } from './storage/backlog.ts';
+import { Group } from './storage/group.ts';
+import { restartFigures, transferFigures } from './storage/recovery.ts';
+import { saveFigures } from './storage/saves.ts';
+import { sqliteFigures } from './storage/sqlite.ts';
+
+const { json, backlog, transferMB, tasks } = benchArguments({ backlog: 1_000_000, transferMB: 1_000, tasks: 10_000 });
+
+await using group = await Group.start();
+const parts = {
+  saves: () => saveFigures(group),
+  backlog: () => backlogFigures(group, backlog, tasks),
+  restart: () => restartFigures(group),
+  transfer: () => transferFigures(group, transferMB),
+  sqlite: () => sqliteFigures(group.folder, backlog),
+};
+const figures: Record<string, number | null> = {};
+for (const [name, part] of Object.entries(parts)) {
+  const began = performance.now();
+  const found = await part();
+  console.error(`${name}: ${Math.round((performance.now() - began) / 1_000)} s`, found);
+  Object.assign(figures, found);
+}
+await group[Symbol.asyncDispose]();
+report('storage', figures, json);

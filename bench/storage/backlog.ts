@@ -1,0 +1,105 @@
+/** Measures a queue while its backlog grows: speed, the validators' memory, and pauses. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import type { Tasks } from '../../src/index.ts';
+import type { Group } from './group.ts';
+
+export const inputBytes = 200;
+/** As many as fit into one command. */
+const tasksPerAdd = 100;
+const producers = 4;
+const workers = 64;
+
+/** The longest time in which the validators answered none of the commands of a load. */
+class Pauses {
+  longestMs = 0;
+  #lastAt = 0;
+
+  begin(): void {
+    this.#lastAt = performance.now();
+  }
+
+  onAnswer(): void {
+    const now = performance.now();
+    this.longestMs = Math.max(this.longestMs, now - this.#lastAt);
+    this.#lastAt = now;
+  }
+}
+
+async function add(queue: Tasks<string>, count: number, pauses: Pauses): Promise<void> {
+  let left = count;
+  const produce = async (): Promise<void> => {
+    while (left > 0) {
+      const length = Math.min(left, tasksPerAdd);
+      left -= length;
+      const text = randomBytes((length * inputBytes) / 2).toString('hex');
+      await queue.add(Array.from({ length }, (_, n) => ({ input: text.slice(n * inputBytes, (n + 1) * inputBytes) })));
+      pauses.onAnswer();
+    }
+  };
+  pauses.begin();
+  await Promise.all(Array.from({ length: producers }, produce));
+}
+
+/** Takes and finishes exactly `count` tasks, and returns how many that were in a second. */
+async function work(queue: Tasks<string>, count: number, pauses: Pauses): Promise<number> {
+  let left = count;
+  const loop = async (): Promise<void> => {
+    while (left-- > 0) {
+      const task = (await queue.take()) ?? assert.fail('The queue is empty.');
+      pauses.onAnswer();
+      await task.finish(task.input.length);
+      pauses.onAnswer();
+    }
+  };
+  const began = performance.now();
+  pauses.begin();
+  await Promise.all(Array.from({ length: workers }, loop));
+  return (count * 1_000) / (performance.now() - began);
+}
+
+const labelOf = (size: number): string => (size >= 1e6 ? `${size / 1e6}M` : `${size / 1e3}k`);
+
+/** At each size, `tasks` more are added, and then as many are worked off. */
+export async function backlogFigures(
+  group: Group,
+  backlog: number,
+  tasks: number,
+): Promise<Record<string, number | null>> {
+  const { coordination } = group.mesh;
+  const queue = coordination.tasks<string>('backlog');
+  const measure = async () => {
+    const all = await Promise.all(group.founders.map((one) => one.ask('measure')));
+    const most = (name: keyof (typeof all)[number]): number => Math.max(...all.map((one) => one[name]));
+    return {
+      rssMB: most('rssMB'),
+      blockedMs: most('blockedMs'),
+      cpuUs: all.reduce((sum, one) => sum + one.cpuUs, 0) / all.length,
+    };
+  };
+  await add(queue, tasks / 2, new Pauses());
+  await work(queue, tasks / 2, new Pauses());
+  await measure();
+
+  const usual = [10_000, 100_000, 1_000_000];
+  const figures: Record<string, number | null> = { backlog };
+  for (const size of usual)
+    Object.assign(figures, { [`validatorRssMBAt${labelOf(size)}`]: null, [`tasksPerSecAt${labelOf(size)}`]: null });
+  const pauses = new Pauses();
+  let [waiting, addedIn, added, longestBlockMs] = [0, 0, 0, 0];
+  for (const size of [...usual.filter((one) => one < backlog), backlog]) {
+    const began = performance.now();
+    await add(queue, size + tasks - waiting, pauses);
+    addedIn += performance.now() - began;
+    added += size + tasks - waiting;
+    const filled = await measure();
+    figures[`tasksPerSecAt${labelOf(size)}`] = await work(queue, tasks, pauses);
+    const worked = await measure();
+    figures[`validatorRssMBAt${labelOf(size)}`] = Math.max(filled.rssMB, worked.rssMB);
+    figures[`validatorCpuUsPerTaskAt${labelOf(size)}`] = (worked.cpuUs - filled.cpuUs) / tasks;
+    longestBlockMs = Math.max(longestBlockMs, filled.blockedMs, worked.blockedMs);
+    waiting = size;
+  }
+  assert.equal((await coordination.queues()).find(({ queue: name }) => name === queue.name)?.tasks.ready, backlog);
+  return { ...figures, addPerSec: (added * 1_000) / addedIn, longestPauseMs: pauses.longestMs, longestBlockMs };
+}
