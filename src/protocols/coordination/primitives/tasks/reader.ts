@@ -3,7 +3,7 @@ import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
-import { understood } from '../../client/answers.ts';
+import { isReleased, understood } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import { changesOf, type TaskRecord, taskPage, taskRecord } from './commands.ts';
@@ -50,7 +50,7 @@ export class TaskReader<Input, Result> {
     for await (const { tasks } of this.#client.pages(query, taskPage, ({ next }) => next, rest)) {
       // A task that changes during the listing appears again on a later page.
       for (const record of tasks.filter(({ number }) => yielded.add(number))) {
-        const info = largeValues ? await this.#loaded(record, rest).catch(ifReleased) : infoOf<Input, Result>(record);
+        const info = largeValues ? await this.#listed(record, rest) : withoutLargeValues<Input, Result>(record);
         if (info !== undefined) yield info;
       }
     }
@@ -74,7 +74,7 @@ export class TaskReader<Input, Result> {
       for await (const { tasks } of pages) {
         for (const record of tasks) {
           after = record.version;
-          const info = await client.retry((within) => this.#loaded(record, within), patiently).catch(ifReleased);
+          const info = await client.retry((within) => this.#listed(record, within), patiently);
           if (info !== undefined) yield info;
         }
       }
@@ -119,6 +119,18 @@ export class TaskReader<Input, Result> {
     throw new QuorateError('HANDLER_FAILED', `Task '${key}' ${why}`, { key, state, error });
   }
 
+  /** Returns undefined for a task that has been removed meanwhile. */
+  async #listed(record: TaskRecord, options: OrderingOptions): Promise<TaskInfo<Input, Result> | undefined> {
+    try {
+      return await this.#loaded(record, options);
+    } catch (error) {
+      if (isReleased(error)) return undefined;
+      // The validators do not read large values. So a malicious node can store one that would end every list.
+      if (isQuorateError(error, 'WRONG_VERSION')) return withoutLargeValues(record);
+      throw error;
+    }
+  }
+
   async #loaded(record: TaskRecord, options: OrderingOptions | undefined): Promise<TaskInfo<Input, Result>> {
     let info = infoOf<Input, Result>(record);
     for (const field of ['input', 'result'] as const) {
@@ -130,12 +142,10 @@ export class TaskReader<Input, Result> {
   }
 }
 
-const isReleased = (error: unknown): boolean =>
-  isQuorateError(error, 'NOT_FOUND') && error.data['reason'] === 'value-released';
-
-/** A task whose values were released has been removed, and a list leaves it out. */
-function ifReleased(error: unknown): undefined {
-  if (!isReleased(error)) throw error;
+function withoutLargeValues<Input, Result>(record: TaskRecord): TaskInfo<Input, Result> {
+  const [input, result] = [record.input, record.result].map((stored) => stored && referenceIn(stored)?.bytes);
+  const omittedBytes = (input ?? 0) + (result ?? 0);
+  return { ...infoOf<Input, Result>(record), ...(omittedBytes > 0 && { omittedBytes }) };
 }
 
 /** Holds millions of numbers that are close to each other, in a few bits each. */

@@ -118,6 +118,11 @@ export interface TaskInfo<Input = Value, Result = Value> {
   readonly question: string | undefined;
   /** Set when the task is done. */
   readonly result: Result | undefined;
+  /**
+   * The encoded size of a large input and result that were left out: by `list({ largeValues: false })`, or by `list` or
+   * `watch` because they cannot be decoded.
+   */
+  readonly omittedBytes?: number;
   /** The worker that holds the task. */
   readonly holder: { readonly node: NodeId; readonly agent: AgentId | undefined } | undefined;
   readonly addedBy: NodeId;
