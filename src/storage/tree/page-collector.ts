@@ -4,7 +4,7 @@
  *
  * A page is dead from when the tree replaces it until the tree writes the same page again. So a dead page is in no root
  * that was sealed after its death. It waits for the last root before it to be let go. If still older roots are kept then,
- * they are searched for it.
+ * they are searched for it. A page that is spilled and replaced between two seals is in no root, and does not wait.
  */
 import type { Hash } from '../chunk-store.ts';
 import type { Page } from './page.ts';
@@ -21,6 +21,10 @@ const workPerCall = 512;
 const workPerSearch = 16;
 const maxDatedRoots = 1024;
 const pausedMs = 1000;
+/** What pages wait for that need not wait. */
+const noRoot = '';
+/** The date of an unknown root, and of the death of a page that no seal has seen. So only such roots are searched for it. */
+const longAgo = -1;
 
 export class PageCollector {
   readonly #tree: RowTree;
@@ -31,11 +35,13 @@ export class PageCollector {
   readonly #branches = new PageCache(2 << 20);
   /** Counts the seals. */
   #now = 0;
-  #lastRoot: Hash | undefined;
+  #lastRoot = noRoot;
+  /** Pages that the store has got since the last seal. */
+  readonly #young = new Set<Hash>();
   readonly #sealedAt = new Map<Hash, number>();
   readonly #diedAt = new Map<Hash, number>();
   /** Dead pages, by the root that they wait for. Some may have been written again since. */
-  readonly #waiting = new Map<Hash | undefined, Hash[]>();
+  readonly #waiting = new Map<Hash, Hash[]>();
   #waitingCount = 0;
 
   /** `maxWaiting` bounds the memory: a dead page takes about 150 bytes. Further ones are left to the scrub. */
@@ -45,8 +51,16 @@ export class PageCollector {
     this.#maxWaiting = maxWaiting;
     this.#scrub = new PageScrub(tree);
     tree.observer = {
-      onReplaced: (hash) => this.#onDead(hash, this.#lastRoot),
-      onWritten: (hash) => this.#diedAt.delete(hash),
+      onReplaced: (hash) => {
+        if (this.#young.delete(hash)) this.#onDead(hash, longAgo, noRoot);
+        else this.#onDead(hash, this.#now, this.#lastRoot);
+      },
+      onWriting: (hash, isSpill) => {
+        this.#diedAt.delete(hash);
+        if (isSpill && this.#young.size < maxWaiting / 2 && !tree.store.has(hash)) this.#young.add(hash);
+      },
+      // Deleting these costs less than writing them did, and it cannot fall behind.
+      onSpilled: () => this.#collect([noRoot], Infinity),
       onSealed: (root) => this.#onSealed(root),
       onOpened: (root) => {
         // The new tree may have any of them.
@@ -61,18 +75,7 @@ export class PageCollector {
 
   /** Deletes some dead pages. Returns true if more may follow at once. Throws `DATA_DIR_UNUSABLE`. */
   collect(): boolean {
-    const roots = this.#roots();
-    if (roots === undefined) return false;
-    let work = 0;
-    for (const [root, pages] of this.#waiting) {
-      if (root !== undefined && roots.includes(root)) continue;
-      for (; pages.length > 0; this.#waitingCount--) {
-        if (work >= workPerCall) return true;
-        work += this.#release(pages.pop() as Hash, roots);
-      }
-      this.#waiting.delete(root);
-    }
-    return false;
+    return this.#collect(this.#waiting.keys(), workPerCall);
   }
 
   /**
@@ -83,11 +86,27 @@ export class PageCollector {
     const roots = this.#roots();
     if (roots === undefined) return pausedMs;
     return this.#scrub.step((place) => {
-      if (this.#diedAt.has(place.hash) || holds(this.#tree.top, place, this.#read)) return;
+      if (this.#diedAt.has(place.hash) || holds(this.#tree.top, place, this.#read)) return false;
       const holder = this.#holder(place, roots);
       if (holder === undefined) this.#tree.store.delete(place.hash);
-      else this.#onDead(place.hash, holder);
+      else this.#onDead(place.hash, this.#now, holder);
+      return holder === undefined;
     });
+  }
+
+  #collect(awaited: Iterable<Hash>, maxWork: number): boolean {
+    const roots = this.#roots();
+    if (roots === undefined) return false;
+    let work = 0;
+    for (const root of awaited) {
+      if (roots.includes(root)) continue;
+      for (const pages = this.#waiting.get(root) ?? []; pages.length > 0; this.#waitingCount--) {
+        if (work >= maxWork) return true;
+        work += this.#release(pages.pop() as Hash, roots);
+      }
+      this.#waiting.delete(root);
+    }
+    return false;
   }
 
   /** Returns the roots to keep, newest first. */
@@ -98,13 +117,14 @@ export class PageCollector {
       this.#scrub.hurry();
       return undefined;
     }
-    const roots = [...new Set([this.#lastRoot, ...kept])].filter((root) => root !== undefined);
+    const roots = [...new Set([this.#lastRoot, ...kept])].filter((root): root is Hash => Boolean(root));
+    // If such a root is copied again, it may have young pages.
+    for (const root of this.#sealedAt.keys()) if (!roots.includes(root)) this.#sealedAt.delete(root);
     return roots.sort((a, b) => this.#dateOf(b) - this.#dateOf(a));
   }
 
-  /** An unknown root counts as the oldest, so it is always searched. */
   #dateOf(root: Hash): number {
-    return this.#sealedAt.get(root) ?? -1;
+    return this.#sealedAt.get(root) ?? longAgo;
   }
 
   readonly #read = (hash: Hash): Page | undefined => this.#branches.load(hash, () => readPage(this.#tree.store, hash));
@@ -132,20 +152,21 @@ export class PageCollector {
 
   #onSealed(root: Hash | undefined): void {
     this.#now++;
-    this.#lastRoot = root;
+    this.#lastRoot = root ?? noRoot;
+    this.#young.clear();
     if (root === undefined) return;
     this.#sealedAt.delete(root);
     this.#sealedAt.set(root, this.#now);
     if (this.#sealedAt.size > maxDatedRoots) this.#sealedAt.delete(this.#sealedAt.keys().next().value as Hash);
   }
 
-  #onDead(hash: Hash, root: Hash | undefined): void {
+  #onDead(hash: Hash, at: number, root: Hash): void {
     if (this.#waitingCount >= this.#maxWaiting) this.#forgetOldest();
-    this.#diedAt.set(hash, this.#now);
+    this.#diedAt.set(hash, at);
     this.#wait(hash, root);
   }
 
-  #wait(hash: Hash, root: Hash | undefined): void {
+  #wait(hash: Hash, root: Hash): void {
     const pages = this.#waiting.get(root);
     if (pages === undefined) this.#waiting.set(root, [hash]);
     else pages.push(hash);

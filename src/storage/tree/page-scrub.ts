@@ -8,6 +8,8 @@ import type { RowTree } from './row-tree.ts';
 import { checkedPage, type Place, placeOf, readPage, readPageBytes } from './stored-pages.ts';
 
 const pagesPerStep = 16;
+/** Where much of a store is garbage, the sweep must outrun the writes. */
+const maxStepsAtOnce = 6;
 const hurriedMs = 50;
 const usualMs = 1000;
 /** An hour between rounds, in parts, so that `hurry` is noticed. */
@@ -19,6 +21,9 @@ type Stage =
   | { readonly kind: 'sweep'; readonly after: string }
   | { readonly kind: 'walk'; readonly from: string }
   | { readonly kind: 'rest'; readonly left: number };
+
+/** Returns true if it has deleted the page. */
+type Judge = (place: Place) => boolean;
 
 export class PageScrub {
   readonly #tree: RowTree;
@@ -39,10 +44,13 @@ export class PageScrub {
   }
 
   /** Calls `judge` for the sound pages that it sweeps. Returns the milliseconds until the next step. */
-  step(judge: (place: Place) => void): number {
+  step(judge: Judge): number {
     const stage = this.#stage;
-    if (stage.kind === 'sweep') this.#sweep(stage.after, judge);
-    else if (stage.kind === 'walk') this.#walk(stage.from);
+    if (stage.kind === 'sweep') {
+      for (let steps = 1; this.#stage.kind === 'sweep' && this.#sweep(this.#stage.after, judge); steps++) {
+        if (steps === maxStepsAtOnce) return 0;
+      }
+    } else if (stage.kind === 'walk') this.#walk(stage.from);
     else if (stage.left > 0 && !this.#isDue) {
       this.#stage = { kind: 'rest', left: stage.left - 1 };
       return restMs;
@@ -54,17 +62,20 @@ export class PageScrub {
     return this.#isHurried || this.#isDue || this.#suspects.length > 0 ? hurriedMs : usualMs;
   }
 
-  #sweep(after: string, judge: (place: Place) => void): void {
+  /** Returns true if it found much garbage. */
+  #sweep(after: string, judge: Judge): boolean {
+    let deleted = 0;
     const { store } = this.#tree;
     const names = store.names(after, pagesPerStep);
     for (const name of names.filter((one) => /^[0-9a-f]{64}$/.test(one))) {
       const page = checkedPage(name, store.get(name));
-      if (page !== undefined) judge(placeOf(name, page));
+      if (page !== undefined) deleted += Number(judge(placeOf(name, page)));
       else if (this.#suspects.length < maxSuspects) this.#suspects.push(name);
     }
     const last = names[pagesPerStep - 1];
     this.#stage = last === undefined ? { kind: 'walk', from: '' } : { kind: 'sweep', after: last };
     if (last === undefined) this.#isHurried = false;
+    return deleted >= pagesPerStep / 4;
   }
 
   #walk(from: string): void {

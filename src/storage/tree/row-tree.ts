@@ -49,11 +49,13 @@ export interface RowTreeOptions {
   readonly pageBytes?: number;
 }
 
-/** Must not use the tree: it may be in the middle of a change. */
+/** The first two must not use the tree: it is in the middle of a change. */
 export interface TreeObserver {
   /** The live tree no longer has this stored page. */
   onReplaced(hash: Hash): void;
-  onWritten(hash: Hash): void;
+  /** Called before the page is put into the store. */
+  onWriting(hash: Hash, isSpill: boolean): void;
+  onSpilled(): void;
   onSealed(root: Hash | undefined): void;
   onOpened(root: Hash | undefined): void;
 }
@@ -159,7 +161,7 @@ export class RowTree {
 
   /** Writes the changed pages to the store. Returns the root's hash, or undefined if there are no rows. */
   seal(): Hash | undefined {
-    const root = this.#root === undefined ? undefined : (this.#write(this.#root, Infinity) as Hash);
+    const root = this.#root === undefined ? undefined : (this.#write(this.#root, Infinity, false) as Hash);
     this.#root = root;
     this.#changedBytes = 0;
     this.observer?.onSealed(root);
@@ -174,7 +176,8 @@ export class RowTree {
     this.#changedBytes = 0;
     for (const page of pages.sort((a, b) => b.touched - a.touched)) {
       if (this.#changedBytes + page.size + pageOverhead > this.#maxChangedBytes * 0.75) {
-        this.#root = this.#write(this.#root, page.touched);
+        this.#root = this.#write(this.#root, page.touched, true);
+        this.observer?.onSpilled();
         return;
       }
       this.#changedBytes += page.size + pageOverhead;
@@ -295,19 +298,20 @@ export class RowTree {
   }
 
   /** Writes the pages under `child` that have not changed after `until`, children first. */
-  #write(child: Child, until: number): Child {
+  #write(child: Child, until: number, isSpill: boolean): Child {
     if (typeof child === 'string') return child;
     const { children } = child;
     const all = child.touched <= until;
     if (children !== undefined) {
-      for (let i = 0; i < children.length; i++) children[i] = this.#write(children[i] as Child, all ? Infinity : until);
+      for (let i = 0; i < children.length; i++)
+        children[i] = this.#write(children[i] as Child, all ? Infinity : until, isSpill);
     }
     if (!all) return child;
     const bytes = encodePage(child);
     const hash = hashOf(bytes);
+    this.observer?.onWriting(hash, isSpill);
     this.store.put(hash, bytes);
     this.#cache.add(hash, child);
-    this.observer?.onWritten(hash);
     return hash;
   }
 }

@@ -86,6 +86,51 @@ describe('the collector of pages', () => {
     expect(tree.store.has(first as string)).toBe(false);
   });
 
+  it('does not let spilled pages pile up between two seals', () => {
+    const tree = filledTree(1000, undefined, options);
+    new PageCollector(tree, () => []);
+    tree.seal();
+    const before = tree.store.bytes;
+    const random = randomOf(1);
+    for (let i = 0; i < 5000; i++) {
+      tree.put(String(random(1000)).padStart(5, '0'), Buffer.from(String(i).padStart(10)));
+      tree.spill();
+    }
+    expect(tree.store.bytes).toBeLessThanOrEqual(2 * before);
+  });
+
+  it('keeps a spilled page that a copied root has too', () => {
+    const change = (tree: RowTree, byte: number) => {
+      tree.put('00050', new Uint8Array(10).fill(byte));
+      tree.spill();
+    };
+    const tree = filledTree(100, undefined, { changedBytes: 0 });
+    const kept: Root[] = [];
+    const collector = new PageCollector(tree, () => kept);
+    change(tree, 1);
+    tree.seal();
+    change(tree, 2);
+    tree.seal();
+    collectAll(collector);
+    change(tree, 1);
+    const other = filledTree(100, tree.store as MemoryChunkStore);
+    change(other, 1);
+    kept.push(other.seal());
+    change(tree, 3);
+    collectAll(collector);
+    expect(() => namesOf(tree.store, ...kept)).not.toThrow();
+  });
+
+  it('sweeps without a pause while much of the store is garbage', () => {
+    const tree = filledTree(3000);
+    tree.seal();
+    tree.open(undefined);
+    const collector = new PageCollector(tree, () => []);
+    let waitedMs = 0;
+    for (let ms = 0; tree.store.bytes > 0; ms = collector.scrub()) waitedMs += ms;
+    expect(waitedMs).toBeLessThanOrEqual(50);
+  });
+
   it('deletes nothing while it is paused', () => {
     const tree = filledTree(100);
     let kept: Root[] | undefined;
