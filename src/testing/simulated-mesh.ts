@@ -22,6 +22,7 @@ import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import { MemoryFiles } from './memory-files.ts';
+import { MemoryStores } from './memory-stores.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
 
 /** A tuple with one mesh per node, if the number of nodes is known at compile time. */
@@ -306,10 +307,11 @@ function delayOf(rng: Rng, { minMs, maxMs }: Latency, loss: number): number {
   return delayMs;
 }
 
-/** The storage of a simulated node: its validator log and its feed journal. */
+/** The storage of a simulated node: its validator's log and stores, and its feed journal. */
 class SimulatedDisk implements ValidatorFiles {
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #log: MemoryFiles;
+  #stores = new MemoryStores();
   readonly feeds: MemoryFiles;
   #group: Uint8Array | undefined;
   #beganAt: number | undefined;
@@ -331,6 +333,9 @@ class SimulatedDisk implements ValidatorFiles {
     return openLog(this.#log, 'in memory', id, { reserveBytes: 1 << 18 });
   }
 
+  readonly openStore: ValidatorFiles['openStore'] = (group, name) => this.#stores.openStore(group, name);
+  readonly removeStore: ValidatorFiles['removeStore'] = (group, name) => this.#stores.removeStore(group, name);
+
   async beganAt(): Promise<number | undefined> {
     return this.#beganAt;
   }
@@ -338,6 +343,7 @@ class SimulatedDisk implements ValidatorFiles {
   /** Returns an independent copy. */
   copy(): SimulatedDisk {
     const copy = new SimulatedDisk(this.#clock, this.#log.copy(), this.feeds.copy());
+    copy.#stores = this.#stores.copy();
     copy.#group = this.#group;
     copy.#beganAt = this.#beganAt;
     return copy;

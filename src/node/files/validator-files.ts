@@ -1,10 +1,11 @@
-/** A validator's files in the data directory: its log, and marker files that record that a log existed for a group. */
+/** A validator's files in the data directory: its log, its stores, and markers that a log existed for a group. */
 import { mkdir, open, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { wrongOptions } from '../../base/checks/arguments.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import type { GroupMemory } from '../../protocols/coordination/group/finder.ts';
+import type { StoreFiles, StoreName } from '../../protocols/coordination/group/state/stores.ts';
 import { groupOfLog, headerBytes } from '../../protocols/pbft/driver/log-frames.ts';
 import {
   createMemoryLog,
@@ -12,10 +13,12 @@ import {
   openFileLog,
   type WriteAheadLog,
 } from '../../protocols/pbft/driver/write-ahead-log.ts';
+import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
+import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import { createWhole, ifThere, replaceWhole, unusable } from '../../storage/whole-file.ts';
 
 /** The validator state that a node persists across restarts. */
-export interface ValidatorFiles {
+export interface ValidatorFiles extends StoreFiles {
   /** The group that this node follows. */
   readonly memory: GroupMemory;
   openLog(definition: GroupDefinition): Promise<WriteAheadLog>;
@@ -26,6 +29,11 @@ export interface ValidatorFiles {
 export const validatorFiles = (dataDir: string | undefined, durable: boolean): ValidatorFiles => ({
   memory: groupMemory(dataDir),
   openLog: (definition) => openValidatorLog({ dataDir, durable }, definition),
+  async openStore(definition, name) {
+    if (!durable) return new MemoryChunkStore();
+    return openChunkFile(await storeFile(dataDir, definition, name));
+  },
+  removeStore: async (definition, name) => removeChunkFile(await storeFile(dataDir, definition, name)),
   beganAt: (definition) => validatorBeganAt(dataDir, definition),
 });
 
@@ -48,6 +56,11 @@ async function directoryFor(dataDir: string, definition: GroupDefinition): Promi
   const marks = [await read(join(first, durableMark)), await read(join(first, volatileMark))];
   const isOfAnother = inLog === undefined ? marks.some((mark) => isOther(mark, group)) : inLog !== group;
   return isOfAnother ? `${first}-${group.slice(0, 16)}` : first;
+}
+
+async function storeFile(dataDir: string | undefined, definition: GroupDefinition, name: StoreName): Promise<string> {
+  if (dataDir === undefined) throw noDirectory();
+  return join(await directoryFor(dataDir, definition), `${name}.db`);
 }
 
 /** Reports whether a marker names another group. A damaged marker does not, so its log is never abandoned. */

@@ -21,6 +21,7 @@ import { requireReach, statusOf, trustOf } from '../../protocols/coordination/gr
 import { NetworkZoneLink } from '../../protocols/coordination/primitives/barrier/network-zone-link.ts';
 import { witnessHomes } from '../../protocols/coordination/primitives/barrier/witness.ts';
 import { RegistryNames } from '../../protocols/coordination/primitives/names/registry-names.ts';
+import { withFormatMachine } from '../../protocols/coordination/primitives/state-machines/format-machine.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import { type CoordinationParts, coordinationOver } from '../../protocols/coordination/primitives.ts';
 import { declareQuota } from '../../protocols/coordination/storage/quota-declaration.ts';
@@ -37,7 +38,7 @@ import { usageLogger } from '../health/storage.ts';
 import type { Host } from '../host.ts';
 import type { ResolvedOptions } from '../options.ts';
 import type { Assembly } from '../parts.ts';
-import { declare, declaredBy, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
+import { declare, type Locate, stateMachines, toolsFor, verifyWith } from '../wiring/coordination-tools.ts';
 import { lastingRivalryMs, reportGroupEvent, reportLastingRivalry } from './group-events.ts';
 
 export interface ClusterCoordination extends PlatformCoordination {
@@ -178,10 +179,11 @@ export class FollowedGroup<Custom> {
       ...(defer === undefined ? {} : { defer }),
       nameOf: this.#nameOf,
       ensureConnected: this.#ensureConnected,
-      makeMachine: () => createMachine(verify, machines),
-      makeMigratingMachine: () =>
-        migratingMachine({ verify, machines, tools: this.#tools, signal: this.#stopping.signal }),
+      makeMachine: (tree) => createMachine(verify, machines, tree),
+      makeMigratingMachine: (tree) =>
+        migratingMachine({ verify, machines, tree, tools: this.#tools, signal: this.#stopping.signal }),
       openLog: (definition) => files.openLog(definition),
+      stores: files,
       memory: files.memory,
       validatedBefore: async (definition) => (await files.beganAt(definition)) !== undefined,
       entries,
@@ -264,7 +266,7 @@ export class FollowedGroup<Custom> {
     this.#declaring?.abort();
     this.#declaring = new AbortController();
     const { signal } = this.#declaring;
-    await declare(this.#tools, declaredBy(this.#machines), this.#stopping.signal);
+    await declare(this.#tools, withFormatMachine(this.#machines), this.#stopping.signal);
     const quota = this.#assembly.options.coordination.quotaBytes ?? this.#host.room;
     if (quota !== undefined) await declareQuota(this.#tools, quota, signal);
   }

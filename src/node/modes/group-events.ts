@@ -24,6 +24,9 @@ export function reportGroupEvent<Custom>(
   if (event.kind === 'failed') {
     logger.error(event.error.message, { code: event.error.code, ...event.error.data });
     events.emit('validatorFailed', { error: event.error });
+  } else if (event.kind === 'repairing') {
+    const message = 'The stored state of this validator is damaged. It checks all of it, and copies what it lacks.';
+    logger.warn(message, { reason: event.error.message });
   } else if (event.kind === 'rivalry') {
     reportRivalry(assembly, event.rivalry, name);
   } else if (event.kind === 'switched') {

@@ -5,7 +5,6 @@ import type { Ordering } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
-import { withFormatMachine } from '../../protocols/coordination/primitives/state-machines/format-machine.ts';
 import { declareMachines } from '../../protocols/coordination/primitives/state-machines/machine-handle.ts';
 import type { AnyStateMachine } from '../../protocols/coordination/primitives/state-machines/state-machines.ts';
 import type { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
@@ -51,10 +50,6 @@ export function verifyWith(verifier: SignatureVerifier): VerifySignature {
 export function stateMachines<Custom>({ options }: Assembly<Custom>): readonly AnyStateMachine[] {
   return options.coordination.machines.map(asStateMachine);
 }
-
-const declaresFormat = false;
-export const declaredBy = (machines: readonly AnyStateMachine[]): readonly AnyStateMachine[] =>
-  declaresFormat ? withFormatMachine(machines) : machines;
 
 /** Declares the state machines that this validator can run. Each becomes active once all validators declare it. */
 export async function declare(

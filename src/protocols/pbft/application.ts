@@ -34,10 +34,18 @@ export interface Application {
   readonly work?: number;
   /** Changes when the same commands lead to other results or snapshots than in earlier versions. Default 0. */
   readonly format?: number;
-  /** Answers a query without changing state, the same at every replica. If it throws, this replica sends no answer. */
+  /**
+   * Answers a query without changing state, the same at every replica. If it throws, this replica sends no answer.
+   * A `FatalApplicationError` stops it.
+   */
   query(query: Uint8Array, asker?: NodeId): Uint8Array;
   /** Serializes the whole state, for a checkpoint. The replica copies the bytes. An exception stops the replica. */
   snapshot(): Uint8Array;
+  /**
+   * Names the part of a snapshot's state that is not in its bytes, if there is one. The driver stores and fetches that
+   * part (see effects.ts), and must be able to verify it by this name alone.
+   */
+  referenceOf?(snapshot: Uint8Array): string | undefined;
   /**
    * Replaces the whole state with one that `snapshot` returned, here or at another replica, perhaps in another version.
    * It is called at the start with the checkpoint in the log, and after a state transfer with one that a quorum

@@ -4,7 +4,8 @@
  *
  * Invariants:
  * - The low watermark moves only to a state that this replica has on disk. Moving it on a proof alone would drop
- *   votes while perhaps no surviving replica holds the state.
+ *   votes while perhaps no surviving replica holds the state. That includes the state which a snapshot refers to:
+ *   the driver writes it while decisions go on in the second half of the window.
  * - A replica signs a checkpoint only after the executed batches are on disk. So every proof has f + 1 honest signers
  *   that can recompute the state after a crash. New views start from that state, and drop what came before.
  */
@@ -37,7 +38,15 @@ export function makeCheckpoint(turn: Turn): void {
     persistExecuted(turn, snapshot.head.seq);
     broadcast(turn, voteFor(state, snapshot));
   }
-  checkStable(turn, snapshot.head.seq);
+  store(turn, snapshot);
+}
+
+function store(turn: Turn, { head: { seq }, reference }: Snapshot): void {
+  if (reference !== undefined) {
+    turn.state.unstored.set(seq, undefined);
+    turn.effects.push({ type: 'store', seq, reference });
+  }
+  checkStable(turn, seq);
 }
 
 /** Takes and keeps a snapshot of the current state, which peers can fetch and which may become stable. */
@@ -97,7 +106,7 @@ export function restoreCheckpointVote(state: ReplicaState, format: number): void
 
 /** Rechecks the checkpoints after a restart: this replica's own vote may be the only one that was missing. */
 export function resumeCheckpoints(turn: Turn): void {
-  for (const seq of [...turn.state.snapshots.keys()]) checkStable(turn, seq);
+  for (const snapshot of [...turn.state.snapshots.values()]) store(turn, snapshot);
 }
 
 function votesFor(state: ReplicaState, seq: number): Map<NodeId, Checkpoint> {
@@ -122,7 +131,7 @@ export function onCheckpoint(turn: Turn, vote: Checkpoint): void {
   checkStable(turn, vote.seq);
 }
 
-function checkStable(turn: Turn, seq: number): void {
+export function checkStable(turn: Turn, seq: number): void {
   const { state } = turn;
   const snapshot = state.snapshots.get(seq);
   if (snapshot === undefined) return; // This replica lags. Peers answer its status with the proof.
@@ -140,6 +149,7 @@ function checkStable(turn: Turn, seq: number): void {
     state.snapshots.delete(seq);
     return;
   }
+  if (state.unstored.has(seq)) return;
   const signed = certified[1].map(({ replica, signature }) => ({ replica, signature }));
   makeStable(turn, { epoch: state.group.epoch, head: snapshot.head, votes: signed }, snapshot, []);
 }
@@ -164,10 +174,12 @@ export function makeStable(
   const bytes = encodeStable({ proof, epochs: state.epochProofs, state: snapshot.bytes });
   turn.effects.push({ type: 'persist', record: { kind: 'checkpoint', epoch: group.epoch, seq, view: 0, bytes } });
   collectGarbage(state.log, seq);
-  for (const map of [state.snapshots, state.checkpoints, state.ownCheckpoints]) {
+  for (const map of [state.snapshots, state.unstored, state.checkpoints, state.ownCheckpoints]) {
     for (const at of map.keys()) if (at <= seq) map.delete(at);
   }
-  report(turn, { kind: 'stable', seq });
+  if (state.fetching !== undefined && state.fetching.proof.head.seq <= seq) state.fetching = undefined;
+  const { reference } = snapshot;
+  report(turn, { kind: 'stable', seq, ...(reference !== undefined && { reference }) });
   if (group.epoch > state.group.epoch) enterEpoch(turn, group);
 }
 

@@ -11,6 +11,9 @@
  * 5. A `checkpoint` record makes earlier records about sequences up to its own obsolete (see `recordsToKeep`).
  *    The driver may then rewrite its log.
  * 6. An exception means a broken invariant: stop this replica and keep its log.
+ * 7. A snapshot may refer to state that the driver keeps (`Application.referenceOf`). Answer each `store` and `fetch`
+ *    when that state is on disk, and keep it until a `stable` event names a later sequence. They need not wait for
+ *    rule 2, and nothing waits for them but the checkpoint.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Group } from './group.ts';
@@ -31,7 +34,19 @@ export type Input =
   | { readonly type: 'message'; readonly accepted: Accepted }
   | { readonly type: 'wake' }
   /** A hint that the peer is down, which saves the timeout if it is the primary. Only liveness depends on it. */
-  | { readonly type: 'unreachable'; readonly peer: NodeId };
+  | { readonly type: 'unreachable'; readonly peer: NodeId }
+  /** The answer to `store`. */
+  | ({ readonly type: 'stored' } & Referenced)
+  /** The answer to `fetch`. It is not complete if the peers have moved on, or do not answer. */
+  | ({ readonly type: 'fetched'; readonly isComplete: boolean } & Referenced)
+  /** While the driver cannot write as fast as the state changes, the replica votes but executes nothing. */
+  | { readonly type: 'congestion'; readonly isCongested: boolean };
+
+/** The part of a checkpoint's state that the driver keeps. */
+export interface Referenced {
+  readonly seq: number;
+  readonly reference: string;
+}
 
 /** One entry of the write-ahead log; `bytes` are read back by recovery.ts only. */
 export interface LogRecord {
@@ -62,7 +77,7 @@ export type ReplicaEvent =
       readonly results: readonly RequestResult[];
     }
   | { readonly kind: 'view'; readonly view: number; readonly primary: NodeId; readonly active: boolean }
-  | { readonly kind: 'stable'; readonly seq: number }
+  | { readonly kind: 'stable'; readonly seq: number; readonly reference?: string }
   | { readonly kind: 'epoch'; readonly group: Group; readonly validator: boolean }
   | {
       readonly kind: 'transfer';
@@ -78,4 +93,8 @@ export type Effect =
   | { readonly type: 'persist'; readonly record: LogRecord }
   | { readonly type: 'send'; readonly to: readonly NodeId[]; readonly message: Message }
   | { readonly type: 'wake'; readonly atMs: number }
+  /** Make this state durable. The application has just computed it. */
+  | ({ readonly type: 'store' } & Referenced)
+  /** Copy this state from peers. It replaces the previous `fetch`, and may be given up once `state.fetching` is unset. */
+  | ({ readonly type: 'fetch'; readonly from: readonly NodeId[] } & Referenced)
   | { readonly type: 'event'; readonly event: ReplicaEvent };

@@ -24,11 +24,13 @@ import {
   report,
   send,
   type Turn,
+  votes,
 } from './state.ts';
 
 /** Executes all batches that are ready. Returns true if it executed any. */
 export function executeReady(turn: Turn): boolean {
   const { state, now } = turn;
+  if (state.isDamaged || state.isCongested) return false;
   let last: Slot | undefined;
   let next = state.log.slots.get(executedBy(state) + 1);
   while (next?.committed !== undefined) {
@@ -74,7 +76,7 @@ function run(turn: Turn, batch: Batch): void {
   removeExecuted(state.pending, batch.requests, state.replicated.sessions, parametersOf(state), now.monotonicMs);
   state.progressAt = now.monotonicMs;
   if (batch.requests.length > 0) decayBackoff(turn);
-  for (const { request, result } of results) reply(turn, request, result);
+  if (votes(state)) for (const { request, result } of results) reply(turn, request, result);
   report(turn, { kind: 'executed', seq, digest: batch.digest, time: state.replicated.time, results });
   if (seq % parametersOf(state).checkpointInterval === 0) makeCheckpoint(turn);
 }

@@ -15,6 +15,7 @@
  * block them (arXiv 2107.11144).
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { FatalApplicationError } from './application.ts';
 import { emptyStatus, type Read } from './messages.ts';
 import { answer, epochEnd, executedBy, parametersOf, type ReplicaState, type Turn, votes } from './state.ts';
 
@@ -52,11 +53,12 @@ function answerRead(turn: Turn, to: NodeId, read: Read): void {
     answer(turn, to, emptyStatus(epoch));
     return;
   }
-  if (hasOutlivedEpoch(state)) return;
+  if (hasOutlivedEpoch(state) || state.isDamaged) return;
   let result: Uint8Array;
   try {
     result = state.replicated.application.query(read.query, to);
-  } catch {
+  } catch (error) {
+    if (error instanceof FatalApplicationError) throw error;
     return; // The query gets no quorum. Its client then orders it, and it fails at every replica.
   }
   if (result.length > parametersOf(state).maxResultBytes) return;
@@ -65,6 +67,6 @@ function answerRead(turn: Turn, to: NodeId, read: Read): void {
 
 /** Returns true if the validators of a later epoch may be deciding already. */
 function hasOutlivedEpoch(state: ReplicaState): boolean {
-  const proven = state.transfer?.proof.head.group.epoch ?? 0;
+  const proven = (state.transfer ?? state.fetching)?.proof.head.group.epoch ?? 0;
   return executedBy(state) >= epochEnd(state) || proven > state.group.epoch;
 }

@@ -17,18 +17,27 @@ import {
   type PreparedCertificate,
   proposalBytes,
 } from './messages.ts';
-import { executeBatch, restoreSnapshot, snapshotOf } from './replicated.ts';
+import { executeBatch, referenceIn, restoreSnapshot, snapshotOf } from './replicated.ts';
 import { createReplica, executedBy, isPrimary, parametersOf, type ReplicaSetup, type ReplicaState } from './state.ts';
 import { setView } from './view-change.ts';
 
 /**
  * Rebuilds the state from `records`, given in the order they were persisted. Throws `DATA_DIR_UNUSABLE` if a record
  * cannot be read: a replica that lost a vote could contradict it, so it must not start.
+ *
+ * `isIntact` says whether the driver has the state that the last checkpoint refers to. If not, the replica keeps its
+ * votes, fetches that state or a later one, and only then executes again.
  */
-export function restore(setup: ReplicaSetup, records: readonly LogRecord[]): ReplicaState {
+export function restore(
+  setup: ReplicaSetup,
+  records: readonly LogRecord[],
+  isIntact: (reference: string) => boolean = () => true,
+): ReplicaState {
   const state = createReplica(setup);
   const last = records.findLastIndex(({ kind }) => kind === 'checkpoint');
   if (last >= 0) restoreCheckpoint(state, records[last] as LogRecord);
+  const { reference } = state.stable.snapshot;
+  state.isDamaged = reference !== undefined && !isIntact(reference);
   for (const record of records) {
     if (record.epoch === state.group.epoch && record.kind !== 'checkpoint') restoreRecord(state, record);
   }
@@ -59,7 +68,8 @@ function restoreCheckpoint(state: ReplicaState, record: LogRecord): void {
   if (stable === undefined) throw unreadable(record);
   const { proof, epochs } = stable;
   if (!restoreSnapshot(state.replicated, stable.state, parametersOf(state))) throw unreadable(record);
-  const snapshot = snapshotOf(stable.state, state.replicated, parametersOf(state));
+  const reference = referenceIn(stable.state, state.replicated, parametersOf(state));
+  const snapshot = snapshotOf(stable.state, reference, state.replicated, parametersOf(state));
   if (snapshot.head.root !== proof.head.root) throw unreadable(record);
   for (const { head } of epochs) state.context.groups.set(head.group.epoch, head.group);
   state.epochProofs = [...epochs];
@@ -119,6 +129,10 @@ function repeatExecution(state: ReplicaState, record: LogRecord, message: Messag
   const slot = slotAt(state.log, record.seq);
   if (message.type === 'batch') slot.batches.set(message.batch.digest, message.batch);
   const digest = message.type === 'committed' ? message.digest : message.type === 'batch' ? message.batch.digest : '';
+  if (state.isDamaged) {
+    slot.committed = digest;
+    return;
+  }
   // A replica that replaced its state by a fetched one has executed the later batches twice, and noted both times.
   if (record.seq <= executedBy(state) && slot.committed === digest) return;
   const batch = digest === nullBatch.digest ? nullBatch : slot.batches.get(digest);

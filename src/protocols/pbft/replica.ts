@@ -32,7 +32,7 @@ import {
 import { onRead } from './reads.ts';
 import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
-import { onCatchUp, onFetchState, onStatePart } from './transfer.ts';
+import { onCatchUp, onFetched, onFetchState, onStatePart, onStored } from './transfer.ts';
 import type { Accepted } from './validate.ts';
 import {
   checkViewTimeout,
@@ -50,6 +50,9 @@ export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
   if (input.type === 'start') onStart(turn);
   else if (input.type === 'message') onMessage(turn, input.accepted);
   else if (input.type === 'unreachable') onUnreachable(turn, input.peer);
+  else if (input.type === 'stored') onStored(turn, input);
+  else if (input.type === 'fetched') onFetched(turn, input, input.isComplete);
+  else if (input.type === 'congestion') state.isCongested = input.isCongested;
   advance(turn);
   checkViewTimeout(turn);
   if (state.statusAt <= now.monotonicMs) tick(turn);

@@ -104,23 +104,31 @@ export interface Snapshot {
   readonly head: CheckpointHead;
   readonly bytes: Uint8Array;
   readonly chunks: readonly Digest[];
+  /** Names the part of the state that the driver keeps, if there is one. */
+  readonly reference: string | undefined;
 }
 
 export function takeSnapshot(state: Replicated, limits: GroupParameters): Snapshot {
   const w = new Writer().uint(state.executed).uint(state.time);
   writeMembership(w, state.membership);
   writeSessions(w, state.sessions);
-  return snapshotOf(w.bytes(state.application.snapshot()).finish(), state, limits);
+  const own = state.application.snapshot();
+  return snapshotOf(w.bytes(own).finish(), state.application.referenceOf?.(own), state, limits);
 }
 
 /** Builds a snapshot from `bytes`, the serialized `state`, computing its digests. */
-export function snapshotOf(bytes: Uint8Array, state: Replicated, limits: GroupParameters): Snapshot {
+export function snapshotOf(
+  bytes: Uint8Array,
+  reference: string | undefined,
+  state: Replicated,
+  limits: GroupParameters,
+): Snapshot {
   const chunks: Digest[] = [];
   for (let at = 0; at < bytes.length; at += limits.chunkBytes) {
     chunks.push(digestOf(bytes.subarray(at, at + limits.chunkBytes)));
   }
   const head = { seq: state.executed, root: rootOf(chunks), bytes: bytes.length, group: state.membership.current };
-  return { head, bytes, chunks };
+  return { head, bytes, chunks, reference };
 }
 
 export function rootOf(chunks: readonly Digest[]): Digest {
@@ -129,13 +137,29 @@ export function rootOf(chunks: readonly Digest[]): Digest {
 
 /** Installs a snapshot. Returns false and changes nothing if the bytes are malformed; certified bytes never are. */
 export function restoreSnapshot(state: Replicated, bytes: Uint8Array, limits: GroupParameters): boolean {
+  const read = readSnapshot(bytes, limits);
+  if (read === undefined) return false;
+  const { application, ...rest } = read;
+  state.application.restore(application);
+  Object.assign(state, rest);
+  return true;
+}
+
+/** Returns the `reference` of the snapshot with these bytes. */
+export function referenceIn(
+  bytes: Uint8Array,
+  { application }: Replicated,
+  limits: GroupParameters,
+): string | undefined {
+  const read = application.referenceOf && readSnapshot(bytes, limits);
+  return read && application.referenceOf?.(read.application);
+}
+
+function readSnapshot(bytes: Uint8Array, limits: GroupParameters) {
   const r = new Reader(bytes);
   const [executed, time] = [r.uint(), r.uint()];
   const membership = readMembership(r);
   const sessions = readSessions(r, limits);
   const application = r.bytes(limits.maxStateBytes);
-  if (!r.complete) return false;
-  state.application.restore(application);
-  Object.assign(state, { executed, time, membership, sessions });
-  return true;
+  return r.complete ? { executed, time, membership, sessions, application } : undefined;
 }

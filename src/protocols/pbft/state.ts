@@ -16,7 +16,7 @@ import {
   requireParameters,
 } from './group.ts';
 import { createLog, type Log } from './log.ts';
-import type { Checkpoint, CheckpointProof, Digest, Message, NewView, Read, ViewChange } from './messages.ts';
+import type { CatchUp, Checkpoint, CheckpointProof, Digest, Message, NewView, Read, ViewChange } from './messages.ts';
 import { createPending, type Pending } from './pending.ts';
 import { createReplicated, type Replicated, type Snapshot, takeSnapshot } from './replicated.ts';
 import type { ValidationContext } from './validate.ts';
@@ -107,6 +107,15 @@ export interface Transfer {
   progressAt: number;
 }
 
+/** A certified snapshot whose referenced state the driver is copying. */
+export interface Fetching {
+  readonly proof: CheckpointProof;
+  readonly epochs: readonly CheckpointProof[];
+  readonly snapshot: Snapshot;
+  /** The latest checkpoint that was proved meanwhile. It is fetched next. */
+  newer: CatchUp | undefined;
+}
+
 export interface WaitingRead {
   readonly from: NodeId;
   readonly read: Read;
@@ -159,7 +168,13 @@ export interface ReplicaState extends Timekeeping {
   readonly checkpoints: Map<number, Map<NodeId, Checkpoint>>;
   /** This replica's checkpoint votes above the stable checkpoint, resent on demand. */
   readonly ownCheckpoints: Map<number, Checkpoint>;
+  /** The `snapshots` whose referenced state is not on disk yet, each with its proof if a peer has sent one. */
+  readonly unstored: Map<number, CheckpointProof | undefined>;
   transfer: Transfer | undefined;
+  fetching: Fetching | undefined;
+  /** True while the state that the stable checkpoint refers to is damaged. The replica only votes and fetches. */
+  isDamaged: boolean;
+  isCongested: boolean;
   /** True if the log is not empty, so that a restart can be detected. */
   recorded: boolean;
   /** A view in which this primary must not propose, because proposals of its previous run may be lost. */
@@ -236,7 +251,11 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     snapshots: new Map(),
     checkpoints: new Map(),
     ownCheckpoints: new Map(),
+    unstored: new Map(),
     transfer: undefined,
+    fetching: undefined,
+    isDamaged: false,
+    isCongested: false,
     recorded: false,
     abdicated: undefined,
     nextSeq: 1,

@@ -30,7 +30,12 @@ const maxClaims = 64;
 /** Returns true if this replica has work in progress that may need messages from others. */
 export function isBusy(state: ReplicaState): boolean {
   const waiting = state.log.highest > executedBy(state) || state.pending.count > 0;
-  return waiting || !state.active || state.suspecting || state.transfer !== undefined;
+  return waiting || !state.active || state.suspecting || isCopying(state);
+}
+
+/** Returns true while this replica gets its state from peers. */
+export function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
+  return transfer !== undefined || fetching !== undefined || isDamaged;
 }
 
 /** Returns how many batches this replica lags behind, according to the last status of at least one honest peer. */

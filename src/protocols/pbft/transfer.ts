@@ -2,16 +2,30 @@
  * State transfer (TOCS 2002 section 5.3, without its tree). A replica that fell behind the others' stable checkpoint
  * fetches that state in chunks. The certified digest covers the list of chunk digests, and each chunk is checked
  * against the list on arrival. So a malicious peer wastes one request, and is not asked again.
+ *
+ * If the snapshot refers to more state, the driver copies that before the snapshot is installed. The group may move on
+ * meanwhile. Then the next round starts from the latest checkpoint, and copies only what has changed.
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { makeStable } from './checkpoints.ts';
+import { checkStable, makeStable } from './checkpoints.ts';
+import type { Referenced } from './effects.ts';
 import { headDigest } from './encoding.ts';
+import { primaryOf } from './group.ts';
 import { type CatchUp, type CheckpointProof, digestOf, type FetchState } from './messages.ts';
 import { adoptReProposals } from './normal-case.ts';
 import { removeAllExecuted } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
-import { restoreSnapshot, rootOf, type Snapshot } from './replicated.ts';
-import { executedBy, parametersOf, type ReplicaState, report, send, type Transfer, type Turn } from './state.ts';
+import { referenceIn, restoreSnapshot, rootOf } from './replicated.ts';
+import {
+  executedBy,
+  type Fetching,
+  parametersOf,
+  type ReplicaState,
+  report,
+  send,
+  type Transfer,
+  type Turn,
+} from './state.ts';
 
 /** The most parts requested at once. */
 const maxAsked = 8;
@@ -26,6 +40,11 @@ export function onCatchUp(turn: Turn, message: CatchUp): void {
   const { checkpoint } = message;
   if (checkpoint.head.seq <= state.log.low || checkpoint.head.seq <= (state.transfer?.proof.head.seq ?? 0)) return;
   if (stabilizeOwnCheckpoint(turn, checkpoint, message.epochs)) return;
+  const { fetching } = state;
+  if (fetching !== undefined) {
+    if (checkpoint.head.seq > (fetching.newer?.checkpoint ?? fetching.proof).head.seq) fetching.newer = message;
+    return;
+  }
   // Do not restart a transfer that is making progress: under load there is always a newer checkpoint.
   const running = state.transfer;
   const idleMs = running === undefined ? 0 : now.monotonicMs - running.progressAt;
@@ -44,22 +63,40 @@ export function onCatchUp(turn: Turn, message: CatchUp): void {
   askForParts(turn);
 }
 
-/** Makes the checkpoint stable and returns true if this replica already has its state and lacked only the proof. */
+/** Returns true if this replica already has the state and lacked only the proof. It is stable once it is stored. */
 function stabilizeOwnCheckpoint(turn: Turn, proof: CheckpointProof, epochs: readonly CheckpointProof[]): boolean {
   const { state } = turn;
   const own = state.snapshots.get(proof.head.seq);
   if (own === undefined || headDigest(own.head) !== headDigest(proof.head)) return false;
   state.transfer = undefined;
-  makeStable(turn, proof, own, epochs);
-  adoptReProposals(turn);
+  if (state.unstored.has(proof.head.seq)) state.unstored.set(proof.head.seq, proof);
+  else {
+    makeStable(turn, proof, own, epochs);
+    adoptReProposals(turn);
+  }
   return true;
+}
+
+/** Handles the driver's report that the state of this replica's own checkpoint is on disk. */
+export function onStored(turn: Turn, { seq, reference }: Referenced): void {
+  const { state } = turn;
+  if (state.snapshots.get(seq)?.reference !== reference) return;
+  const proof = state.unstored.get(seq);
+  state.unstored.delete(seq);
+  if (proof !== undefined && stabilizeOwnCheckpoint(turn, proof, [])) return;
+  checkStable(turn, seq);
+  adoptReProposals(turn);
 }
 
 /** Requests missing parts. It also runs on each status tick, and then asks another peer for overdue parts. */
 export function askForParts(turn: Turn): void {
   const { state, now } = turn;
   const { transfer } = state;
-  if (transfer === undefined) return;
+  if (transfer === undefined) {
+    if (state.isDamaged && state.fetching === undefined)
+      fetchRest(turn, { ...state.stable, epochs: [], newer: undefined });
+    return;
+  }
   if (transfer.proof.head.seq <= state.log.low) {
     state.transfer = undefined; // This replica reached the checkpoint without the transfer.
     return;
@@ -122,7 +159,7 @@ export function onStatePart(turn: Turn, from: NodeId, part: number, seq: number,
   } else {
     transfer.progressAt = now.monotonicMs;
   }
-  if (transfer.chunks !== undefined && transfer.parts.size === transfer.chunks.length) install(turn, transfer);
+  if (transfer.chunks !== undefined && transfer.parts.size === transfer.chunks.length) assemble(turn, transfer);
   else askForParts(turn);
 }
 
@@ -141,22 +178,59 @@ function takePart(state: ReplicaState, transfer: Transfer, part: number, bytes: 
   return true;
 }
 
-function install(turn: Turn, transfer: Transfer): void {
-  const { state, now } = turn;
-  const { proof, epochs, chunks } = transfer;
+function assemble(turn: Turn, transfer: Transfer): void {
+  const { state } = turn;
+  const { proof, epochs, chunks = [] } = transfer;
   const bytes = new Uint8Array(Buffer.concat([...transfer.parts].sort(([a], [b]) => a - b).map(([, part]) => part)));
   if (stabilizeOwnCheckpoint(turn, proof, epochs)) return;
   state.transfer = undefined;
   if (proof.head.seq <= state.log.low) return;
-  if (!restoreSnapshot(state.replicated, bytes, parametersOf(state))) {
+  const reference = referenceIn(bytes, state.replicated, parametersOf(state));
+  fetchRest(turn, { proof, epochs, snapshot: { head: proof.head, bytes, chunks, reference }, newer: undefined });
+}
+
+/** Asks the driver for the state that the snapshot refers to. Installs it at once if there is none. */
+function fetchRest(turn: Turn, fetching: Fetching): void {
+  const { state, effects } = turn;
+  const { head, reference } = fetching.snapshot;
+  if (reference === undefined) {
+    install(turn, fetching);
+    return;
+  }
+  state.fetching = fetching;
+  const holders = new Set([...fetching.proof.votes.map(({ replica }) => replica), ...head.group.validators]);
+  // The primary has the least time to spare.
+  const primary = primaryOf(head.group, state.view);
+  if (holders.delete(primary)) holders.add(primary);
+  holders.delete(state.self);
+  effects.push({ type: 'fetch', seq: head.seq, reference, from: [...holders] });
+}
+
+/** Handles the end of the driver's copy. */
+export function onFetched(turn: Turn, { seq, reference }: Referenced, isComplete: boolean): void {
+  const { state } = turn;
+  const { fetching } = state;
+  if (fetching?.snapshot.head.seq !== seq || fetching.snapshot.reference !== reference) return;
+  state.fetching = undefined;
+  if (isComplete && !stabilizeOwnCheckpoint(turn, fetching.proof, fetching.epochs)) install(turn, fetching);
+  if (fetching.newer !== undefined) onCatchUp(turn, fetching.newer);
+  // Nobody may send this proof again: the peers that have it may be down.
+  else if (!isComplete && seq > state.log.low) fetchRest(turn, fetching);
+}
+
+function install(turn: Turn, { proof, epochs, snapshot }: Fetching): void {
+  const { state, now } = turn;
+  if (!restoreSnapshot(state.replicated, snapshot.bytes, parametersOf(state))) {
     throw new Error(
       `The certified state of checkpoint ${proof.head.seq} cannot be read: over f validators are faulty.`,
     );
   }
-  const snapshot: Snapshot = { head: proof.head, bytes, chunks: chunks ?? [] };
+  state.isDamaged = false;
   // This replica's later checkpoints were computed from the state that was just replaced.
   state.snapshots.clear();
-  makeStable(turn, proof, snapshot, epochs);
+  state.unstored.clear();
+  // After a repair, the checkpoint may be the one that is stable already.
+  if (proof.head.seq > state.log.low) makeStable(turn, proof, snapshot, epochs);
   state.progressAt = now.monotonicMs;
   removeAllExecuted(state.pending, state.replicated.sessions, parametersOf(state), now.monotonicMs);
   report(turn, { kind: 'transfer', seq: executedBy(state), state: 'finished' });

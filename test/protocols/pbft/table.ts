@@ -42,6 +42,8 @@ export class Table {
   readonly states: ReplicaState[] = [];
   readonly disks: LogRecord[][] = [];
   readonly events: { readonly at: number; readonly event: ReplicaEvent }[] = [];
+  /** What the drivers were asked to store or to fetch. */
+  jobs: { readonly at: number; readonly effect: Extract<Effect, { type: 'store' | 'fetch' }> }[] = [];
   /** Sent and not handed over yet. */
   letters: Letter[] = [];
   toClients: { readonly from: number; readonly to: NodeId; readonly message: Message }[] = [];
@@ -95,6 +97,10 @@ export class Table {
     switch (effect.type) {
       case 'wake':
         return [];
+      case 'store':
+      case 'fetch':
+        this.jobs.push({ at, effect });
+        return [`${effect.type} ${effect.seq}`];
       case 'persist':
         this.disks[at]?.push(effect.record);
         return [`persist ${effect.record.kind} ${effect.record.view}/${effect.record.seq}`];

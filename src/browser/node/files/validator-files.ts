@@ -4,6 +4,8 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { ValidatorFiles } from '../../../node/files/validator-files.ts';
 import { idOf } from '../../../protocols/coordination/group/definition.ts';
 import { createMemoryLog, openFileLog } from '../../../protocols/pbft/driver/write-ahead-log.ts';
+import { openChunkFile, removeChunkFile } from '../../../storage/chunk-file.ts';
+import { MemoryChunkStore } from '../../../storage/chunk-store.ts';
 import { read, write } from '../../indexed-db.ts';
 
 /** Small, because browser storage gains nothing from preallocation. */
@@ -19,7 +21,13 @@ export function validatorFiles(dataDir: string | undefined): ValidatorFiles {
   // A node without storage gets a new identity at each start, so it may safely forget its votes.
   if (dataDir === undefined) {
     const memory = { load: async () => undefined, save: async () => undefined };
-    return { memory, openLog: async () => createMemoryLog(), beganAt: async () => undefined };
+    return {
+      memory,
+      openLog: async () => createMemoryLog(),
+      openStore: async () => new MemoryChunkStore(),
+      removeStore: async () => undefined,
+      beganAt: async () => undefined,
+    };
   }
   const file = `${dataDir}/validators`;
   const startOf = (group: string): string => `${dataDir}/${group}/started`;
@@ -34,6 +42,8 @@ export function validatorFiles(dataDir: string | undefined): ValidatorFiles {
       if ((await read(startOf(group))) === undefined) await write(startOf(group), Date.now());
       return log;
     },
+    openStore: (definition, name) => openChunkFile(`${dataDir}/${idOf(definition)}/${name}.db`),
+    removeStore: (definition, name) => removeChunkFile(`${dataDir}/${idOf(definition)}/${name}.db`),
     beganAt: async (definition) => (await read(startOf(idOf(definition)))) as number | undefined,
   };
 }

@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
-import type { CoordinationMachine, MachineEvent } from '../machine/machine.ts';
+import { type CoordinationMachine, type MachineEvent, rowsRootOf } from '../machine/machine.ts';
 
 /** Created once, because a flood throws it many times. */
 const overShare = new Error('This peer has used up its share of the processor.');
@@ -17,6 +17,8 @@ export class EventfulApplication implements Application {
   readonly #budget: Budget;
   readonly #self: NodeId;
   readonly #events = new Map<number, MachineEvent[]>();
+  /** Saves decoding the snapshots that were just made. */
+  readonly #roots = new WeakMap<Uint8Array, string | undefined>();
   #replaced = false;
 
   constructor(machine: CoordinationMachine, budget: Budget, self: NodeId) {
@@ -53,7 +55,13 @@ export class EventfulApplication implements Application {
   }
 
   snapshot(): Uint8Array {
-    return this.machine.snapshot();
+    const snapshot = this.machine.snapshot();
+    this.#roots.set(snapshot, this.machine.tree.seal());
+    return snapshot;
+  }
+
+  referenceOf(snapshot: Uint8Array): string | undefined {
+    return this.#roots.has(snapshot) ? this.#roots.get(snapshot) : rowsRootOf(snapshot);
   }
 
   restore(snapshot: Uint8Array): void {

@@ -7,6 +7,7 @@
 import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
+import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import type { Network } from '../../../p2p/network.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
@@ -35,7 +36,7 @@ export interface GroupOptions extends Pick<FinderParts, 'founders' | 'pinned'>, 
 
 export interface GroupOrderingParts
   extends Pick<FinderParts, 'meshName' | 'memory' | 'entries'>,
-    Pick<SeatParts, 'makeMachine' | 'makeMigratingMachine' | 'openLog' | 'validatorSince'>,
+    Pick<SeatParts, 'makeMachine' | 'makeMigratingMachine' | 'openLog' | 'stores' | 'validatorSince'>,
     Pick<GroupTools, 'identity' | 'clock' | 'nameOf'> {
   readonly network: Network;
   readonly protocolSuffix?: string;
@@ -77,6 +78,7 @@ export class GroupOrdering implements Ordering {
   readonly #parts: GroupOrderingParts;
   readonly #tools: GroupTools;
   readonly #traffic: GroupTraffic;
+  readonly #pages: ChunkExchange;
   readonly #finder: GroupFinder;
   readonly #founding: FoundingDriver | undefined;
   readonly #switching: Switching;
@@ -128,6 +130,14 @@ export class GroupOrdering implements Ordering {
       ownFailure: () => this.failure,
       onError: parts.onListenerError,
     };
+    this.#pages = new ChunkExchange({
+      source: `rows${protocolSuffix}`,
+      network,
+      clock,
+      ensureConnected,
+      onError: parts.onListenerError,
+      read: (hash) => this.#seat.stores.page(hash),
+    });
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
     this.#switching = this.#makeSwitching();
@@ -199,7 +209,8 @@ export class GroupOrdering implements Ordering {
   async query(query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
     const { session, within } = await this.#ready(options);
     const local = options.consistency === 'local';
-    if (local && this.validator?.servesIn(session.client.group) === true) return this.validator.query(query);
+    const own = local && this.validator?.servesIn(session.client.group) ? this.validator.query(query) : undefined;
+    if (own !== undefined) return own;
     try {
       return await this.#answered(session.query(query, !local, within));
     } catch (error) {
@@ -273,7 +284,7 @@ export class GroupOrdering implements Ordering {
   }
 
   neededPeers(): NodeId[] {
-    return this.#traffic.neededPeers();
+    return [...this.#traffic.neededPeers(), ...this.#pages.peers()];
   }
 
   get pending(): number {
@@ -304,6 +315,7 @@ export class GroupOrdering implements Ordering {
     this.#session?.stop();
     await Promise.all([this.#seat.stop(), this.#vacated]);
     this.#traffic.stop();
+    this.#pages.stop();
     await found;
   }
 
@@ -337,13 +349,19 @@ export class GroupOrdering implements Ordering {
   }
 
   #makeSeat(): ValidatorSeat {
-    const { makeMachine, openLog, validatorSince, options, onEvent } = this.#parts;
+    const { makeMachine, openLog, stores, validatorSince, options, onEvent } = this.#parts;
+    const vacated = this.#vacated;
     return new ValidatorSeat({
       tools: this.#tools,
       makeMachine,
       validatorSince,
       onEvent,
-      openLog: (definition) => this.#vacated.then(() => openLog(definition)),
+      openLog: (definition) => vacated.then(() => openLog(definition)),
+      stores: {
+        openStore: (definition, name) => vacated.then(() => stores.openStore(definition, name)),
+        removeStore: (definition, name) => stores.removeStore(definition, name),
+      },
+      pages: this.#pages,
       isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
       makeMigratingMachine: this.#parts.makeMigratingMachine,
       trustChanges: options.trustChanges,

@@ -1,7 +1,7 @@
 /**
  * Manages the lifecycle of this process's validator. It starts once, and a failure is permanent, because a restart does
  * not repair a broken disk. The exceptions are a full disk and a lack of file descriptors: the validator then restarts
- * from its log, as after a crash.
+ * from its log, as after a crash. It also does so if a store is damaged, and then copies what it lacks from its peers.
  *
  * The seat announces its group to other nodes. If changes of validators are trusted, it seconds the votes of others.
  */
@@ -9,14 +9,18 @@
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
+import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
+import { RowTree } from '../../../storage/tree/row-tree.ts';
 import { codeOf } from '../../../storage/whole-file.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
+import { decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
 import { decodeOutcome } from '../../pbft/outcome.ts';
 import { type CoordinationMachine, Format1Error } from '../machine/machine.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { Rivals } from './rivals.ts';
+import { damageIn, SeatStores, type StoreFiles } from './state/stores.ts';
 import type { Holdings } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
 import { Validator } from './validator.ts';
@@ -25,15 +29,19 @@ export type SeatEvent =
   /** The replica of this process has started. */
   | { readonly kind: 'validating' }
   | { readonly kind: 'replica'; readonly event: ReplicaEvent }
+  /** A store is damaged. The replica starts again, and repairs it. */
+  | { readonly kind: 'repairing'; readonly error: QuorateError }
   | { readonly kind: 'failed'; readonly error: QuorateError };
 
 export interface SeatParts {
   readonly tools: GroupTools;
-  readonly makeMachine: () => CoordinationMachine;
+  readonly makeMachine: (tree?: RowTree) => CoordinationMachine;
   /** Replaces `makeMachine` once the validator has met a state in format 1. */
-  readonly makeMigratingMachine?: (() => Promise<CoordinationMachine>) | undefined;
+  readonly makeMigratingMachine?: ((tree: RowTree) => Promise<CoordinationMachine>) | undefined;
   /** Opens this node's validator log. Rejects if the node may not or cannot have one. */
   readonly openLog: (definition: GroupDefinition) => Promise<WriteAheadLog>;
+  readonly stores: StoreFiles;
+  readonly pages: Pick<ChunkExchange, 'fetch'>;
   /** Returns when this node first became a validator of the group, on the wall clock, in milliseconds since 1970. */
   readonly validatorSince: (definition: GroupDefinition) => Promise<number>;
   /** Second every change of validators that another validator has voted for. */
@@ -58,6 +66,7 @@ const retryMs = 5_000;
 const contestMs = 5_000;
 
 export class ValidatorSeat {
+  readonly stores: SeatStores;
   readonly #parts: SeatParts;
   #validator: Validator | undefined;
   #log: WriteAheadLog | undefined;
@@ -67,6 +76,8 @@ export class ValidatorSeat {
   #failure: QuorateError | undefined;
   #retry: Timer | undefined;
   #isStopped = false;
+  /** When damage was last found, on the monotonic clock. */
+  #damagedAt: number | undefined;
   #migrating: SeatParts['makeMigratingMachine'];
   /** The change that wins among the recent votes, and the monotonic time until which it prevails. */
   #leading: { readonly change: string; readonly until: number } | undefined;
@@ -77,6 +88,7 @@ export class ValidatorSeat {
 
   constructor(parts: SeatParts) {
     this.#parts = parts;
+    this.stores = new SeatStores(parts.stores, parts.tools.clock);
   }
 
   get validator(): Validator | undefined {
@@ -108,6 +120,7 @@ export class ValidatorSeat {
     this.#validator?.stop();
     await this.#starting;
     await this.#log?.close();
+    await this.stores.close();
   }
 
   async #start(definition: GroupDefinition): Promise<void> {
@@ -115,23 +128,30 @@ export class ValidatorSeat {
       await this.#log?.close();
       await this.#run(definition);
     } catch (error) {
-      if (this.#beginsMigration(error)) await this.#start(definition);
+      if (this.#beginsMigration(error) || this.#beginsRepair(error)) await this.#start(definition);
       else this.#fail(asFailure(error), definition);
     }
   }
 
   async #run(definition: GroupDefinition): Promise<void> {
-    const { tools, makeMachine, openLog, submit, onEvent } = this.#parts;
-    const machine = this.#migrating === undefined ? makeMachine() : await this.#migrating();
+    const { tools, makeMachine, openLog, pages, submit, onEvent } = this.#parts;
     const log = await openLog(definition);
     this.#log = log;
-    this.#blank = machine;
+    const hasPeers = validatorsIn(log, definition).some((id) => id !== tools.identity.id);
+    const stores = await this.stores.open(definition, hasPeers);
+    const tree = new RowTree(stores.rows);
+    const machine = this.#migrating === undefined ? makeMachine(tree) : await this.#migrating(tree);
     if (this.#isStopped) return;
     const validator = new Validator({
       tools,
       definition,
       machine,
       log,
+      stores,
+      pages,
+      hasPeers,
+      isSuspect: this.#damagedAt !== undefined,
+      servedAt: () => this.stores.servedAt,
       submit,
       onEvent: (event) => {
         if (event.kind === 'epoch') this.#onValidators(definition);
@@ -143,10 +163,11 @@ export class ValidatorSeat {
         onEvent({ kind: 'replica', event });
       },
       onFailed: (error) => {
-        if (this.#beginsMigration(error.cause)) this.#starting = this.#start(definition);
+        if (this.#beginsMigration(error.cause) || this.#beginsRepair(error)) this.#starting = this.#start(definition);
         else this.#fail(error, definition);
       },
     });
+    this.#blank = validator.replica.state.isDamaged || !machine.isBlank() ? undefined : machine;
     this.#validator = validator;
     validator.start();
     if (this.#validator !== validator) {
@@ -168,6 +189,25 @@ export class ValidatorSeat {
     return this.#migrating !== undefined;
   }
 
+  /** Returns true if the validator must start again at once, to repair the damage which caused this error. */
+  #beginsRepair(error: unknown): boolean {
+    const damage = this.#repairable(error);
+    if (damage === undefined || this.#isStopped) return false;
+    const now = this.#parts.tools.clock.now();
+    const isRepeated = now < (this.#damagedAt ?? Number.NEGATIVE_INFINITY) + retryMs;
+    this.#damagedAt = now;
+    if (isRepeated) return false;
+    this.#validator?.stop();
+    this.#validator = undefined;
+    this.#parts.onEvent({ kind: 'repairing', error: damage });
+    return true;
+  }
+
+  /** A log in memory has no size. It would forget its votes in a restart. */
+  #repairable(error: unknown): QuorateError | undefined {
+    return this.#log?.bytes === 0 ? undefined : damageIn(error);
+  }
+
   #fail(error: QuorateError, definition: GroupDefinition): void {
     const isNews = this.#failure === undefined;
     this.#failure = error;
@@ -176,7 +216,7 @@ export class ValidatorSeat {
     if (this.#isStopped) return;
     this.#parts.rivals.withdraw();
     if (isNews) this.#parts.onEvent({ kind: 'failed', error });
-    if (!hasCode(error, shortages)) return;
+    if (!hasCode(error, shortages) && this.#repairable(error) === undefined) return;
     this.#retry = this.#parts.tools.clock.after(retryMs, () => {
       this.#starting = this.#start(definition);
     });
@@ -239,6 +279,12 @@ export class ValidatorSeat {
     this.#seconded = change;
     reconfigure(validators, f).catch((error: unknown) => tools.onError(error, 'seconding a change of validators'));
   }
+}
+
+/** Returns the validators at the log's last checkpoint. */
+function validatorsIn({ recovered }: WriteAheadLog, { founders }: GroupDefinition): readonly NodeId[] {
+  const last = recovered.findLast(({ kind }) => kind === 'checkpoint');
+  return ((last && decodeStable(last.bytes)?.proof.head.group) ?? founders).validators;
 }
 
 const hasCode = (error: unknown, codes: ReadonlySet<string | undefined>): boolean =>

@@ -7,6 +7,7 @@ import { Writer } from '../../../base/encoding/byte-fields.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
+import { FatalApplicationError } from '../../pbft/application.ts';
 import { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
@@ -18,13 +19,17 @@ import type { GroupDefinition } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
 import type { GroupFrame } from './frames.ts';
+import { RowKeeper, type RowKeeperParts } from './state/row-keeper.ts';
+import type { Stores } from './state/stores.ts';
 import type { GroupTools } from './traffic.ts';
 
-export interface ValidatorParts {
+export interface ValidatorParts extends Pick<RowKeeperParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect'> {
   readonly tools: GroupTools;
   readonly definition: GroupDefinition;
+  /** Its tree is in `stores.rows`. */
   readonly machine: CoordinationMachine;
   readonly log: WriteAheadLog;
+  readonly stores: Stores;
   /** Orders a command from this node. */
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly onEvent: (event: ReplicaEvent) => void;
@@ -43,6 +48,8 @@ export class Validator {
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
   readonly #events: EventServer;
+  readonly #rows: RowKeeper;
+  #isStopped = false;
   #tick: Timer | undefined;
   #tickFor: number | undefined;
 
@@ -54,9 +61,12 @@ export class Validator {
     this.#application = new EventfulApplication(parts.machine, traffic.budget, identity.id);
     this.#events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
     const { name, founders, parameters } = definition;
+    const { tree } = parts.machine;
+    this.#rows = new RowKeeper({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
     this.replica = new ReplicaDriver({
       setup: { self: identity.id, sign, name, founders, parameters, application: this.#application },
       log,
+      keeper: this.#rows,
       clock,
       verifier,
       onFailed,
@@ -68,12 +78,16 @@ export class Validator {
 
   start(): void {
     this.replica.start();
+    if (this.#isStopped) return;
+    this.#rows.start();
     this.#planTick();
   }
 
   stop(): void {
     this.#tick?.cancel();
     this.#tickFor = undefined;
+    this.#isStopped = true;
+    this.#rows.stop();
     this.replica.stop();
   }
 
@@ -100,9 +114,27 @@ export class Validator {
     return this.group.epoch >= group.epoch && isValidator(this.group, this.#parts.tools.identity.id);
   }
 
-  /** Queries this replica's current state, which may be stale. */
-  query(query: Uint8Array): Uint8Array {
-    return this.#application.query(query);
+  /** Queries this replica's current state, which may be stale. Returns undefined if that cannot be read. */
+  query(query: Uint8Array): Uint8Array | undefined {
+    return this.#read(() => this.#application.query(query));
+  }
+
+  /** The bytes copied so far, while this replica gets its state from peers. */
+  get copiedBytes(): number | undefined {
+    const { fetching, isDamaged } = this.replica.state;
+    return fetching !== undefined || isDamaged ? this.#rows.copiedBytes : undefined;
+  }
+
+  /** Reads the machine outside of the agreement. A failed disk stops the replica here too. */
+  #read<T>(read: () => T): T | undefined {
+    if (this.#isStopped || this.replica.state.isDamaged) return undefined;
+    try {
+      return read();
+    } catch (error) {
+      if (!(error instanceof FatalApplicationError)) throw error;
+      this.replica.fail(error);
+      return undefined;
+    }
   }
 
   get group(): Group {
@@ -130,8 +162,10 @@ export class Validator {
   #onEvent(event: ReplicaEvent): void {
     if (event.kind === 'executed') {
       for (const happened of this.#application.take(event.seq)) this.#events.publish(happened);
+      // A batch handles a limited number of deadlines. If some are left, the next tick must not wait.
+      if (this.#tickFor !== undefined && this.#tickFor <= event.time) this.#tickFor = undefined;
       this.#planTick();
-    } else if (event.kind === 'epoch') {
+    } else if (event.kind === 'epoch' || (event.kind === 'transfer' && event.state === 'finished')) {
       this.#tickFor = undefined;
       this.#planTick();
     }
@@ -143,7 +177,8 @@ export class Validator {
     const { definition, tools } = this.#parts;
     const { identity, traffic } = tools;
     const { group } = this;
-    const statement = isValidator(group, identity.id) ? this.#application.machine.settled(query) : undefined;
+    const { machine } = this.#application;
+    const statement = isValidator(group, identity.id) ? this.#read(() => machine.settled(query)) : undefined;
     const succession = this.replica.state.epochProofs.slice(0, maxSuccession).map((proof) => {
       const writer = new Writer();
       writeProof(writer, proof);
@@ -162,8 +197,8 @@ export class Validator {
 
   /** Schedules a tick for the machine's next deadline. The validators are staggered, so usually only one sends it. */
   #planTick(): void {
-    const due = this.#application.machine.nextDeadline();
-    if (due === this.#tickFor) return;
+    const due = this.#read(() => this.#application.machine.nextDeadline());
+    if (due !== undefined && due === this.#tickFor) return;
     this.#tick?.cancel();
     this.#tickFor = undefined;
     // A node that becomes a validator later schedules its tick then.
@@ -176,17 +211,19 @@ export class Validator {
     const primary = validators.indexOf(this.replica.status().primary);
     const rank = (validators.indexOf(identity.id) - primary + validators.length) % validators.length;
     this.#tickFor = due;
-    const waitMs = Math.max(leastMs, due - this.replica.time + rank * tickStepMs);
+    const waitMs = Math.max(leastMs, Math.max(0, due - this.replica.time) + rank * tickStepMs);
+    this.#tick?.cancel();
     this.#tick = clock.after(waitMs, () => this.#onDue(due));
   }
 
   async #onDue(due: number): Promise<void> {
+    const tick = this.#tick;
     try {
       await this.#parts.submit(tickCommand);
     } catch {
       // Without a quorum, agreed time does not advance. Each caller has its own deadline.
     }
     // The tick may have been too early: agreed time can run a little slower than real time.
-    if (this.#tickFor === due) this.#wakeFor(due, tickAgainMs);
+    if (this.#tickFor === due && this.#tick === tick) this.#wakeFor(due, tickAgainMs);
   }
 }

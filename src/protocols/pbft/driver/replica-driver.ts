@@ -21,12 +21,15 @@ import { executedBy, type ReplicaSetup, type ReplicaState } from '../state.ts';
 import { behind } from '../status.ts';
 import { isNeeded } from '../triage.ts';
 import { type Accepted, inspect, type SignatureClaim, type Verdict } from '../validate.ts';
+import type { StateKeeper } from './state-keeper.ts';
 import type { SignatureVerifier } from './verifier.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
 export interface ReplicaDriverParts {
   readonly setup: ReplicaSetup;
   readonly log: WriteAheadLog;
+  /** Needed if the application's snapshots have references. */
+  readonly keeper?: StateKeeper;
   readonly clock: Clock;
   readonly verifier: SignatureVerifier;
   /** Sends with best effort. Peers request lost messages again. */
@@ -89,11 +92,14 @@ export class ReplicaDriver {
   readonly #waiting = new Map<NodeId, WaitingMessages>();
   #handling = false;
   readonly #inputs: Input[] = [];
+  #fetch: AbortController | undefined;
 
   /** Restores what the log holds. Throws `DATA_DIR_UNUSABLE`, or what the application throws. */
   constructor(parts: ReplicaDriverParts) {
     this.#parts = parts;
-    this.#state = restore(parts.setup, parts.log.recovered);
+    const { keeper } = parts;
+    this.#state = restore(parts.setup, parts.log.recovered, keeper && ((reference) => keeper.isIntact(reference)));
+    keeper?.onStable(this.#state.log.low, this.#state.stable.snapshot.reference);
     parts.log.releaseRecovered();
     this.#written = parts.log.durable;
     this.#alarm = new Alarm(parts.clock, () => {
@@ -101,7 +107,7 @@ export class ReplicaDriver {
     });
     parts.log.listen({
       onDurable: () => this.#release(),
-      onFailed: (error) => this.#fail(error),
+      onFailed: (error) => this.fail(error),
     });
   }
 
@@ -114,6 +120,7 @@ export class ReplicaDriver {
   stop(): void {
     this.#running = false;
     this.#alarm.cancel();
+    this.#fetch?.abort();
     this.#gated.length = 0;
     this.#inputs.length = 0;
     this.#waiting.clear();
@@ -228,10 +235,13 @@ export class ReplicaDriver {
       for (let next = this.#inputs.shift(); next !== undefined; next = this.#inputs.shift()) {
         const { clock } = this.#parts;
         const now = { monotonicMs: clock.now(), wallMs: clock.wallNow() };
+        const executed = executedBy(this.#state);
         for (const effect of step(this.#state, next, now)) this.#carryOut(effect);
+        if (this.#state.fetching === undefined) this.#endFetch();
+        if (executedBy(this.#state) > executed) this.#relieve();
       }
     } catch (error) {
-      this.#fail(error);
+      this.fail(error);
     } finally {
       this.#handling = false;
     }
@@ -249,7 +259,49 @@ export class ReplicaDriver {
       case 'wake':
         this.#alarm.set(effect.atMs);
         break;
+      case 'store':
+        this.#feedAfter(this.#keeper.store(effect), () => ({ ...effect, type: 'stored' }));
+        break;
+      case 'fetch': {
+        this.#endFetch();
+        this.#fetch = new AbortController();
+        const { signal } = this.#fetch;
+        const { seq, reference, from } = effect;
+        const copying = this.#keeper.fetch(effect, from, signal);
+        this.#feedAfter(copying, (isComplete) => ({ type: 'fetched', seq, reference, isComplete }), signal);
+        break;
+      }
     }
+  }
+
+  get #keeper(): StateKeeper {
+    const { keeper } = this.#parts;
+    if (keeper === undefined) throw new Error('A snapshot refers to more state, and this replica has no place for it.');
+    return keeper;
+  }
+
+  #endFetch(): void {
+    this.#fetch?.abort();
+    this.#fetch = undefined;
+  }
+
+  #relieve(): void {
+    const writing = this.#running ? this.#parts.keeper?.relieve() : undefined;
+    if (writing === undefined) return;
+    this.#inputs.unshift({ type: 'congestion', isCongested: true });
+    this.#feedAfter(writing, () => ({ type: 'congestion', isCongested: false }));
+  }
+
+  /** Feeds the outcome of the keeper's work, unless `signal` has aborted by then. */
+  #feedAfter<T>(work: Promise<T>, inputOf: (result: T) => Input, signal?: AbortSignal): void {
+    work.then(
+      (result) => {
+        if (this.#running && signal?.aborted !== true) this.#feed(inputOf(result));
+      },
+      (error: unknown) => {
+        if (signal?.aborted !== true) this.fail(error);
+      },
+    );
   }
 
   #release(): void {
@@ -259,7 +311,7 @@ export class ReplicaDriver {
       try {
         first.run();
       } catch (error) {
-        this.#fail(error);
+        this.fail(error);
       }
     }
   }
@@ -267,14 +319,17 @@ export class ReplicaDriver {
   #letOut(effect: Outward): void {
     if (!this.#running) return;
     if (effect.type === 'event') {
-      this.#parts.onEvent(effect.event);
+      const { event } = effect;
+      if (event.kind === 'stable') this.#parts.keeper?.onStable(event.seq, event.reference);
+      this.#parts.onEvent(event);
       return;
     }
     const bytes = encodeMessage(effect.message);
     for (const peer of effect.to) this.#parts.send(peer, bytes);
   }
 
-  #fail(cause: unknown): void {
+  /** Stops this replica because of an error, and reports that. */
+  fail(cause: unknown): void {
     if (!this.#running) return;
     this.stop();
     const known = cause instanceof QuorateError ? cause : undefined;

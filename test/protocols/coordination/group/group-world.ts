@@ -13,11 +13,13 @@ import type {
   GroupOrderingParts,
 } from '../../../../src/protocols/coordination/group/group-ordering.ts';
 import { GroupOrdering } from '../../../../src/protocols/coordination/group/group-ordering.ts';
+import type { StoreFiles } from '../../../../src/protocols/coordination/group/state/stores.ts';
 import type { Reducers } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { SignatureVerifier } from '../../../../src/protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
 import { MemoryFiles } from '../../../../src/testing/memory-files.ts';
+import { MemoryStores } from '../../../../src/testing/memory-stores.ts';
 
 export interface GroupNode {
   readonly id: NodeId;
@@ -28,6 +30,7 @@ export interface GroupNode {
   readonly misbehaved: string[];
   /** Survives the process. */
   readonly disk: MemoryFiles;
+  readonly stores: StoreFiles;
   /** The group it remembers, and the id of the one it has a log of. A slow disk writes when `slowly` resolves. */
   readonly memory: { definition: Uint8Array | undefined; validated: string | undefined; slowly?: Promise<void> };
 }
@@ -41,6 +44,8 @@ export interface GroupWorldOptions {
   readonly f?: number;
   readonly reducers: () => Reducers;
   readonly trustChanges?: boolean;
+  /** Makes the stores of a new node. */
+  readonly stores?: (node: NodeId) => StoreFiles;
   /** Of the network. */
   readonly world?: Omit<SimulatedWorldOptions, 'seed'>;
 }
@@ -93,10 +98,15 @@ export class GroupWorld {
       founder = false,
       options = {},
       before,
-    }: { founder?: boolean; options?: Partial<GroupOptions>; before?: Pick<GroupNode, 'disk' | 'memory'> } = {},
+    }: {
+      founder?: boolean;
+      options?: Partial<GroupOptions>;
+      before?: Pick<GroupNode, 'disk' | 'memory'> & Partial<GroupNode>;
+    } = {},
   ): Promise<GroupNode> {
     const disk = before?.disk ?? new MemoryFiles();
     const memory: GroupNode['memory'] = before?.memory ?? { definition: undefined, validated: undefined };
+    const stores = before?.stores ?? this.#options.stores?.(identity.id) ?? new MemoryStores();
     const network = this.world.network(identity, {});
     const events: GroupEvent[] = [];
     const misbehaved: string[] = [];
@@ -111,7 +121,8 @@ export class GroupWorld {
         const address = this.#addressOf(peer);
         if (!network.isConnected(peer)) await network.connect(address, { timeoutMs: 5_000 });
       },
-      makeMachine: () => new CoordinationMachine(this.#options.reducers()),
+      makeMachine: (tree) => new CoordinationMachine(this.#options.reducers(), undefined, { tree }),
+      stores,
       openLog: ({ id }): Promise<WriteAheadLog> => {
         memory.validated = id.toString();
         return openLog(disk, 'memory', id, { reserveBytes: 4_096 });
@@ -143,7 +154,7 @@ export class GroupWorld {
       onEvent: (event) => void events.push(event),
     });
     await this.world.settled(network.start());
-    const node = { id: identity.id, identity, network, ordering, events, misbehaved, disk, memory };
+    const node = { id: identity.id, identity, network, ordering, events, misbehaved, disk, stores, memory };
     this.nodes.push(node);
     for (const other of this.nodes) {
       if (other.network.process.state !== 'running' || other === node) continue;

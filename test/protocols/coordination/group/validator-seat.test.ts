@@ -5,6 +5,7 @@ import type { GroupTools } from '../../../../src/protocols/coordination/group/tr
 import { ValidatorSeat } from '../../../../src/protocols/coordination/group/validator-seat.ts';
 import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import { createMemoryLog } from '../../../../src/protocols/pbft/driver/write-ahead-log.ts';
+import { MemoryStores } from '../../../../src/testing/memory-stores.ts';
 import { ManualClock } from '../local-tools.ts';
 
 test('a validator that cannot read when it began reports that, and still announces itself', async () => {
@@ -21,8 +22,10 @@ test('a validator that cannot read when it began reports that, and still announc
   };
   const seat = new ValidatorSeat({
     tools: tools as unknown as GroupTools,
-    makeMachine: () => new CoordinationMachine([]),
+    makeMachine: (tree) => new CoordinationMachine([], undefined, { tree }),
     openLog: async () => createMemoryLog(),
+    stores: new MemoryStores(),
+    pages: { fetch: async (hashes) => [...hashes] },
     validatorSince: () => Promise.reject(failure),
     trustChanges: false,
     rivals: { claim: claimed.resolve, withdraw: () => undefined },

@@ -1,0 +1,203 @@
+/**
+ * Ties the tree of rows to the replica's checkpoints: flushes their pages, copies them from peers, and lets the
+ * collector delete those that no checkpoint needs. A snapshot's reference is the tree's root.
+ */
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { Alarm } from '../../../../base/runtime/alarm.ts';
+import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import type { ChunkExchange } from '../../../../p2p/chunks/chunk-exchange.ts';
+import type { Hash } from '../../../../storage/chunk-store.ts';
+import { PageCollector } from '../../../../storage/tree/page-collector.ts';
+import type { RowTree } from '../../../../storage/tree/row-tree.ts';
+import { TreeCopier } from '../../../../storage/tree/tree-copier.ts';
+import type { StateKeeper } from '../../../pbft/driver/state-keeper.ts';
+import type { Referenced } from '../../../pbft/effects.ts';
+import { beyondRepair } from './stores.ts';
+
+export interface RowKeeperParts {
+  readonly tree: RowTree;
+  readonly clock: Clock;
+  readonly pages: Pick<ChunkExchange, 'fetch'>;
+  /** When a peer last asked for a page, on the monotonic clock. */
+  readonly servedAt: () => number;
+  /** False if this is the only validator. */
+  readonly hasPeers: boolean;
+  /** True if a page was found damaged. All are then checked before any is used. */
+  readonly isSuspect: boolean;
+  /** Called if work in the background fails. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+/** Above this, execution and copying wait for the disk. */
+const maxQueuedBytes = 16 << 20;
+/** The pages that are requested together, and how many such requests run at once. */
+const fetchPages = 256;
+const fetchers = 2;
+/** The delay before peers that supplied nothing are asked again. */
+const retryMs = 500;
+/** How long a former stable root stays, for peers that are about to copy it, and while they do. */
+const lingerMs = 2_000;
+const servedLingerMs = 15_000;
+const maxLingering = 16;
+/** A restarted replica has this long to resume a copy, before the copied pages count as garbage. */
+const firstScrubMs = 10_000;
+
+interface Held {
+  readonly seq: number;
+  readonly root: Hash;
+  /** When a later checkpoint became stable. */
+  replacedAt?: number;
+}
+
+export class RowKeeper implements StateKeeper {
+  readonly #parts: RowKeeperParts;
+  readonly #collector: PageCollector;
+  readonly #collecting: Alarm;
+  readonly #scrubbing: Alarm;
+  /** The roots that are whole in the store, and must stay so. */
+  #held: Held[] = [];
+  /** It lasts over all attempts to reach the group. Nothing is deleted meanwhile. */
+  #copy: { readonly copier: TreeCopier; seq: number } | undefined;
+  #isDamaged = false;
+  #isRunning = false;
+
+  constructor(parts: RowKeeperParts) {
+    this.#parts = parts;
+    const { tree, clock } = parts;
+    this.#collector = new PageCollector(tree, () => (this.#isPaused ? undefined : this.#held.map(({ root }) => root)));
+    this.#collecting = new Alarm(clock, () => this.#inBackground(() => this.#collect()));
+    this.#scrubbing = new Alarm(clock, () => this.#inBackground(() => this.#scrub()));
+  }
+
+  /** Call it after the replica has started, and so has named all its checkpoints. */
+  start(): void {
+    this.#isRunning = true;
+    this.#scrubbing.set(this.#parts.clock.now() + firstScrubMs);
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    this.#collecting.cancel();
+    this.#scrubbing.cancel();
+  }
+
+  /** The bytes of the copy that is under way. */
+  get copiedBytes(): number {
+    return this.#copy?.copier.copied.bytes ?? 0;
+  }
+
+  isIntact(root: Hash): boolean {
+    const { tree, isSuspect, hasPeers } = this.#parts;
+    const isThere = tree.store.has(root);
+    if (!isThere && !hasPeers) throw beyondRepair(undefined);
+    this.#isDamaged = isSuspect || !isThere;
+    return !this.#isDamaged;
+  }
+
+  async store({ seq, reference }: Referenced): Promise<void> {
+    this.#held.push({ seq, root: reference });
+    await this.#parts.tree.store.flush();
+  }
+
+  async fetch({ seq, reference }: Referenced, peers: readonly NodeId[], signal: AbortSignal): Promise<boolean> {
+    const { tree, clock, hasPeers } = this.#parts;
+    const whole = this.#held.map(({ root }) => root);
+    this.#copy ??= { seq, copier: new TreeCopier(tree.store, { whole, verify: this.#isDamaged }) };
+    this.#copy.seq = seq;
+    const { copier } = this.#copy;
+    const before = copier.copied.pages;
+    copier.aim(reference);
+    await this.#fill(copier, peers, signal);
+    await tree.store.flush();
+    signal.throwIfAborted();
+    if (!copier.done) {
+      if (this.#isDamaged && !hasPeers) throw beyondRepair(undefined);
+      if (copier.copied.pages === before) await pause(clock, retryMs, signal);
+      return false;
+    }
+    this.#held.push({ seq, root: reference });
+    this.#copy = undefined;
+    this.#isDamaged = false;
+    return true;
+  }
+
+  onStable(seq: number, root: Hash | undefined): void {
+    if (this.#isDamaged && !this.#isRunning) return;
+    this.#isDamaged = false;
+    const now = this.#parts.clock.now();
+    if (root !== undefined && !this.#isRunning) this.#held.push({ seq, root });
+    for (const held of this.#held) if (held.seq < seq) held.replacedAt ??= now;
+    // The replica got there by executing.
+    if (this.#copy !== undefined && this.#copy.seq <= seq) this.#copy = undefined;
+    if (this.#isRunning) this.#collecting.setBy(now);
+  }
+
+  relieve(): Promise<void> | undefined {
+    const { tree } = this.#parts;
+    tree.spill();
+    return tree.store.queuedBytes > maxQueuedBytes ? tree.store.flush() : undefined;
+  }
+
+  get #isPaused(): boolean {
+    return !this.#isRunning || this.#isDamaged || this.#copy !== undefined;
+  }
+
+  /** Fetches until the copy is done, or until the peers lack a page: then they have moved on, or are gone. */
+  async #fill(copier: TreeCopier, peers: readonly NodeId[], signal: AbortSignal): Promise<void> {
+    const { tree, clock, pages } = this.#parts;
+    let isLacking = false;
+    const fetchSome = async (hashes: readonly Hash[]): Promise<void> => {
+      const open = new Set(hashes);
+      const onChunk = (hash: Hash, page: Uint8Array): void => {
+        if (!signal.aborted && copier.accept(hash, page)) open.delete(hash);
+      };
+      try {
+        await pages.fetch(hashes, { peers, signal, onChunk });
+        isLacking ||= open.size > 0;
+      } finally {
+        for (const hash of open) copier.accept(hash, undefined);
+      }
+    };
+    const running = new Set<Promise<void>>();
+    try {
+      while (!copier.done && !isLacking) {
+        if (tree.store.queuedBytes > maxQueuedBytes) await tree.store.flush();
+        signal.throwIfAborted();
+        const hashes = copier.wanted(fetchPages);
+        if (hashes.length > 0) {
+          const one: Promise<void> = fetchSome(hashes).then(() => void running.delete(one));
+          // The race below reports its failure. That may come after other waits.
+          one.catch(() => undefined);
+          running.add(one);
+        }
+        if (running.size < fetchers && (copier.isBusy || running.size === 0)) await pause(clock, 0, signal);
+        else await Promise.race(running);
+      }
+    } finally {
+      await Promise.allSettled(running);
+    }
+  }
+
+  #collect(): void {
+    const { clock, servedAt } = this.#parts;
+    const now = clock.now();
+    const since = now - (now - servedAt() < lingerMs ? servedLingerMs : lingerMs);
+    const lingering = this.#held.filter(({ replacedAt = since }) => replacedAt > since).slice(-maxLingering);
+    this.#held = this.#held.filter((held) => held.replacedAt === undefined || lingering.includes(held));
+    if (this.#collector.collect()) this.#collecting.set(clock.now());
+    else if (lingering.length > 0) this.#collecting.set(now + lingerMs);
+  }
+
+  #scrub(): void {
+    const waitMs = this.#collector.scrub();
+    this.#scrubbing.set(this.#parts.clock.now() + waitMs);
+  }
+
+  #inBackground(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#parts.onFailed(error);
+    }
+  }
+}
