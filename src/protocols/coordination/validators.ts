@@ -51,9 +51,11 @@ export interface ValidatorChangeOptions extends OrderingOptions {
 /**
  * Lists and changes the validators. A change is a vote: an operator runs the same command on each validator
  * (`quorate validators add …`), and a quorum decides. With `changes: 'trust'` the other validators agree automatically.
- * A new validator must already be running, as a member of the mesh with a `dataDir`.
+ * A new validator must already be running, as a member of the mesh with a `dataDir`. It copies the state before the
+ * vote is cast. Without `timeoutMs`, the call waits for as long as that copy grows.
  *
- * A change rejects with `NOT_PERMITTED` on a node that is not a validator, with `INVALID_ARGUMENT` if the new set is
+ * A change rejects with `NOT_PERMITTED` on a node that is not a validator, or for a node that cannot hold the state,
+ * with `TIMED_OUT` if the copy is not done in time, with `INVALID_ARGUMENT` if the new set is
  * not valid, and with the errors of any command.
  */
 export interface Validators {

@@ -22,6 +22,8 @@ import { noValidators, switched, twoGroups } from './group-errors.ts';
 import type { Rivalry } from './rivals.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import { GroupSession, type Health } from './session.ts';
+import { Preparation } from './state/preparation.ts';
+import { type Readiness, ReadinessExchange } from './state/readiness.ts';
 import { absentAfterMs, Switching, type SwitchReason } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
@@ -75,10 +77,12 @@ interface Subscription {
 
 export class GroupOrdering implements Ordering {
   readonly values: GroupValues;
+  readonly preparation: Preparation;
   readonly #parts: GroupOrderingParts;
   readonly #tools: GroupTools;
   readonly #traffic: GroupTraffic;
   readonly #pages: ChunkExchange;
+  readonly #readiness: ReadinessExchange;
   readonly #finder: GroupFinder;
   readonly #founding: FoundingDriver | undefined;
   readonly #switching: Switching;
@@ -130,14 +134,11 @@ export class GroupOrdering implements Ordering {
       ownFailure: () => this.failure,
       onError: parts.onListenerError,
     };
-    this.#pages = new ChunkExchange({
-      source: `rows${protocolSuffix}`,
-      network,
-      clock,
-      ensureConnected,
-      onError: parts.onListenerError,
-      read: (hash) => this.#seat.stores.page(hash),
-    });
+    const links = { network, clock, ensureConnected, protocolSuffix, onError: parts.onListenerError };
+    const source = `rows${protocolSuffix}`;
+    this.#pages = new ChunkExchange({ ...links, source, read: (hash) => this.#seat.stores.page(hash) });
+    this.#readiness = new ReadinessExchange({ ...links, look: (...asked) => this.#readinessFor(...asked) });
+    this.preparation = this.#makePreparation();
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
     this.#switching = this.#makeSwitching();
@@ -261,6 +262,11 @@ export class GroupOrdering implements Ordering {
     return this.#seat.validator;
   }
 
+  /** The bytes copied so far, while a replica of this node gets its state from others. */
+  get copiedBytes(): number | undefined {
+    return (this.validator ?? this.#seat.learner)?.copiedBytes;
+  }
+
   get failure(): QuorateError | undefined {
     return this.#seat.failure;
   }
@@ -316,6 +322,7 @@ export class GroupOrdering implements Ordering {
     await Promise.all([this.#seat.stop(), this.#vacated]);
     this.#traffic.stop();
     this.#pages.stop();
+    this.#readiness.stop();
     await found;
   }
 
@@ -370,6 +377,28 @@ export class GroupOrdering implements Ordering {
       reconfigure: (validators, f) => this.reconfigure(validators, f),
       onSuccession: (succession) => this.#session?.client.receive(this.self, succession),
     });
+  }
+
+  #makePreparation(): Preparation {
+    return new Preparation({
+      tools: this.#tools,
+      exchange: this.#readiness,
+      timeoutMs: this.#parts.options.timeoutMs,
+      signal: this.#stopping.signal,
+      own: () => {
+        const { validator, group } = this;
+        const isCurrent = validator !== undefined && group !== undefined && validator.group.epoch >= group.epoch;
+        return isCurrent ? { validator, group: this.#group ?? '' } : undefined;
+      },
+    });
+  }
+
+  /** Only validators may make this node copy. One that has just handed over asks too. */
+  #readinessFor(from: NodeId, groupId: string, seq: number): Readiness {
+    const { definition, group } = this;
+    const mayAsk = group && [group, this.groupAt(group.epoch - 1)].some((one) => one && isValidator(one, from));
+    if (definition === undefined || groupId !== this.#group || !mayAsk) return { isReady: false, bytes: 0 };
+    return this.#seat.readiness(definition, seq);
   }
 
   #makeSwitching(): Switching {
@@ -473,8 +502,15 @@ export class GroupOrdering implements Ordering {
   }
 
   #recipients(): Recipients {
-    const { validator } = this;
-    return { traffic: this.#traffic, finder: this.#finder, group: this.#group, session: this.#session, validator };
+    const { validator, learner } = this.#seat;
+    return {
+      traffic: this.#traffic,
+      finder: this.#finder,
+      group: this.#group,
+      session: this.#session,
+      validator,
+      learner,
+    };
   }
 
   #isValidator(peer: NodeId): boolean {

@@ -113,6 +113,9 @@ export class GroupValidators implements Validators {
     }
     const f = options.f ?? (before.f === 0 ? 0 : maxFaulty(validators.length));
     requireResilience(validators.length, f);
+    await this.#ordering.preparation.require({ validators, f }, before.validators, options);
+    // Copying may have taken long. The vote would undo a change that was made meanwhile.
+    if (this.list().epoch !== before.epoch) return this.#change(options, changed);
     const effective = await this.#ordering.reconfigure(validators, f, options);
     const decided = effective > 0;
     return { state: decided ? 'decided' : 'voted', validators, f, effectiveAfter: decided ? effective : undefined };

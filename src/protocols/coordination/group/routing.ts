@@ -15,6 +15,7 @@ export interface Recipients {
   readonly group: string | undefined;
   readonly session: GroupSession | undefined;
   readonly validator: Validator | undefined;
+  readonly learner: Validator | undefined;
 }
 
 /** Messages of the agreement that clients read; `catchUp` and `status` are for replicas as well. */
@@ -28,7 +29,7 @@ const forClients: ReadonlySet<number> = new Set([
 const answers: ReadonlySet<string> = new Set(['certified', 'healthy', 'subscribed', 'event', 'gap']);
 
 export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, number: number): void {
-  const { traffic, finder, group, session, validator } = to;
+  const { traffic, finder, group, session, validator, learner } = to;
   // Not all messages are signed for one group, and a node that has switched may still count as a validator here.
   const theirs = finder.rivals.groupOf(from);
   if (theirs !== undefined && theirs !== group) {
@@ -41,8 +42,8 @@ export function routeMessage(to: Recipients, from: NodeId, bytes: Uint8Array, nu
   }
   if (forClients.has(number)) session?.client.receive(from, bytes);
   if (number === messageNumbers.reply || number === messageNumbers.readReply) return;
-  if (validator !== undefined) validator.replica.receive(from, bytes);
-  else if (number === messageNumbers.status) onStatus(to, from, bytes);
+  (validator ?? learner)?.replica.receive(from, bytes);
+  if (validator === undefined && number === messageNumbers.status) onStatus(to, from, bytes);
 }
 
 export function routeFrame({ finder, session, validator }: Recipients, from: NodeId, frame: GroupFrame): void {

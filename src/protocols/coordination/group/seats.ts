@@ -6,6 +6,7 @@ import { duration } from '../../../base/reporting/duration.ts';
 import { type Clock, pause } from '../../../base/runtime/clock.ts';
 import { isGone, type Membership } from '../../membership/membership.ts';
 import { type Group, isValidator, quorumOf } from '../../pbft/group.ts';
+import type { OrderingOptions } from '../client/ordering.ts';
 import { idOf } from './definition.ts';
 import type { GroupOrdering } from './group-ordering.ts';
 import type { Offers } from './offers.ts';
@@ -43,8 +44,20 @@ export function promote(parts: SeatsParts): Promotion | undefined {
       const { primary, active } = validator.replica.status();
       return primary === ordering.self && active;
     },
-    propose: (validators, f) => ordering.reconfigure(validators, f),
+    propose: (validators, f) => voteIfReady(ordering, validators, f),
   });
+}
+
+/** Votes for these validators if they have the state. If not, they go on copying it. */
+async function voteIfReady(
+  ordering: GroupOrdering,
+  validators: readonly NodeId[],
+  f: number,
+  options?: OrderingOptions,
+): Promise<void> {
+  const epoch = ordering.group?.epoch;
+  const unready = await ordering.preparation.attempt({ validators, f }, options?.signal);
+  if (unready.size === 0 && ordering.group?.epoch === epoch) await ordering.reconfigure(validators, f, options);
 }
 
 /** Reports whether this candidate is a validator without the state, or a listed host that will replace a missing one. */
@@ -61,7 +74,7 @@ function candidatesAmong({ ordering, membership, offers, isListed: isListedHere 
   if (definition === undefined) return [];
   return [...offers.of(idOf(definition))].flatMap(([id, { isHome, leaves, isListed = isListedHere }]) => {
     const member = membership.get(id);
-    if (member?.state !== 'alive' || leaves) return [];
+    if (member?.state !== 'alive' || leaves || ordering.preparation.isUnfit(id)) return [];
     const namesake = group?.validators.find((other) => other !== id && membership.get(other)?.name === member.name);
     return [{ id, startedAt: member.startedAt, isHome, isListed, namesake }];
   });
@@ -124,8 +137,7 @@ async function handOver(departure: Departure, signal: AbortSignal): Promise<void
     if (step.kind !== 'vote' || clock.now() < voteAt || ordering.validator?.nextGroup !== undefined) continue;
     // The vote is not awaited: the quorum that it needs may be leaving too. Another node's vote may also prevail.
     voteAt = Number.POSITIVE_INFINITY;
-    void ordering
-      .reconfigure(step.validators, faultyOf(group, step.validators), { timeoutMs: handOverMs, signal })
+    void voteIfReady(ordering, step.validators, faultyOf(group, step.validators), { timeoutMs: handOverMs, signal })
       .catch((error: unknown) => {
         problem = error;
       })
@@ -173,5 +185,7 @@ function nextStep(departure: Departure, group: Group, hasListened: boolean): Ste
 async function areDeciding(ordering: GroupOrdering, group: Group, validators: readonly NodeId[]): Promise<boolean> {
   const answers = await ordering.health({ timeoutMs: 1_000 });
   const active = validators.filter((id) => answers.get(id)?.active === true && answers.get(id)?.epoch === group.epoch);
-  return active.length >= quorumOf(group);
+  if (active.length < quorumOf(group)) return false;
+  // Large values may have arrived while they took over.
+  return isValidator(group, ordering.self) || (await ordering.preparation.attempt(group)).size === 0;
 }

@@ -11,7 +11,7 @@ import type { GroupOrdering } from './group-ordering.ts';
 
 /** `needsValidators` is true for a node that needs them even before it has asked for any. */
 export function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
-  const { definition, group, pending, waitingMs, present, validator, failure, rivalry } = ordering;
+  const { definition, group, pending, waitingMs, present, validator, failure, rivalry, copiedBytes } = ordering;
   const replica = validator?.replica.status();
   return {
     rival: rivalry && {
@@ -43,6 +43,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
             logBytes: replica.logBytes,
           },
     failure: failure?.message,
+    ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };
 }
 

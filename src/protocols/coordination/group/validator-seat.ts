@@ -12,7 +12,7 @@ import type { Timer } from '../../../base/runtime/clock.ts';
 import type { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import { RowTree } from '../../../storage/tree/row-tree.ts';
 import { codeOf } from '../../../storage/whole-file.ts';
-import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
+import { createMemoryLog, type WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
 import type { ReplicaEvent } from '../../pbft/effects.ts';
 import { decodeStable } from '../../pbft/encoding.ts';
 import { isValidator } from '../../pbft/group.ts';
@@ -20,10 +20,12 @@ import { decodeOutcome } from '../../pbft/outcome.ts';
 import { type CoordinationMachine, Format1Error } from '../machine/machine.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
 import type { Rivals } from './rivals.ts';
+import { Learner } from './state/learner.ts';
+import type { Readiness } from './state/readiness.ts';
 import { damageIn, SeatStores, type StoreFiles } from './state/stores.ts';
 import type { Holdings } from './switching.ts';
 import type { GroupTools } from './traffic.ts';
-import { Validator } from './validator.ts';
+import { Validator, type ValidatorParts } from './validator.ts';
 
 export type SeatEvent =
   /** The replica of this process has started. */
@@ -69,6 +71,7 @@ export class ValidatorSeat {
   readonly stores: SeatStores;
   readonly #parts: SeatParts;
   #validator: Validator | undefined;
+  #learner: Learner | undefined;
   #log: WriteAheadLog | undefined;
   /** The machine, for as long as it is blank. */
   #blank: CoordinationMachine | undefined;
@@ -95,6 +98,11 @@ export class ValidatorSeat {
     return this.#validator;
   }
 
+  /** The replica that copies the state while this node is a candidate. */
+  get learner(): Validator | undefined {
+    return this.#learner?.validator;
+  }
+
   get failure(): QuorateError | undefined {
     return this.#failure;
   }
@@ -113,12 +121,22 @@ export class ValidatorSeat {
     return this.#starting ?? Promise.resolve();
   }
 
+  /** Returns whether this node has the state of `seq`. A node without a validator starts to copy it. */
+  readiness(definition: GroupDefinition, seq: number): Readiness {
+    if (this.#starting === undefined && !this.#isStopped) {
+      this.#learner ??= this.#makeLearner(definition);
+      this.#learner.want();
+    }
+    const isReady = (this.#validator ?? this.learner)?.holds(seq) === true;
+    return { isReady, bytes: this.stores.bytes, failure: this.#failure?.message ?? this.#learner?.failure };
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#retry?.cancel();
     this.#outranked?.timer.cancel();
     this.#validator?.stop();
-    await this.#starting;
+    await Promise.all([this.#starting, this.#learner?.stop()]);
     await this.#log?.close();
     await this.stores.close();
   }
@@ -134,25 +152,22 @@ export class ValidatorSeat {
   }
 
   async #run(definition: GroupDefinition): Promise<void> {
-    const { tools, makeMachine, openLog, pages, submit, onEvent } = this.#parts;
+    const { tools, openLog, onEvent } = this.#parts;
+    const inherited = this.learner?.wholeRoots ?? [];
+    if (this.#learner !== undefined) await this.#learner.stop();
+    this.#learner = undefined;
     const log = await openLog(definition);
     this.#log = log;
     const hasPeers = validatorsIn(log, definition).some((id) => id !== tools.identity.id);
-    const stores = await this.stores.open(definition, hasPeers);
-    const tree = new RowTree(stores.rows);
-    const machine = this.#migrating === undefined ? makeMachine(tree) : await this.#migrating(tree);
+    const common = await this.#commonParts(definition, hasPeers);
+    const { machine } = common;
     if (this.#isStopped) return;
     const validator = new Validator({
-      tools,
-      definition,
-      machine,
+      ...common,
       log,
-      stores,
-      pages,
-      hasPeers,
+      inherited,
+      isLearner: false,
       isSuspect: this.#damagedAt !== undefined,
-      servedAt: () => this.stores.servedAt,
-      submit,
       onEvent: (event) => {
         if (event.kind === 'epoch') this.#onValidators(definition);
         if (event.kind === 'executed') this.#onExecuted(event);
@@ -178,6 +193,26 @@ export class ValidatorSeat {
     this.#failure = undefined;
     this.#onValidators(definition);
     onEvent({ kind: 'validating' });
+  }
+
+  async #commonParts(definition: GroupDefinition, hasPeers: boolean) {
+    const { tools, makeMachine, pages, submit } = this.#parts;
+    const stores = await this.stores.open(definition, hasPeers);
+    const tree = new RowTree(stores.rows);
+    const machine = this.#migrating === undefined ? makeMachine(tree) : await this.#migrating(tree);
+    const servedAt = (): number => this.stores.servedAt;
+    return { tools, definition, machine, stores, pages, hasPeers, servedAt, submit } satisfies Partial<ValidatorParts>;
+  }
+
+  #makeLearner(definition: GroupDefinition): Learner {
+    return new Learner({
+      clock: this.#parts.tools.clock,
+      make: async (isSuspect, onFailed) => {
+        const common = await this.#commonParts(definition, true);
+        const own = { log: createMemoryLog(), inherited: [], isLearner: true, onEvent: () => undefined };
+        return new Validator({ ...common, ...own, isSuspect, onFailed });
+      },
+    });
   }
 
   /** Returns true if the validator must start again, with a machine that reads the state which caused this error. */

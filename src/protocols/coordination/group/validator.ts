@@ -15,6 +15,7 @@ import { encodeMessage, writeProof } from '../../pbft/encoding.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
+import { rowsFormat } from '../machine/snapshot.ts';
 import type { GroupDefinition } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
@@ -23,13 +24,16 @@ import { RowKeeper, type RowKeeperParts } from './state/row-keeper.ts';
 import type { Stores } from './state/stores.ts';
 import type { GroupTools } from './traffic.ts';
 
-export interface ValidatorParts extends Pick<RowKeeperParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect'> {
+export interface ValidatorParts
+  extends Pick<RowKeeperParts, 'pages' | 'servedAt' | 'hasPeers' | 'isSuspect' | 'inherited'> {
   readonly tools: GroupTools;
   readonly definition: GroupDefinition;
   /** Its tree is in `stores.rows`. */
   readonly machine: CoordinationMachine;
   readonly log: WriteAheadLog;
   readonly stores: Stores;
+  /** True for the replica of a candidate, which follows the group and never votes. */
+  readonly isLearner: boolean;
   /** Orders a command from this node. */
   readonly submit: (command: Uint8Array) => Promise<unknown>;
   readonly onEvent: (event: ReplicaEvent) => void;
@@ -43,6 +47,9 @@ const tickAgainMs = 250;
 /** The most changes of validators in a certificate, which must fit in a frame. */
 const maxSuccession = 1_024;
 
+/** A learner's name in its own replica. No group has it, so the replica cannot vote, whatever epoch it reaches. */
+const nobody = 'learner' as NodeId;
+
 export class Validator {
   readonly replica: ReplicaDriver;
   readonly #parts: ValidatorParts;
@@ -50,6 +57,8 @@ export class Validator {
   readonly #events: EventServer;
   readonly #rows: RowKeeper;
   #isStopped = false;
+  /** This disk has had everything of this sequence. */
+  #heldUpTo = -1;
   #tick: Timer | undefined;
   #tickFor: number | undefined;
 
@@ -64,7 +73,14 @@ export class Validator {
     const { tree } = parts.machine;
     this.#rows = new RowKeeper({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
     this.replica = new ReplicaDriver({
-      setup: { self: identity.id, sign, name, founders, parameters, application: this.#application },
+      setup: {
+        self: parts.isLearner ? nobody : identity.id,
+        sign,
+        name,
+        founders,
+        parameters,
+        application: this.#application,
+      },
       log,
       keeper: this.#rows,
       clock,
@@ -123,6 +139,27 @@ export class Validator {
   get copiedBytes(): number | undefined {
     const { fetching, isDamaged } = this.replica.state;
     return fetching !== undefined || isDamaged ? this.#rows.copiedBytes : undefined;
+  }
+
+  get wholeRoots(): readonly string[] {
+    return this.#rows.wholeRoots;
+  }
+
+  /** Returns what a new validator would have to copy, or undefined if this replica cannot tell. */
+  size(): { readonly hasRows: boolean; readonly bytes: number; readonly hasValues: boolean } | undefined {
+    const { machine } = this.#application;
+    return this.#read(() => ({
+      hasRows: machine.format >= rowsFormat,
+      bytes: machine.storedBytes,
+      hasValues: machine.values.after(undefined, 1).length > 0,
+    }));
+  }
+
+  /** Returns true if this replica has executed `seq`, and has all that the state then referred to. Ask again if not. */
+  holds(seq: number): boolean {
+    const { replicated, isDamaged } = this.replica.state;
+    if (!isDamaged) this.#heldUpTo = replicated.executed;
+    return this.#heldUpTo >= seq;
   }
 
   /** Reads the machine outside of the agreement. A failed disk stops the replica here too. */
@@ -202,7 +239,7 @@ export class Validator {
     this.#tick?.cancel();
     this.#tickFor = undefined;
     // A node that becomes a validator later schedules its tick then.
-    if (due !== undefined && isValidator(this.group, this.#parts.tools.identity.id)) this.#wakeFor(due, 0);
+    if (due !== undefined && isValidator(this.group, this.replica.state.self)) this.#wakeFor(due, 0);
   }
 
   #wakeFor(due: number, leastMs: number): void {

@@ -86,6 +86,11 @@ export class CoordinationMachine implements Application {
     return this.#rows.isUsed ? rowsFormat : memoryFormat;
   }
 
+  /** The bytes of all rows and large values. */
+  get storedBytes(): number {
+    return this.#rows.store.totals.bytes;
+  }
+
   get values(): MachineValues {
     return this.#rows.store.values;
   }

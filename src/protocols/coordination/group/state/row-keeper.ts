@@ -24,6 +24,8 @@ export interface RowKeeperParts {
   readonly hasPeers: boolean;
   /** True if a page was found damaged. All are then checked before any is used. */
   readonly isSuspect: boolean;
+  /** Roots that an earlier replica of this process has left whole in the store. */
+  readonly inherited: readonly Hash[];
   /** Called if work in the background fails. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -55,16 +57,19 @@ export class RowKeeper implements StateKeeper {
   readonly #collecting: Alarm;
   readonly #scrubbing: Alarm;
   /** The roots that are whole in the store, and must stay so. */
-  #held: Held[] = [];
+  #held: Held[];
   /** It lasts over all attempts to reach the group. Nothing is deleted meanwhile. */
   #copy: { readonly copier: TreeCopier; seq: number } | undefined;
   #isDamaged = false;
+  #isSuspect: boolean;
   #isRunning = false;
 
   constructor(parts: RowKeeperParts) {
     this.#parts = parts;
     const { tree, clock } = parts;
-    this.#collector = new PageCollector(tree, () => (this.#isPaused ? undefined : this.#held.map(({ root }) => root)));
+    this.#held = parts.inherited.map((root) => ({ seq: 0, root }));
+    this.#isSuspect = parts.isSuspect;
+    this.#collector = new PageCollector(tree, () => (this.#isPaused ? undefined : this.wholeRoots));
     this.#collecting = new Alarm(clock, () => this.#inBackground(() => this.#collect()));
     this.#scrubbing = new Alarm(clock, () => this.#inBackground(() => this.#scrub()));
   }
@@ -81,16 +86,21 @@ export class RowKeeper implements StateKeeper {
     this.#scrubbing.cancel();
   }
 
+  get wholeRoots(): Hash[] {
+    return this.#held.map(({ root }) => root);
+  }
+
   /** The bytes of the copy that is under way. */
   get copiedBytes(): number {
     return this.#copy?.copier.copied.bytes ?? 0;
   }
 
   isIntact(root: Hash): boolean {
-    const { tree, isSuspect, hasPeers } = this.#parts;
+    const { tree, hasPeers } = this.#parts;
     const isThere = tree.store.has(root);
     if (!isThere && !hasPeers) throw beyondRepair(undefined);
-    this.#isDamaged = isSuspect || !isThere;
+    this.#isSuspect ||= !isThere;
+    this.#isDamaged = this.#isSuspect;
     return !this.#isDamaged;
   }
 
@@ -101,8 +111,8 @@ export class RowKeeper implements StateKeeper {
 
   async fetch({ seq, reference }: Referenced, peers: readonly NodeId[], signal: AbortSignal): Promise<boolean> {
     const { tree, clock, hasPeers } = this.#parts;
-    const whole = this.#held.map(({ root }) => root);
-    this.#copy ??= { seq, copier: new TreeCopier(tree.store, { whole, verify: this.#isDamaged }) };
+    const [whole, verify] = [this.wholeRoots, this.#isSuspect];
+    this.#copy ??= { seq, copier: new TreeCopier(tree.store, { whole, verify }) };
     this.#copy.seq = seq;
     const { copier } = this.#copy;
     const before = copier.copied.pages;
@@ -118,6 +128,7 @@ export class RowKeeper implements StateKeeper {
     this.#held.push({ seq, root: reference });
     this.#copy = undefined;
     this.#isDamaged = false;
+    this.#isSuspect = false;
     return true;
   }
 

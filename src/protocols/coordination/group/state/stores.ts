@@ -45,6 +45,10 @@ export class SeatStores {
     return { rows: await one('rows'), values: await one('values') };
   }
 
+  get bytes(): number {
+    return this.#open.values().reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
   /** Returns a page for a peer. A failed store has none; its validator reports the failure. */
   page(hash: Hash): Uint8Array | undefined {
     this.servedAt = this.#clock.now();

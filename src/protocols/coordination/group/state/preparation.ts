@@ -1,0 +1,168 @@
+/**
+ * Makes sure that the next validators have the state, before this node votes for them. A new validator counts towards
+ * the quorum at once, so the group would stop while it copied. And a validator that goes must not take the last copy of
+ * a large value along: agreement alone does not spread those.
+ *
+ * A node is ready if it reaches the state of this moment within one attempt. What it lacks afterwards is then no more
+ * than it can copy in about that time.
+ */
+import { QuorateError } from '../../../../base/errors.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { byteSize } from '../../../../base/reporting/byte-size.ts';
+import { duration } from '../../../../base/reporting/duration.ts';
+import { pause } from '../../../../base/runtime/clock.ts';
+import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
+import type { Group } from '../../../pbft/group.ts';
+import { quorum } from '../../../pbft/quorum.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
+import type { GroupTools } from '../traffic.ts';
+import type { Validator } from '../validator.ts';
+import type { Question, Readiness, ReadinessExchange } from './readiness.ts';
+
+export interface PreparationParts {
+  readonly tools: GroupTools;
+  readonly exchange: Pick<ReadinessExchange, 'ask'>;
+  /** This node's replica and its group's hexadecimal id, if the replica has reached the current epoch. */
+  readonly own: () => { readonly validator: Validator; readonly group: string } | undefined;
+  /** How long `require` waits without progress, by default. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+type Choice = Pick<Group, 'validators' | 'f'>;
+type Answer = Readiness | 'old' | 'absent';
+/** The nodes that are not ready, with their last answers. */
+export type Unready = ReadonlyMap<NodeId, Answer>;
+
+/** A new validator copies this much faster than a candidate could start. */
+const smallBytes = 2 << 20;
+const attemptMs = 3_000;
+const askAgainMs = 100;
+/** How long a node that is too old, or cannot copy, is passed over. */
+const unfitMs = 30_000;
+
+const isReady = (answer: Answer | undefined): boolean => typeof answer === 'object' && answer.isReady;
+const isHopeless = (answer: Answer): boolean =>
+  answer === 'old' || (typeof answer === 'object' && answer.failure !== undefined);
+
+export class Preparation {
+  readonly #parts: PreparationParts;
+  readonly #unfitUntil = new Map<NodeId, number>();
+
+  constructor(parts: PreparationParts) {
+    this.#parts = parts;
+  }
+
+  isUnfit(node: NodeId): boolean {
+    const now = this.#parts.tools.clock.now();
+    for (const [other, until] of this.#unfitUntil) if (until <= now) this.#unfitUntil.delete(other);
+    return this.#unfitUntil.has(node);
+  }
+
+  /** Asks the nodes to copy, and waits a few seconds at most. The result is empty if the change is safe now. */
+  async attempt({ validators, f }: Choice, signal?: AbortSignal): Promise<Unready> {
+    const { tools, own } = this.#parts;
+    const { validator, group = '' } = own() ?? {};
+    const size = validator?.size();
+    if (validator === undefined || size === undefined) {
+      await pause(tools.clock, askAgainMs);
+      return new Map([[tools.identity.id, { isReady: false, bytes: 0, failure: tools.ownFailure()?.message }]]);
+    }
+    if (!size.hasRows) return new Map();
+    const present = validator.group.validators;
+    const newcomers = validators.filter((id) => !present.includes(id));
+    const isAnyLeaving = present.some((id) => !validators.includes(id)) || !present.includes(tools.identity.id);
+    const needed = isAnyLeaving && size.hasValues ? quorum(validators.length, f) : 0;
+    const isSmall = needed === 0 && size.bytes < smallBytes;
+    const question = isSmall ? { group } : { group, seq: validator.replica.status().executed };
+    // A candidate knows only the founders, which may all be gone.
+    const succession = isSmall ? undefined : validator.catchUp();
+    if (succession !== undefined) for (const id of newcomers) tools.traffic.send(id, succession);
+    const isEnough = (ready: readonly NodeId[]): boolean =>
+      ready.length >= needed && newcomers.every((id) => ready.includes(id));
+    const unready = await this.#gather(needed > 0 ? validators : newcomers, question, isEnough, signal);
+    const hopeless = newcomers.filter((id) => isHopeless(unready.get(id) ?? 'absent'));
+    for (const id of hopeless) this.#unfitUntil.set(id, tools.clock.now() + unfitMs);
+    return unready;
+  }
+
+  /** Resolves when the change is safe. Without `timeoutMs`, it waits for as long as the copies grow. */
+  async require(choice: Choice, present: readonly NodeId[], { timeoutMs, signal }: OrderingOptions): Promise<void> {
+    const { tools } = this.#parts;
+    const waitMs = timeoutMs ?? this.#parts.timeoutMs;
+    let [endsAt, most] = [tools.clock.now() + waitMs, 0];
+    let unready: Unready = new Map();
+    for (let isFirst = true; ; isFirst = false) {
+      using over = new Deadline(tools.clock, endsAt - tools.clock.now());
+      const latest = await this.attempt(choice, firstOf(over.signal, signal));
+      signal?.throwIfAborted();
+      this.#parts.signal.throwIfAborted();
+      if (latest.size === 0) return;
+      // An attempt that the deadline cut short may have no answers yet.
+      if (isFirst || !over.signal.aborted) unready = latest;
+      for (const [node, answer] of unready) {
+        const matters = node === tools.identity.id || !present.includes(node);
+        if (matters && isHopeless(answer)) throw refusal(tools.nameOf(node), answer);
+      }
+      const bytes = [...unready.values()].reduce((sum, one) => sum + (typeof one === 'object' ? one.bytes : 0), 0);
+      if (timeoutMs === undefined && bytes > most) [endsAt, most] = [tools.clock.now() + waitMs, bytes];
+      if (tools.clock.now() >= endsAt) throw this.#late(unready, waitMs);
+    }
+  }
+
+  /** Asks until enough nodes are ready, or none can become so in this attempt. */
+  async #gather(
+    nodes: readonly NodeId[],
+    question: Question,
+    isEnough: (ready: readonly NodeId[]) => boolean,
+    outer: AbortSignal | undefined,
+  ): Promise<Unready> {
+    const { tools, exchange } = this.#parts;
+    using over = new Deadline(tools.clock, attemptMs);
+    const signal = firstOf(over.signal, outer, this.#parts.signal);
+    const answers = new Map<NodeId, Answer>(nodes.map((id) => [id, 'absent']));
+    // With a small state, a node that is down may become a validator, and catch up when it starts.
+    const counts = (answer: Answer | undefined): boolean =>
+      isReady(answer) || (question.seq === undefined && answer === 'absent');
+    const follow = async (node: NodeId): Promise<void> => {
+      while (!signal.aborted) {
+        const answer = await exchange.ask(node, question, signal);
+        if (signal.aborted) return;
+        answers.set(node, answer);
+        if (isEnough(nodes.filter((id) => isReady(answers.get(id))))) over.abort();
+        if (counts(answer) || isHopeless(answer)) return;
+        if (answer === 'absent') await pause(tools.clock, askAgainMs);
+      }
+    };
+    await Promise.all(nodes.map(follow));
+    if (isEnough(nodes.filter((id) => counts(answers.get(id))))) return new Map();
+    if (!signal.aborted) await pause(tools.clock, askAgainMs);
+    return new Map([...answers].filter(([, answer]) => !counts(answer)));
+  }
+
+  #late(unready: Unready, afterMs: number): QuorateError {
+    const each = [...unready].map(([node, answer]) => `${this.#parts.tools.nameOf(node)} ${progressOf(answer)}`);
+    return new QuorateError(
+      'TIMED_OUT',
+      `The validators were not changed within ${duration(afterMs)}, because the next ones must copy the state first: ${each.join('; ')}. Those that run go on copying, so try again.`,
+      { afterMs, waitingFor: [...unready.keys()] },
+    );
+  }
+}
+
+function progressOf(answer: Answer): string {
+  if (typeof answer !== 'object') return 'does not answer';
+  return answer.failure === undefined ? `has ${byteSize(answer.bytes)} so far` : `has failed (${answer.failure})`;
+}
+
+function refusal(name: string, answer: Answer): QuorateError {
+  if (typeof answer === 'object') {
+    const message = `The validators were not changed, because ${name} cannot hold the state: ${answer.failure}`;
+    return new QuorateError('NOT_PERMITTED', message, { reason: 'cannot-copy' });
+  }
+  return new QuorateError(
+    'NOT_PERMITTED',
+    `${name} runs an earlier release of Quorate, which cannot read the state of this group, so it would stop as a validator. Upgrade it first.`,
+    { reason: 'earlier-release' },
+  );
+}

@@ -1,0 +1,111 @@
+/** The question "do you have the state?", which a validator asks before the validators change. One channel for each. */
+import * as v from 'valibot';
+import { encodePayload } from '../../../../base/encoding/payload.ts';
+import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { type Clock, pause } from '../../../../base/runtime/clock.ts';
+import { untilAborted } from '../../../../base/runtime/waiting.ts';
+import { reach } from '../../../../p2p/channels/outbound-channel.ts';
+import type { Channel, Network } from '../../../../p2p/network.ts';
+import { decodedAs, whole } from '../../machine/shapes.ts';
+
+export const readinessProtocol = '/quorate/readiness/1';
+const maxFrameBytes = 8_192;
+const maxFailureLength = 1_024;
+/** A node that is not ready answers after this many looks, unless it becomes ready before. */
+const looks = 25;
+const lookMs = 10;
+
+/** Without `seq`, it asks only whether the node speaks this protocol. */
+const question = v.object({ group: v.string(), seq: v.optional(whole()) });
+const answer = v.object({
+  /** True if the node has executed `seq`, and has the rows and the large values of that time. */
+  isReady: v.boolean(),
+  /** The size of its stores. */
+  bytes: whole(),
+  /** Why it cannot copy. */
+  failure: v.optional(v.pipe(v.string(), v.maxLength(maxFailureLength))),
+});
+export type Question = v.InferOutput<typeof question>;
+export type Readiness = v.InferOutput<typeof answer>;
+
+export interface ReadinessParts {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly protocolSuffix: string;
+  readonly ensureConnected: (peer: NodeId, signal: AbortSignal) => Promise<void>;
+  /** Returns this node's readiness, and starts to copy if `from` may ask for that. */
+  readonly look: (from: NodeId, group: string, seq: number) => Readiness;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+export class ReadinessExchange {
+  readonly #parts: ReadinessParts;
+  readonly #protocol: string;
+  readonly #stopping = new AbortController();
+
+  /** Must be called before the network starts. */
+  constructor(parts: ReadinessParts) {
+    this.#parts = parts;
+    this.#protocol = readinessProtocol + parts.protocolSuffix;
+    parts.network.handle(this.#protocol, { maxFrameBytes, maxInboundPerPeer: 8 }, (channel) => this.#accept(channel));
+  }
+
+  /** Resolves with 'old' for a node that is connected and lacks this protocol, and 'absent' if no answer comes. */
+  async ask(peer: NodeId, asked: Question, signal: AbortSignal): Promise<Readiness | 'old' | 'absent'> {
+    const { network, ensureConnected } = this.#parts;
+    let channel: Channel | undefined;
+    try {
+      if (peer === network.self) return await untilAborted(this.#answer(peer, asked), signal);
+      channel = await reach({ peer, protocol: this.#protocol, network, ensureConnected }, signal);
+      const arrived = Promise.withResolvers<Readiness | undefined>();
+      channel.listen({
+        onFrame: (frame) => arrived.resolve(decodedAs(answer, frame, maxFrameBytes)),
+        onClose: () => arrived.resolve(undefined),
+      });
+      channel.send(encodePayload(asked, maxFrameBytes));
+      return (await untilAborted(arrived.promise, signal)) ?? 'absent';
+    } catch {
+      return channel === undefined && !signal.aborted && network.isConnected(peer) ? 'old' : 'absent';
+    } finally {
+      channel?.abort(new Error('The question is over.'));
+    }
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+  }
+
+  #accept(channel: Channel): void {
+    let isAsked = false;
+    channel.listen({
+      onFrame: (frame) => {
+        const asked = isAsked ? undefined : decodedAs(question, frame, maxFrameBytes);
+        isAsked = true;
+        if (asked === undefined) channel.abort(new Error('A bad question.'));
+        else void this.#reply(channel, asked);
+      },
+      onClose: () => undefined,
+    });
+  }
+
+  async #reply(channel: Channel, asked: Question): Promise<void> {
+    try {
+      channel.send(encodePayload(await this.#answer(channel.peer, asked), maxFrameBytes));
+    } catch (error) {
+      if (!this.#stopping.signal.aborted) this.#parts.onError(error, 'telling a validator what this node has copied');
+      channel.abort(new Error('There is no answer.'));
+    }
+  }
+
+  async #answer(from: NodeId, { group, seq }: Question): Promise<Readiness> {
+    const { clock, look } = this.#parts;
+    if (seq === undefined) return { isReady: true, bytes: 0 };
+    for (let count = 1; ; count++) {
+      const { isReady, bytes, failure } = look(from, group, seq);
+      if (failure !== undefined)
+        return { isReady: false, bytes, failure: failure.slice(0, maxFailureLength).toWellFormed() };
+      if (isReady || count === looks) return { isReady, bytes };
+      await pause(clock, lookMs, this.#stopping.signal);
+    }
+  }
+}
