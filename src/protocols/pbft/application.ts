@@ -32,6 +32,8 @@ export interface Application {
   apply(command: Uint8Array, context: CommandContext): Uint8Array;
   /** The cost of the last command besides its result, in equivalent result bytes. Deterministic. Default 0. */
   readonly work?: number;
+  /** True if a snapshot costs only what has changed since the last. Heavy batches then bring checkpoints forward. */
+  readonly isIncremental?: boolean;
   /** Changes when the same commands lead to other results or snapshots than in earlier versions. Default 0. */
   readonly format?: number;
   /**

@@ -9,6 +9,7 @@ import { encodeMessage } from './encoding.ts';
 import { isValidator, primaryOf } from './group.ts';
 import type { Slot } from './log.ts';
 import { type Batch, type FetchBatch, type Message, nullBatch, type Request } from './messages.ts';
+import { noteExecuted, sliceCost } from './pacing.ts';
 import { admit, hasFilled, passOnNow, removeExecuted } from './pending.ts';
 import { answerWaitingReads } from './reads.ts';
 import { executeBatch } from './replicated.ts';
@@ -27,13 +28,13 @@ import {
   votes,
 } from './state.ts';
 
-/** Executes all batches that are ready. Returns true if it executed any. */
+/** Executes the batches that are ready, or as many as one input may. Returns true if it executed any. */
 export function executeReady(turn: Turn): boolean {
   const { state, now } = turn;
   if (state.isDamaged || state.isCongested) return false;
   let last: Slot | undefined;
   let next = state.log.slots.get(executedBy(state) + 1);
-  while (next?.committed !== undefined) {
+  while (next?.committed !== undefined && turn.spent < sliceCost) {
     const batch = next.committed === nullBatch.digest ? nullBatch : next.batches.get(next.committed);
     if (batch === undefined) {
       fetchMissing(turn);
@@ -73,6 +74,7 @@ function run(turn: Turn, batch: Batch): void {
   const { state, now } = turn;
   const seq = executedBy(state) + 1;
   const results = executeBatch(state.replicated, batch, parametersOf(state));
+  turn.spent += noteExecuted(state, batch, state.replicated.work);
   removeExecuted(state.pending, batch.requests, state.replicated.sessions, parametersOf(state), now.monotonicMs);
   state.progressAt = now.monotonicMs;
   if (batch.requests.length > 0) decayBackoff(turn);

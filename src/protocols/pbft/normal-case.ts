@@ -30,7 +30,9 @@ import {
   type PreparedCertificate,
   type Proposal,
   proposalBytes,
+  type Request,
 } from './messages.ts';
+import { costOfRequest, isOverdrawn, needsFiller, sliceCost } from './pacing.ts';
 import { admit, excuseHeldBack, longestWait, markProposed, takeRequests } from './pending.ts';
 import { standingOf } from './sessions.ts';
 import {
@@ -59,14 +61,26 @@ export function propose(turn: Turn): void {
   const { state } = turn;
   if (!state.active || !isPrimary(state) || hasAbdicated(state)) return;
   state.nextSeq = Math.max(state.nextSeq, state.log.low + 1, state.viewFloor + 1);
-  while (state.nextSeq <= highWatermark(state) && hasRoom(turn)) {
-    const requests = takeRequests(state.pending, parametersOf(state));
-    // If a change of validators is decided and no requests are pending, null batches fill the rest of the epoch.
-    if (requests.length === 0 && epochEnd(state) === Number.POSITIVE_INFINITY) return;
-    const batch = requests.length === 0 ? nullBatch : makeBatch(proposedTime(state, turn.now), requests);
+  while (state.nextSeq <= highWatermark(state)) {
+    const batch = nextBatch(turn);
+    if (batch === undefined) return;
     const seq = state.nextSeq++;
     accept(turn, slotAt(state.log, seq), signProposal(turn, seq, batch.digest), batch, true);
   }
+}
+
+function nextBatch(turn: Turn): Batch | undefined {
+  const { state, now } = turn;
+  const isOpen = hasRoom(turn);
+  let cost = 0;
+  const isFull = (request: Request): boolean => {
+    cost += costOfRequest(request);
+    return cost >= sliceCost && state.replicated.application.isIncremental === true;
+  };
+  const requests = isOpen && !isOverdrawn(state) ? takeRequests(state.pending, parametersOf(state), isFull) : [];
+  if (requests.length > 0) return makeBatch(proposedTime(state, now), requests);
+  // If a change of validators is decided and no requests are pending, null batches fill the rest of the epoch.
+  return needsFiller(state) || (isOpen && epochEnd(state) !== Number.POSITIVE_INFINITY) ? nullBatch : undefined;
 }
 
 function hasRoom({ state, now }: Turn): boolean {
@@ -118,7 +132,8 @@ function judgeService({ state, now }: Turn, { seq }: PrePrepare, batch: Batch): 
   }
   const waitedMs = longestWait(state.pending, batch.requests, now.monotonicMs);
   // A full batch indicates overload, which is not the primary's fault.
-  const isFull = batch.requests.length * 2 > parametersOf(state).maxBatchRequests;
+  const cost = batch.requests.reduce((sum, request) => sum + costOfRequest(request), 0);
+  const isFull = batch.requests.length * 2 > parametersOf(state).maxBatchRequests || cost >= sliceCost;
   if (waitedMs === undefined || isFull) return;
   const service = { waitedMs, bytes: batch.bytes.length, tolerance: toleranceOf(state) };
   noteService(state.pace, state.options.requestTimeoutMs, service);

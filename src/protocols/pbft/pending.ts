@@ -94,8 +94,12 @@ function remove(pending: Pending, queue: ClientQueue, key: 'open' | 'stray' | nu
 /** A client may fill one part in this many of a batch's bytes. Its first request is exempt. */
 const clientShare = 4;
 
-/** Takes the requests for the next batch, round-robin, until a limit is reached. */
-export function takeRequests(pending: Pending, limits: GroupParameters): Request[] {
+/** Takes the requests for the next batch, round-robin, until a limit is reached or `isFull` says so. */
+export function takeRequests(
+  pending: Pending,
+  limits: GroupParameters,
+  isFull?: (taken: Request) => boolean,
+): Request[] {
   const queues: { client: NodeId; waiting: PendingRequest[]; bytes: number }[] = [];
   for (const [client, queue] of pending.clients) {
     const waiting = [...queue.requests.values()].filter((entry) => !entry.proposed);
@@ -119,6 +123,7 @@ export function takeRequests(pending: Pending, limits: GroupParameters): Request
       entry.proposed = true;
       taken.push(entry.request);
       moveToEnd(pending, client);
+      if (isFull?.(entry.request) === true) return taken;
     }
     if (!any) return taken;
   }

@@ -29,6 +29,7 @@ import {
   propose,
   resumeCommits,
 } from './normal-case.ts';
+import { sliceCost } from './pacing.ts';
 import { onRead } from './reads.ts';
 import { armSuspicion, epochEnd, executedBy, isSilent, type ReplicaState, type Turn } from './state.ts';
 import { isBusy, onStatus, tick } from './status.ts';
@@ -46,7 +47,7 @@ import {
 
 /** Handles one input. The driver must carry out the effects in order, as effects.ts describes. */
 export function step(state: ReplicaState, input: Input, now: Now): Effect[] {
-  const turn: Turn = { state, now, effects: [] };
+  const turn: Turn = { state, now, effects: [], spent: 0 };
   if (input.type === 'start') onStart(turn);
   else if (input.type === 'message') onMessage(turn, input.accepted);
   else if (input.type === 'unreachable') onUnreachable(turn, input.peer);
@@ -159,7 +160,9 @@ function setAlarm(turn: Turn): void {
   const soon = now.monotonicMs + state.options.statusIntervalMs;
   if (state.statusAt > soon && isBusy(state)) state.statusAt = soon;
   const viewDue = state.suspecting ? undefined : state.active ? state.suspectAt : state.newViewDue;
-  const atMs = Math.min(state.statusAt, viewDue ?? Number.POSITIVE_INFINITY);
+  // More batches may be ready. They wait until the driver has done its other work.
+  const resumeAt = turn.spent >= sliceCost ? now.monotonicMs : state.statusAt;
+  const atMs = Math.min(resumeAt, viewDue ?? Number.POSITIVE_INFINITY);
   if (atMs === state.wakeAt && atMs > now.monotonicMs) return;
   state.wakeAt = atMs;
   effects.push({ type: 'wake', atMs });

@@ -28,6 +28,8 @@ export interface Replicated {
   time: number;
   /** The last sequence executed. */
   executed: number;
+  /** The application's `work` for the last batch. Not part of the state. */
+  work: number;
 }
 
 export function createReplicated(application: Application, founders: Group): Replicated {
@@ -37,6 +39,7 @@ export function createReplicated(application: Application, founders: Group): Rep
     membership: createMembership(founders),
     time: 0,
     executed: 0,
+    work: 0,
   };
 }
 
@@ -56,6 +59,7 @@ export function executeBatch(state: Replicated, batch: Batch, limits: GroupParam
   const seq = state.executed + 1;
   if (batch.time > state.time) state.time = batch.time;
   const given: Given = new Map();
+  state.work = 0;
   const results = batch.requests.map((request) => ({
     request,
     result: executeOnce(state.sessions, request, limits, () => run(state, request, seq, limits, given)),
@@ -80,7 +84,9 @@ function run(state: Replicated, request: Request, seq: number, limits: GroupPara
     }
     const result = applyCommand(state, command, seq, client);
     const bytes = result.ok ? result.value.length + 8 : 1;
-    given.set(client, before + bytes + (state.application.work ?? 0));
+    const { work = 0 } = state.application;
+    given.set(client, before + bytes + work);
+    state.work += Math.max(0, work);
     size += bytes;
     // The command has run. Only its result is withheld, identically at every replica.
     return size > limits.maxResultBytes ? { ok: false, reason: 'too-large' } : result;

@@ -175,6 +175,8 @@ export interface ReplicaState extends Timekeeping {
   /** True while the state that the stable checkpoint refers to is damaged. The replica only votes and fetches. */
   isDamaged: boolean;
   isCongested: boolean;
+  /** How far the cost of recent batches exceeds the average that is allowed (pacing.ts). */
+  excess: number;
   /** True if the log is not empty, so that a restart can be detected. */
   recorded: boolean;
   /** A view in which this primary must not propose, because proposals of its previous run may be lost. */
@@ -201,6 +203,8 @@ export interface Turn {
   readonly state: ReplicaState;
   readonly now: Now;
   readonly effects: Effect[];
+  /** The cost of the batches that it has executed. */
+  spent: number;
 }
 
 /** Creates a replica in the founding state. Throws `INVALID_OPTIONS` or `INVALID_ARGUMENT` for an invalid setup. */
@@ -256,6 +260,7 @@ export function createReplica(setup: ReplicaSetup): ReplicaState {
     fetching: undefined,
     isDamaged: false,
     isCongested: false,
+    excess: 0,
     recorded: false,
     abdicated: undefined,
     nextSeq: 1,

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Application, CommandContext } from '../../pbft/application.ts';
 import { type CoordinationMachine, type MachineEvent, rowsRootOf } from '../machine/machine.ts';
+import { rowsFormat } from '../machine/snapshot.ts';
 
 /** Created once, because a flood throws it many times. */
 const overShare = new Error('This peer has used up its share of the processor.');
@@ -40,6 +41,10 @@ export class EventfulApplication implements Application {
 
   get format(): number {
     return this.machine.format;
+  }
+
+  get isIncremental(): boolean {
+    return this.machine.format >= rowsFormat;
   }
 
   get work(): number {
