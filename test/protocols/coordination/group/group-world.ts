@@ -46,6 +46,8 @@ export interface GroupWorldOptions {
   readonly trustChanges?: boolean;
   /** Makes the stores of a new node. */
   readonly stores?: (node: NodeId) => StoreFiles;
+  /** Called for each new process, before it starts. */
+  readonly onProcess?: (network: SimulatedNetwork) => void;
   /** Of the network. */
   readonly world?: Omit<SimulatedWorldOptions, 'seed'>;
 }
@@ -108,6 +110,7 @@ export class GroupWorld {
     const memory: GroupNode['memory'] = before?.memory ?? { definition: undefined, validated: undefined };
     const stores = before?.stores ?? this.#options.stores?.(identity.id) ?? new MemoryStores();
     const network = this.world.network(identity, {});
+    this.#options.onProcess?.(network);
     const events: GroupEvent[] = [];
     const misbehaved: string[] = [];
     const founders = { validators: this.founders, f: this.#options.f ?? 1 };
