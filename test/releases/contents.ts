@@ -178,6 +178,29 @@ async function checkWork({ mesh }: Node): Promise<void> {
   assert.deepEqual((await mesh.coordination.tasks('queue').take(patient))?.input, odd);
 }
 
+const entryOf = (index: number) => `${index}`.padEnd(20_000, `${index}`);
+
+/** Fills a map with entries of 20 kB, and a queue with as many tasks. */
+async function fillRows({ mesh: { coordination } }: Node, entries: number): Promise<void> {
+  const indexes = Array.from({ length: entries }, (_, index) => index);
+  await Promise.all(indexes.map((index) => coordination.map('rows').set(`${index}`, entryOf(index), patient)));
+  const tasks = indexes.map((input) => ({ key: `${input}`, input }));
+  await coordination.tasks('rows').add(tasks, patient);
+}
+
+/** Reads the map from this node's own replica, once that has caught up. */
+async function checkRows({ mesh: { coordination } }: Node, entries: number): Promise<void> {
+  const map = coordination.map('rows');
+  const mark = await map.set('mark', 0, patient);
+  const local = { consistency: 'local', ...patient } as const;
+  await until(() => coordination.status().replica && coordination.status().copying === undefined);
+  await until(async () => (await map.get('mark', local))?.version === mark.version);
+  for (let index = 0; index < entries; index++) {
+    assert.equal((await map.get(`${index}`, local))?.value, entryOf(index));
+    assert.equal((await coordination.tasks('rows').get(`${index}`, patient))?.input, index);
+  }
+}
+
 /** For a hybrid node that reaches no other. */
 async function fillZone({ mesh }: Node) {
   await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, patient);
@@ -202,6 +225,12 @@ async function addValidator({ mesh }: Node, node: string): Promise<void> {
   const { validators } = mesh.coordination;
   await validators.add(node as Mesh['id'], patient);
   await until(() => validators.list().validators.includes(node as Mesh['id']));
+}
+
+async function removeValidator({ mesh }: Node, node: string): Promise<void> {
+  const { validators } = mesh.coordination;
+  await validators.remove(node as Mesh['id'], patient);
+  await until(() => !validators.list().validators.includes(node as Mesh['id']));
 }
 
 const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.status() });
@@ -237,7 +266,10 @@ export const steps = {
   checkWork,
   fillZone,
   checkZone,
+  fillRows,
+  checkRows,
   addValidator,
+  removeValidator,
   load,
   stopLoad,
   afterLoad,

@@ -49,7 +49,12 @@ const views = (table: Table): number[] => table.states.map(({ view }) => view);
 
 /** r0 proposes a batch of its own making, and votes to commit it. */
 function forge(table: Table, seq: number, batch: Batch): void {
-  const turn = { state: table.states[0] as ReplicaState, now: { monotonicMs: table.now, wallMs: 0 }, effects: [] };
+  const turn = {
+    state: table.states[0] as ReplicaState,
+    now: { monotonicMs: table.now, wallMs: 0 },
+    effects: [],
+    spent: 0,
+  };
   const proposal = signProposal(turn, seq, batch.digest);
   for (const backup of [1, 2, 3]) {
     table.hand(backup, 0, { ...proposal, type: 'prePrepare', batch });

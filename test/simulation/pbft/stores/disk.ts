@@ -57,7 +57,8 @@ export class FaultyDisk implements StoreFiles {
       if (kind === 'lost file' || (kind === 'lost page' && this.#rng.below(4) === 0)) rows.delete(name);
       if (kind !== 'changed page' || this.#rng.below(4) > 0) continue;
       const bytes = Uint8Array.from(rows.get(name) as Uint8Array);
-      bytes[this.#rng.below(bytes.length)] ^= 1;
+      const at = this.#rng.below(bytes.length);
+      bytes[at] = (bytes[at] as number) ^ 1;
       rows.put(name, bytes);
     }
   }
