@@ -20,7 +20,7 @@ const tuning = {
   logBytes: 8 << 20,
   /** A busy file keeps this many free pages, and a quarter of its size. */
   sparePages: 2048,
-  /** Free pages are returned for this long at a time. A write may have to wait for one such step. */
+  /** Free pages are returned for this long at a time, with pauses as long. A write may have to wait for one such step. */
   stepMs: 10,
   /** After this time without a write, all free space is returned. */
   idleMs: 2_000,
@@ -137,7 +137,7 @@ function writeChunks(): void {
       }
       clearTimeout(timer);
       if (isLast && checkpointAt === logBytes) return;
-      timer = setTimeout(() => thread.tidy(isIdle || !shrinks), shrinks ? 0 : idleMs);
+      timer = setTimeout(() => thread.tidy(isIdle || !shrinks), shrinks ? stepMs : idleMs);
     },
     /** The cost of returning a page grows with the number of free pages, so a step is bounded by time. */
     shrink(free: number): void {
