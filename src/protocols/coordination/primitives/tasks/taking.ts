@@ -71,8 +71,10 @@ export function endWait(store: TaskStore, queue: string, place: number): void {
 
 export function endLease(store: TaskStore, task: Task, holder: Holder): void {
   // The process is unresponsive, so its other workers would not confirm a task either.
-  const others = store.rows.range(workers, [holder.node, holder.epoch, task.queue, roles.waits]);
-  for (const [key] of others.take(maxSteps)) endWait(store, task.queue, key[5]);
+  for (const epoch of epochsOf(store.rows, holder.node)) {
+    const others = store.rows.range(workers, [holder.node, epoch, task.queue, roles.waits]);
+    for (const [key] of others.take(maxSteps)) endWait(store, task.queue, key[5]);
+  }
   lose(store, task, holder, holder.knows ? holder : undefined);
 }
 

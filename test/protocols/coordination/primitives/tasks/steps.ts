@@ -90,8 +90,11 @@ export function play(replica: Replica, { client: by, afterMs, command }: Step, a
     const known = epochs.get(replica) ?? {};
     const epoch = (known[by] ?? 1) + Number(restarts === true);
     epochs.set(replica, { ...known, [by]: epoch });
-    // Like real workers, those of two processes never have the same id.
-    const worker = { id: idOf(10 * epoch + Number(command['id'])), ...(command.kind === 'tasks.take' && { epoch }) };
+    // Like real workers, those of two processes never have the same id, and one that lost a task asks under a new id.
+    const formers = replica.list(String(command['queue'])).map(({ former }) => former?.id);
+    let id = 10 * epoch + Number(command['id']);
+    while (formers.includes(idOf(id))) id += 1_000;
+    const worker = { id: idOf(id), ...(command.kind === 'tasks.take' && { epoch }) };
     return replica.apply(by, { ...fields, ...worker });
   }
   if (command['token'] !== 0) return replica.apply(by, command);
