@@ -95,6 +95,28 @@ export const atomsConformance = suite<MeshSubject<Atoms>>({
     assert.deepEqual(await watch.next(), { done: true, value: undefined });
   },
 
+  'a large value is read, listed, watched and compared like a small one': async (subject) => {
+    const [one, two] = three(subject);
+    const [writer, reader] = [one.map<string>('m'), two.map<string>('m')];
+    const first = numbers(40_000).join();
+    const second = `${first}, and more`;
+    const { version } = await writer.set('k', first);
+    assert.deepEqual(await reader.get('k'), { value: first, version });
+    assert.deepEqual(await Array.fromAsync(reader.entries()), [{ key: 'k', value: first, version }]);
+    assert.deepEqual(await reader.compareAndSet('k', 0, second), { ok: false, value: first, version });
+    const watch = reader.watch()[Symbol.asyncIterator]();
+    assert.equal((await watch.next()).value?.value, first);
+    await writer.set('k', second, { ifVersion: version });
+    assert.equal((await watch.next()).value?.value, second);
+    await watch.return?.();
+  },
+
+  'writes of one key keep their order, although the first is large': async ({ nodes: [node] }) => {
+    const map = node.map<string>('m');
+    await Promise.all([map.set('k', numbers(40_000).join()), map.set('k', 'small')]);
+    assert.equal((await map.get('k'))?.value, 'small');
+  },
+
   'unsupported values, oversized values and invalid names are rejected': async ({ nodes: [node] }) => {
     const map = node.map<unknown>('m');
     await failure('UNSUPPORTED_VALUE', () => map.set('k', () => 1));

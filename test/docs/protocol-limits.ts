@@ -10,6 +10,14 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['violations tolerated per minute', 'rejectionsTolerated'],
     ['length of a ban', 'misbehaviourBanMs'],
   ],
+  'docs/protocol/large-values.md': [
+    ['a large value', 'maxLargeValueBytes'],
+    ['a chunk of any source', 'maxChunkBytes', 'chunkProtocol'],
+    ['hashes that wait for an answer on one channel', 'maxWindow', 'chunkProtocol'],
+    ['silence after which a peer that owes a chunk is given up', 'unansweredMs', 'ChunkLink'],
+    ['uploads of one client at once. A validator works on twice as many', 'maxUploads'],
+    ['time for which a validator keeps a released value', 'graceMs', 'GroupValues'],
+  ],
   'docs/protocol/transport.md': [
     ['connected peers of a node', 'maxConnections', 'Libp2pNetwork'],
     ['silence after which a full node may drop a peer for a new one', 'silentMs', 'Sessions'],

@@ -17,7 +17,7 @@ const targetDelayMs = 30;
 const leastWindow = 4;
 const firstWindow = 16;
 /** A peer that owes an answer for this long has failed. Milliseconds. */
-export const silenceMs = 10_000;
+export const unansweredMs = 10_000;
 /** A link that is unused for this long is closed. Milliseconds. */
 const idleMs = 30_000;
 
@@ -79,7 +79,7 @@ export class ChunkLink {
   add(ask: Ask): void {
     if (this.#inFlight.length === 0) {
       this.#baseMs = Number.POSITIVE_INFINITY;
-      this.#alarm.set(this.#parts.clock.now() + silenceMs);
+      this.#alarm.set(this.#parts.clock.now() + unansweredMs);
     }
     this.#turns.add(ask);
     this.#owed.set(ask, 0);
@@ -133,7 +133,7 @@ export class ChunkLink {
     }
     const now = this.#parts.clock.now();
     this.answers += 1;
-    this.#alarm.set(now + silenceMs);
+    this.#alarm.set(now + unansweredMs);
     this.#adapt(now - request.sentAt);
     this.#owe(request.ask, -1);
     request.ask.onAnswer(request.hash, answer === 'absent' ? undefined : answer);

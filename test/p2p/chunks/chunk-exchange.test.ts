@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { ChunkExchange } from '../../../src/p2p/chunks/chunk-exchange.ts';
-import { silenceMs } from '../../../src/p2p/chunks/chunk-link.ts';
+import { unansweredMs } from '../../../src/p2p/chunks/chunk-link.ts';
 import { chunkProtocol, decodeRequest, encodeRequest, maxWindow } from '../../../src/p2p/chunks/frames.ts';
 import { SimulatedWorld, type SimulatedWorldOptions } from '../../../src/p2p/simulated/world.ts';
 import { hashOf } from '../../../src/storage/chunk-store.ts';
@@ -78,7 +78,7 @@ test('a frozen peer costs half a second once, and a fetch from it alone ends', a
   expect([first.missing, second.missing, third.missing]).toEqual([[], [], [hashes[0]]]);
   expect(first.ms).toBeLessThan(700);
   expect(second.ms).toBeLessThan(200);
-  expect(third.ms).toBeLessThanOrEqual(silenceMs + 200);
+  expect(third.ms).toBeLessThanOrEqual(unansweredMs + 200);
 });
 
 test('a peer that crashes midway is replaced', async () => {

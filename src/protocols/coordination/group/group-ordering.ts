@@ -132,23 +132,24 @@ export class GroupOrdering implements Ordering {
         return signature;
       },
       ownFailure: () => this.failure,
+      keepValues: (kept) => this.values.keeperOf(kept),
       onError: parts.onListenerError,
     };
     const links = { network, clock, ensureConnected, protocolSuffix, onError: parts.onListenerError };
     const source = `rows${protocolSuffix}`;
     this.#pages = new ChunkExchange({ ...links, source, read: (hash) => this.#seat.stores.page(hash) });
     this.#readiness = new ReadinessExchange({ ...links, look: (...asked) => this.#readinessFor(...asked) });
+    this.values = new GroupValues({
+      ...links,
+      group: (epoch) => (epoch === undefined ? this.group : this.groupAt(epoch)),
+      keeper: () => (this.validator ?? this.#seat.learner)?.values,
+      query: (query, signal) => this.query(query, { signal }),
+      onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
+    });
     this.preparation = this.#makePreparation();
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
     this.#switching = this.#makeSwitching();
-    this.values = new GroupValues({
-      ...{ network, protocolSuffix, clock, ensureConnected },
-      group: (epoch) => (epoch === undefined ? this.group : this.groupAt(epoch)),
-      keeper: () => undefined,
-      onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
-      onError: parts.onListenerError,
-    });
     this.#founding =
       parts.founding &&
       new FoundingDriver({
@@ -290,7 +291,7 @@ export class GroupOrdering implements Ordering {
   }
 
   neededPeers(): NodeId[] {
-    return [...this.#traffic.neededPeers(), ...this.#pages.peers()];
+    return [...this.#traffic.neededPeers(), ...this.#pages.peers(), ...this.values.peers()];
   }
 
   get pending(): number {
@@ -315,13 +316,13 @@ export class GroupOrdering implements Ordering {
   async #stop(): Promise<void> {
     this.#stopping.abort(stopped());
     const found = this.#finder.stop();
-    this.values.stop();
     this.#founding?.stop();
     this.#switching.stop();
     this.#session?.stop();
     await Promise.all([this.#seat.stop(), this.#vacated]);
     this.#traffic.stop();
     this.#pages.stop();
+    this.values.stop();
     this.#readiness.stop();
     await found;
   }

@@ -13,6 +13,7 @@ import type { GroupOrdering } from './group-ordering.ts';
 export function statusOf(ordering: GroupOrdering, needsValidators: boolean): OrderingStatus {
   const { definition, group, pending, waitingMs, present, validator, failure, rivalry, copiedBytes } = ordering;
   const replica = validator?.replica.status();
+  const missingValues = group?.validators.includes(ordering.self) === true ? (validator?.values.missing ?? 0) : 0;
   return {
     rival: rivalry && {
       group: rivalry.other.group,
@@ -43,6 +44,7 @@ export function statusOf(ordering: GroupOrdering, needsValidators: boolean): Ord
             logBytes: replica.logBytes,
           },
     failure: failure?.message,
+    ...(missingValues > 0 && { missingValues }),
     ...(copiedBytes !== undefined && { copying: { bytes: copiedBytes } }),
   };
 }

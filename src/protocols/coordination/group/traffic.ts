@@ -13,6 +13,7 @@ import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import type { Group } from '../../pbft/group.ts';
 import { messageNumbers } from '../../pbft/messages.ts';
+import type { GroupValues } from '../values/group-values.ts';
 import { decodeGroupFrame, encodeGroupFrame, type GroupFrame, groupProtocol, maxGroupFrameBytes } from './frames.ts';
 
 export const pbftProtocol = '/quorate/pbft/1';
@@ -61,6 +62,7 @@ export interface GroupTools {
   readonly nameOf: (node: NodeId) => string;
   /** Returns why the validator of this process is not running, if that is known. */
   readonly ownFailure: () => QuorateError | undefined;
+  readonly keepValues: GroupValues['keeperOf'];
   readonly onError: (error: unknown, where: string) => void;
 }
 

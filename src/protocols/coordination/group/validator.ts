@@ -7,6 +7,7 @@ import { Writer } from '../../../base/encoding/byte-fields.ts';
 import type { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Timer } from '../../../base/runtime/clock.ts';
+import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
 import { ReplicaDriver } from '../../pbft/driver/replica-driver.ts';
 import type { WriteAheadLog } from '../../pbft/driver/write-ahead-log.ts';
@@ -16,6 +17,7 @@ import { type Group, isValidator } from '../../pbft/group.ts';
 import { statementBytes } from '../certificates/certificate.ts';
 import { type CoordinationMachine, tickCommand } from '../machine/machine.ts';
 import { rowsFormat } from '../machine/snapshot.ts';
+import type { ValueKeeper } from '../values/value-keeper.ts';
 import type { GroupDefinition } from './definition.ts';
 import { EventServer } from './event-server.ts';
 import { EventfulApplication } from './eventful-application.ts';
@@ -52,6 +54,7 @@ const nobody = 'learner' as NodeId;
 
 export class Validator {
   readonly replica: ReplicaDriver;
+  readonly values: ValueKeeper;
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
   readonly #events: EventServer;
@@ -59,6 +62,7 @@ export class Validator {
   #isStopped = false;
   /** This disk has had everything of this sequence. */
   #heldUpTo = -1;
+  #isCompleting = false;
   #tick: Timer | undefined;
   #tickFor: number | undefined;
 
@@ -90,12 +94,23 @@ export class Validator {
       onRefused: (from, verdict) => traffic.refuse(from, verdict),
       onEvent: (event) => this.#onEvent(event),
     });
+    const { values } = parts.machine;
+    this.values = parts.tools.keepValues({
+      store: parts.stores.values,
+      values: {
+        stateOf: (value) => (this.replica.state.isDamaged ? undefined : values.stateOf(value)),
+        after: (value, limit) => (this.replica.state.isDamaged ? [] : values.after(value, limit)),
+        listen: (listener) => values.listen(listener),
+      },
+      onFailed: (error) => this.replica.fail(error),
+    });
   }
 
   start(): void {
     this.replica.start();
     if (this.#isStopped) return;
     this.#rows.start();
+    this.values.onReplaced();
     this.#planTick();
   }
 
@@ -104,6 +119,7 @@ export class Validator {
     this.#tickFor = undefined;
     this.#isStopped = true;
     this.#rows.stop();
+    this.values.stop();
     this.replica.stop();
   }
 
@@ -157,8 +173,17 @@ export class Validator {
 
   /** Returns true if this replica has executed `seq`, and has all that the state then referred to. Ask again if not. */
   holds(seq: number): boolean {
-    const { replicated, isDamaged } = this.replica.state;
-    if (!isDamaged) this.#heldUpTo = replicated.executed;
+    const { executed } = this.replica.state.replicated;
+    const hasValues = this.size()?.hasValues;
+    if (hasValues === false) this.#heldUpTo = executed;
+    else if (hasValues && this.#heldUpTo < seq && seq <= executed && !this.#isCompleting) {
+      this.#isCompleting = true;
+      const completed = this.values.complete().then(() => {
+        this.#heldUpTo = executed;
+        this.#isCompleting = false;
+      });
+      ignorePromise(completed); // It rejects only when this validator stops.
+    }
     return this.#heldUpTo >= seq;
   }
 
@@ -203,6 +228,7 @@ export class Validator {
       if (this.#tickFor !== undefined && this.#tickFor <= event.time) this.#tickFor = undefined;
       this.#planTick();
     } else if (event.kind === 'epoch' || (event.kind === 'transfer' && event.state === 'finished')) {
+      this.values.onReplaced();
       this.#tickFor = undefined;
       this.#planTick();
     }

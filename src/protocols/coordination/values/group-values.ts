@@ -1,5 +1,8 @@
 /** The traffic of large values in one group: this node's uploads and loads, and those of others if it is a validator. */
+import * as v from 'valibot';
+import { encodePayload } from '../../../base/encoding/payload.ts';
 import type { ValueReference } from '../../../base/encoding/value-reference.ts';
+import { QuorateError } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import { Pacer } from '../../../base/runtime/pacer.ts';
@@ -10,17 +13,23 @@ import type { Network } from '../../../p2p/network.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import type { Group } from '../../pbft/group.ts';
 import { quorum } from '../../pbft/quorum.ts';
+import { maxAnswerBytes, maxQueryBytes } from '../machine/limits.ts';
+import { decodedAs } from '../machine/shapes.ts';
 import { keyOf, maxUploads, type UploadOptions, type ValueCarrier } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
 import { decodeValueFrame, encodeValueFrame, type ValueFrame, valueFrameBytes, valuesProtocol } from './frames.ts';
 import { type FetchChunks, localFirst } from './tree-walk.ts';
 import { Upload } from './upload.ts';
-import type { Supply, ValueKeeper } from './value-keeper.ts';
+import { type KeeperParts, type Supply, ValueKeeper } from './value-keeper.ts';
 
 /** A validator that has not confirmed is asked again this often, in milliseconds. */
 const askAgainMs = 500;
 /** The most uploads of one peer that a validator works on. Twice its limit, because it leaves a slow validator behind. */
-export const maxKeepsPerPeer = 2 * maxUploads;
+const maxKeepsPerPeer = 2 * maxUploads;
+/** Readers need it, and so does a backup, which reads the log before the values. Milliseconds. */
+const graceMs = 5_000;
+
+const knownAnswer = v.strictTuple([v.array(v.boolean())]);
 
 export interface GroupValuesParts {
   readonly network: Network;
@@ -31,6 +40,8 @@ export interface GroupValuesParts {
   readonly group: (epoch?: number) => Group | undefined;
   /** Undefined unless this node runs a validator. */
   readonly keeper: () => ValueKeeper | undefined;
+  /** Reads the agreed state, linearizably. */
+  readonly query: (query: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
   readonly onMalformed: (peer: NodeId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -95,8 +106,38 @@ export class GroupValues implements ValueCarrier {
     return localFirst(this.#pacer, (hash) => this.#parts.keeper()?.chunk(hash), remote, signal);
   }
 
-  /** For this node's keeper. */
-  supply(uploader: NodeId | undefined, signal: AbortSignal): Supply {
+  /** Returns the keeper for a validator of this node. */
+  keeperOf(kept: Pick<KeeperParts, 'store' | 'values' | 'onFailed'>): ValueKeeper {
+    return new ValueKeeper({
+      ...kept,
+      clock: this.#parts.clock,
+      graceMs,
+      known: (values, signal) => this.#known(values, signal),
+      supply: (uploader, signal) => this.#supply(uploader, signal),
+    });
+  }
+
+  /** Returns the peers whose connections must be kept. */
+  peers(): NodeId[] {
+    return this.#chunks.peers();
+  }
+
+  stop(): void {
+    this.#chunks.stop();
+    this.#frames.stop();
+  }
+
+  async #known(values: readonly ValueReference[], signal: AbortSignal): Promise<boolean[] | undefined> {
+    try {
+      const answer = await this.#parts.query(encodePayload({ kind: 'values.known', values }, maxQueryBytes), signal);
+      return decodedAs(knownAnswer, answer, maxAnswerBytes)?.[0];
+    } catch (error) {
+      if (error instanceof QuorateError) return undefined; // There is no quorum now. The keeper asks again.
+      throw error;
+    }
+  }
+
+  #supply(uploader: NodeId | undefined, signal: AbortSignal): Supply {
     const { self } = this.#parts.network;
     let isExhausted = true;
     const remote: FetchChunks = async (hashes, onChunk) => {
@@ -111,16 +152,6 @@ export class GroupValues implements ValueCarrier {
       fetch: uploader === self ? localFirst(this.#pacer, own, remote, signal) : remote,
       isExhausted: () => isExhausted,
     };
-  }
-
-  /** Returns the peers whose connections must be kept. */
-  peers(): NodeId[] {
-    return this.#chunks.peers();
-  }
-
-  stop(): void {
-    this.#chunks.stop();
-    this.#frames.stop();
   }
 
   /** Returns the validators, and then those before them. Nodes begin with different ones, to spread the load. */
