@@ -174,6 +174,7 @@ export async function assemble<Custom>(
     tools: coordination.tools,
     registry: agents,
     messaging,
+    maxMessageBytes: options.calls.maxMessageBytes,
     entries: stores.entries,
     former: platform.former,
     settled,

@@ -21,6 +21,8 @@ export class DeliveryNotes {
   readonly isContinued: boolean;
   readonly #entries: SharedEntries;
   readonly #settled: () => Promise<void>;
+  /** The lowest number in the notes of the previous process. */
+  readonly #oldest: MessageNumber | undefined;
 
   /** `settled` resolves when the writes to `entries` are on disk. */
   constructor(entries: SharedEntries, former: readonly FormerFeed[], settled: () => Promise<void>) {
@@ -29,6 +31,13 @@ export class DeliveryNotes {
     const written = formerEntries(entries, former, prefix);
     for (const [key, value] of written) this.#write(key, value);
     this.isContinued = written.length > 0;
+    const notes = written.flatMap(([key]) => this.#read(key.slice(prefix.length)) ?? []);
+    this.#oldest = notes.map(({ number }) => number).sort(compareNumbers)[0];
+  }
+
+  /** Returns false if the previous process has ended this message, whoever its receiver is. */
+  mayBeOpen(number: MessageNumber): boolean {
+    return this.#oldest !== undefined && compareNumbers(number, this.#oldest) >= 0;
   }
 
   /** Creates the note for a receiver that has a pending message, unless it exists. */

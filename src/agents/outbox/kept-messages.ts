@@ -3,13 +3,13 @@
  * their numbers, and cancels them when they have ended. It reads the queue only once, at startup.
  */
 
+import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import { decodeStored } from '../../protocols/coordination/client/answers.ts';
-import { encodedWithin } from '../../protocols/coordination/client/arguments.ts';
 import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
@@ -30,6 +30,8 @@ export interface KeptMessage<Item> {
   readonly key: string;
   readonly number: MessageNumber;
   readonly item: Item;
+  /** If true, `item` is only its `outline`, so that a backlog of large messages takes no memory. `load` has the rest. */
+  readonly isLarge: boolean;
   /** Milliseconds since 1970. */
   readonly keptAt: number;
 }
@@ -39,6 +41,10 @@ export interface KeptMessagesParts<Item> {
   readonly owner: NodeId;
   /** Validates a stored item. The owner may be malicious, and may have stored anything. */
   readonly isItem: (input: unknown) => boolean;
+  /** Returns an item without the part that can be large. */
+  readonly outline: (item: Item) => Item;
+  /** Returns false if nobody would send this message, in case the zone has removed it. It is then not loaded. */
+  readonly mayBeOpen: (number: MessageNumber) => boolean;
   readonly tools: Pick<CoordinationTools, 'epoch' | 'clock' | 'rng' | 'timeoutMs'>;
   /**
    * Called for each stored message, in order. `isOver` means that the zone has removed the message, although an earlier
@@ -51,6 +57,7 @@ export interface KeptMessagesParts<Item> {
 
 interface Addition<Item> extends PromiseWithResolvers<void> {
   readonly message: KeptMessage<Item>;
+  readonly input: Item;
   readonly bytes: number;
   /** Monotonic time of the call to `add`. */
   readonly since: number;
@@ -87,14 +94,16 @@ export class KeptMessages<Item> {
 
   /** Stores a message and resolves with its key. Rejects like any command to the zone. */
   async add(given: Item): Promise<string> {
-    const { tools } = this.#parts;
+    const { tools, outline } = this.#parts;
     this.#stopping.signal.throwIfAborted();
-    const encoded = encodedWithin(maxValueBytes, 'An outbox entry', given);
+    const encoded = encodeLarge('An outbox entry', given);
     const number = [tools.epoch, ++this.#count] as const;
     const key = `${number.join('.')}.${newId(tools)}`;
     // Copy the item, so that later changes by the caller have no effect.
-    const message = { key, number, item: decodeStored<Item>(encoded), keptAt: tools.clock.wallNow() };
-    const addition = { message, bytes: encoded.length, since: tools.clock.now(), isSent: false };
+    const input = decodeStored<Item>(encoded);
+    const isLarge = encoded.length > maxValueBytes;
+    const message = { key, number, item: isLarge ? outline(input) : input, isLarge, keptAt: tools.clock.wallNow() };
+    const addition = { message, input, bytes: encoded.length, since: tools.clock.now(), isSent: false };
     const { promise, ...settle } = Promise.withResolvers<void>();
     this.#additions.push({ ...addition, promise, ...settle });
     this.start();
@@ -115,6 +124,11 @@ export class KeptMessages<Item> {
   async isKept(key: string): Promise<boolean> {
     const task = await this.#parts.tasks.get(key, { signal: this.#stopping.signal });
     return task !== undefined && !hasEnded.has(task.state);
+  }
+
+  /** Returns the whole item of a message, or undefined if the zone has forgotten it. Rejects like any read. */
+  async load(key: string): Promise<Item | undefined> {
+    return (await this.#parts.tasks.get(key, { signal: this.#stopping.signal }))?.input;
   }
 
   /** Loads the stored messages, then stores the pending ones. Idempotent. */
@@ -167,16 +181,20 @@ export class KeptMessages<Item> {
   }
 
   async #read(): Promise<void> {
-    const { tasks, owner, isItem, onKept } = this.#parts;
+    const { tasks, owner, isItem, outline, mayBeOpen, onKept } = this.#parts;
     const found: (KeptMessage<Item> & { readonly isOver: boolean })[] = [];
-    for await (const { key, input, state, addedBy, addedAt } of tasks.list({ signal: this.#stopping.signal })) {
+    const listed = tasks.list({ largeValues: false, signal: this.#stopping.signal });
+    for await (const { key, input, state, addedBy, addedAt } of listed) {
       const [, epoch, count] = /^(\d{1,16})\.(\d{1,16})\./.exec(key) ?? [];
       // An unsafe integer could be rounded up to 17 digits, and the receiver would not recognize its ticket.
       const number = [Number(epoch), Number(count)] as const;
       const isOver = hasEnded.has(state);
       // Any member can add to this queue. Its messages must not be sent in the owner's name.
-      if (addedBy === owner && number.every(Number.isSafeInteger) && isItem(input)) {
-        found.push({ key, number, item: input, keptAt: addedAt, isOver });
+      const isOwn = addedBy === owner && number.every(Number.isSafeInteger);
+      const isLarge = input === undefined;
+      const item = isOwn && isLarge && (!isOver || mayBeOpen(number)) ? await this.load(key) : input;
+      if (isOwn && item !== undefined && isItem(item)) {
+        found.push({ key, number, item: isLarge ? outline(item) : item, isLarge, keptAt: addedAt, isOver });
       } else if (!isOver) this.remove(key);
     }
     this.#isRead = true;
@@ -192,7 +210,7 @@ export class KeptMessages<Item> {
     };
     const over = this.#additions.findIndex(isOver);
     const part = this.#additions.slice(0, over < 0 ? undefined : over);
-    const added = part.map(({ message: { key, item } }) => ({ key, input: item }));
+    const added = part.map(({ message: { key }, input }) => ({ key, input }));
     try {
       await tasks.add(added, { signal: this.#stopping.signal });
     } catch (error) {

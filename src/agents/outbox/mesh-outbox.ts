@@ -7,6 +7,7 @@
  */
 import * as v from 'valibot';
 import { checkCall, numberFrom, wholeFrom } from '../../base/checks/arguments.ts';
+import { encodeLarge } from '../../base/encoding/codec.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
@@ -17,8 +18,9 @@ import { ignorePromise, neverUnhandled } from '../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import { encodedWithin, givenName, signalArguments } from '../../protocols/coordination/client/arguments.ts';
+import { givenName, signalArguments } from '../../protocols/coordination/client/arguments.ts';
 import { isRetryable } from '../../protocols/coordination/client/client.ts';
+import type { Sent } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
@@ -43,6 +45,8 @@ export interface OutboxParts {
   readonly tools: CoordinationTools;
   readonly registry: Pick<Registry, 'find' | 'lookup'>;
   readonly messaging: Pick<LocalMessaging, 'call' | 'callAt'>;
+  /** The largest message that a call can carry, in bytes. */
+  readonly maxMessageBytes: number;
   readonly entries: SharedEntries;
   readonly former: readonly FormerFeed[];
   /** Resolves when this node's writes to `entries` are on disk. */
@@ -74,6 +78,8 @@ const longestPauseMs = 1_000;
 const maxEnded = 1_000;
 /** Longest time that removing ended messages may delay shutdown, in milliseconds. */
 const removeMs = 1_000;
+/** Room for the names and the ticket in a call, in bytes. */
+const headerBytes = 8 * 1024;
 
 type Kind = 'cast' | 'task' | 'result';
 interface Item {
@@ -105,6 +111,9 @@ interface Sending {
   reached: readonly NodeId[];
   state: OutboxEntry['state'];
   error: string | undefined;
+  /** What the attempts share, so that a large value is loaded and encoded once. Dropped when the message ends. */
+  loaded?: Item | undefined;
+  command?: Sent | undefined;
 }
 
 const keeping = {
@@ -170,6 +179,8 @@ export class MeshOutbox implements Outbox {
       tasks: coordination.tasks<Item>(outboxOf(owner), { scope: 'zone' }),
       owner,
       isItem: (input) => this.#owner === undefined || v.is(itemSchema, input),
+      outline: (item) => ({ ...item, value: undefined }),
+      mayBeOpen: (number) => this.#notes.mayBeOpen(number),
       tools,
       onKept: (message, isOver) => this.#enqueue(message, isOver),
       settled,
@@ -178,6 +189,8 @@ export class MeshOutbox implements Outbox {
 
   async cast(agent: string, message: unknown, options: Parameters<Outbox['cast']>[2] = {}): Promise<Kept> {
     const { method, keepMs, signal } = checkCall('outbox.cast', castArguments, options, { agent });
+    // It travels as a call, perhaps days from now.
+    encodePayload(message, Math.max(maxValueBytes, this.#parts.maxMessageBytes - headerBytes));
     return this.#keep({ kind: 'cast', to: agent, value: message as Value, method }, keepMs, signal);
   }
 
@@ -296,7 +309,11 @@ export class MeshOutbox implements Outbox {
   async #sendAll(receiver: string, line: Sending[]): Promise<void> {
     for (let next = line[0]; next !== undefined; next = line[0]) {
       const sent = during(this.#parts.tools.telemetry, delivery, () => this.#send(next));
-      const outcome = await sent.catch((error: unknown) => ({ error }));
+      const outcome = await sent.catch(async (error: unknown) => ({
+        error,
+        // The application gets the value back, unless the zone has lost it.
+        value: isTakenOver(error) ? undefined : await this.#valueOf(next).catch(() => undefined),
+      }));
       // Pending messages are sent after the next start.
       if (outcome === 'kept' || this.#stopping.signal.aborted) return;
       line.shift();
@@ -307,9 +324,10 @@ export class MeshOutbox implements Outbox {
     }
   }
 
-  #end(sending: Sending, failure: { readonly error: unknown } | undefined): void {
+  #end(sending: Sending, failure: { readonly error: unknown; readonly value: Value } | undefined): void {
     const { message, receiver, applied } = sending;
     const { key, number, item } = message;
+    Object.assign(sending, { loaded: undefined, command: undefined });
     this.#open.delete(key);
     this.#ended.set(key, sending);
     if (this.#ended.size > maxEnded) this.#ended.delete(this.#ended.keys().next().value as string);
@@ -320,7 +338,7 @@ export class MeshOutbox implements Outbox {
       const error = messageOf(failure.error);
       Object.assign(sending, { state: 'failed', error });
       applied.reject(new QuorateError('HANDLER_FAILED', error, { key, to: item.to }, { cause: failure.error }));
-      if (!isTakenOver(failure.error)) this.#parts.onUndelivered({ key, to: item.to, error, value: item.value });
+      if (!isTakenOver(failure.error)) this.#parts.onUndelivered({ key, to: item.to, error, value: failure.value });
     }
     this.#notes.ended(receiver, number);
     this.#remove(receiver, key);
@@ -396,17 +414,17 @@ export class MeshOutbox implements Outbox {
   async #apply(sending: Sending): Promise<boolean> {
     const { tools } = this.#parts;
     const { number, item } = sending.message;
-    const { kind, to: queue, value, task: done } = item;
+    const { kind, to: queue, task: done } = item;
     if (kind === 'cast') return this.#deliver(sending);
+    const value = await this.#valueOf(sending);
+    sending.command ??=
+      kind === 'task'
+        ? { kind: 'tasks.add', tasks: [newTaskCommand(tools, value as unknown as NewTask)] }
+        : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value, 'as-given') };
     try {
-      const command =
-        kind === 'task'
-          ? { kind: 'tasks.add', tasks: [newTaskCommand(tools, value as unknown as NewTask)] }
-          : { kind: 'tasks.finish', ...done, result: encodedWithin(maxValueBytes, 'A result', value, encodePayload) };
-      accepted(
-        await tools.client.submit({ ...command, queue, ...(this.#owner === undefined && { sent: number }) }),
-        sentences,
-      );
+      const command = { ...sending.command, queue, ...(this.#owner === undefined && { sent: number }) };
+      const options = { need: kind === 'task' ? 'new' : 'open', signal: this.#stopping.signal } as const;
+      accepted(await tools.client.submit(command, options), sentences);
       return true;
     } catch (error) {
       if (isRetryable(error)) return false;
@@ -414,13 +432,24 @@ export class MeshOutbox implements Outbox {
     }
   }
 
+  /** Returns the value of a message. A large one is loaded from the zone, however long that is unreachable. */
+  async #valueOf(sending: Sending): Promise<Value> {
+    const { key, item, isLarge } = sending.message;
+    if (!isLarge) return item.value;
+    const patiently = { signal: this.#stopping.signal, isPatient: true, withinMs: Number.POSITIVE_INFINITY };
+    sending.loaded ??= await this.#parts.tools.client.retry(() => this.#kept.load(key), patiently);
+    if (sending.loaded === undefined) throw cancelled(item.to);
+    return sending.loaded.value;
+  }
+
   async #deliver(sending: Sending): Promise<boolean> {
     const { registry, messaging, entries, tools } = this.#parts;
     const { message, receiver } = sending;
     const { number, item } = message;
-    const { to, method, value } = item;
+    const { to, method } = item;
     const node = (await registry.find(to).catch(() => undefined))?.node;
     if (node === undefined) return false;
+    const value = await this.#valueOf(sending);
     // The ticket may name `node` too: the call follows an agent that moves away from there.
     const former = sending.reached;
     if (former.length > maxFormer) throw unknownOutcome(to, 'moved');

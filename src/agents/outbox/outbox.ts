@@ -14,15 +14,15 @@ export interface Outbox {
    * Stores a message for an agent. Resolves when it is stored, which needs no link. The handler runs once, or twice if
    * its node dies before it answers. Its reply is dropped.
    *
-   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than 32 KiB, encoded), `LIMIT_EXCEEDED` when the outbox is
-   * full, and the errors of any command to the zone's validators.
+   * Throws `INVALID_ARGUMENT`, `PAYLOAD_TOO_LARGE` (more than `calls.maxMessageBytes`), `LIMIT_EXCEEDED` when the zone's
+   * storage is full, and the errors of any command to the zone's validators.
    *
    * @example
    * const report = await mesh.outbox.cast('head-office', { sold: 3 }, { method: 'report' });
    * await report.applied(); // Only where you want to wait until it has arrived.
    */
   cast(agent: AgentId, message: unknown, options?: OutboxOptions & { readonly method?: string }): Promise<Kept>;
-  /** Stores a task for a mesh-wide queue. Throws like `cast`. */
+  /** Stores a task for a mesh-wide queue. Throws like `cast`, but takes up to 64 MiB, as `finishTask` does. */
   addTask(queue: string, task: NewTask, options?: OutboxOptions): Promise<Kept>;
   /**
    * Stores the result of a task that this node took from a mesh-wide queue. Take such tasks with a long `leaseMs`. If

@@ -47,6 +47,37 @@ it.each([false, true])(
   },
 );
 
+it('keeps large messages, tasks and results while it is cut off, across a restart', async () => {
+  await using mesh: SimulatedMesh = await simulateMesh({ nodes: [{}, {}, {}, shop], seed: 2 });
+  const [office] = mesh.nodes as [Mesh];
+  const large = (name: string) => Array.from({ length: 30_000 }, (_, index) => `${name} ${index}`).join();
+  const heard: unknown[] = [];
+  await office.registry.register('office', (message: unknown) => void heard.push(message));
+  let edge = mesh.nodes.at(-1) as Mesh;
+  await office.coordination.tasks('count').add({ key: 'shelf', input: 1 });
+  const task = await edge.coordination.tasks('count').take({ leaseMs: 3_600_000 });
+  if (task === undefined) throw new Error('no task');
+  await (await edge.outbox.cast('office', large('early'))).applied();
+  mesh.partition([edge]);
+  await mesh.advance(20_000);
+  await Promise.all([edge.outbox.cast('office', large('photo')), edge.outbox.cast('office', 'small')]);
+  await edge.outbox.addTask('orders', { key: 'order', input: large('order') });
+  await edge.outbox.finishTask('count', task, large('count'));
+  await edge.outbox.cast('nobody', large('lost'), { keepMs: 5_000 });
+  await expect(edge.outbox.cast('office', 'x'.repeat(5 << 20))).rejects.toThrow('calls.maxMessageBytes');
+  mesh.crash(edge);
+  edge = await mesh.restart(edge);
+  const lost: unknown[] = [];
+  edge.on('undelivered', ({ value }) => lost.push(value));
+  await mesh.advance(10_000);
+  mesh.heal();
+  await until(mesh, async () => (await Array.fromAsync(edge.outbox.list())).every(({ state }) => state !== 'kept'));
+  expect(heard).toEqual([large('early'), large('photo'), 'small']);
+  expect(lost).toEqual([large('lost')]);
+  expect((await office.coordination.tasks('orders').get('order'))?.input).toBe(large('order'));
+  expect(await office.coordination.tasks('count').result('shelf')).toBe(large('count'));
+});
+
 it('tells what it had to drop', async () => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: [{}, {}, {}, shop], seed: 1 });
   const edge = mesh.nodes.at(-1) as Mesh;
