@@ -19,6 +19,7 @@ export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/
 export type {
   Approval,
   Flow,
+  HistoryOptions,
   ListRunsOptions,
   StartRunOptions,
   StepContext,

@@ -21,6 +21,8 @@ type Subject = MeshSubject<WorkflowsNode>;
 type Code = (flow: Flow, input: never) => unknown;
 
 const patient = { timeoutMs: generousMs };
+/** Its pages are never touched, so it takes no memory. */
+const tooLarge = (): Uint8Array => new Uint8Array((64 << 20) + 1);
 
 /** Defines it on one node and starts it on another. */
 async function begin<Result>(subject: Subject, code: Code, input?: unknown): Promise<WorkflowRun<Result>> {
@@ -53,6 +55,10 @@ const cases: Cases<Subject> = {
     assert.equal(await run.result(patient), 6);
     assert.deepEqual(seen, [`one 1 ${run.id}/0`]);
     assert.deepEqual(await told(run, 'done'), ['one', 'two']);
+    assert.deepEqual(
+      (await run.history({ last: 2, ...patient })).map(({ name }) => name),
+      ['two', 'done'],
+    );
     const { state, steps, endedAt, workflow } = await run.status(patient);
     assert.deepEqual([state, steps, workflow], ['done', 2, 'work']);
     assert.ok(endedAt !== undefined);
@@ -128,9 +134,32 @@ const cases: Cases<Subject> = {
   },
 
   'an oversized result fails its step with a clear error': async (subject) => {
-    const run = await begin(subject, (flow) => flow.step('large', () => 'x'.repeat(40_000), { retries: 9 }));
+    const run = await begin(subject, (flow) => flow.step('large', tooLarge, { retries: 9 }));
     const { message } = await failure('WORKFLOW_FAILED', run.result(patient));
-    assert.match(message, /at most 32768 bytes.*Store large data elsewhere/);
+    assert.match(message, /The result of a step can have at most 64 MiB/);
+  },
+
+  'an ended run can be deleted, which frees its id': async (subject) => {
+    const [{ workflows }] = subject.nodes;
+    const code = (flow: Flow, input: string): Promise<string> => flow.event('go').then(() => input);
+    nodeAt(subject, 1).workflows.define('work', code, { keepMs: Number.POSITIVE_INFINITY });
+    for (const input of ['first', 'second']) {
+      const run = await workflows.start('work', input, { id: 'only', ...patient });
+      await failure('NOT_PERMITTED', run.delete(patient), { reason: 'open' });
+      await run.signal('go', undefined, patient);
+      assert.equal(await run.result(patient), input);
+      await run.delete(patient);
+      await failure('NOT_FOUND', run.status(patient), { id: 'only' });
+    }
+  },
+
+  'an ended run is forgotten after the retention of its workflow': async (subject) => {
+    const [{ workflows }] = subject.nodes;
+    const began = Promise.withResolvers<void>();
+    nodeAt(subject, 1).workflows.define('work', () => began.resolve(), { keepMs: 1_000 });
+    await workflows.start('work', undefined, patient);
+    await began.promise;
+    await eventually('the run is forgotten', async () => (await workflows.list(patient)).length === 0);
   },
 
   'a cancelled run aborts its steps and undoes them': async (subject) => {
@@ -267,8 +296,10 @@ const cases: Cases<Subject> = {
 
   'errors name the invalid arguments': async ({ nodes: [{ workflows }] }) => {
     const code = async (): Promise<void> => undefined;
-    const wrong = await failure('INVALID_ARGUMENT', () => workflows.define('', code, { version: 0, concurrency: 0 }));
-    assert.deepEqual(wrongFields(wrong), ['concurrency', 'name', 'version']);
+    const wrong = await failure('INVALID_ARGUMENT', () =>
+      workflows.define('', code, { version: 0, concurrency: 0, keepMs: 0 }),
+    );
+    assert.deepEqual(wrongFields(wrong), ['concurrency', 'keepMs', 'name', 'version']);
     workflows.define('work', code);
     await failure('ALREADY_EXISTS', () => workflows.define('work', code), { version: 1 });
     workflows.define('work', code, { version: 2 });
@@ -279,7 +310,7 @@ const cases: Cases<Subject> = {
     );
     assert.deepEqual(wrongFields(late), ['timeoutMs']);
     await failure('NOT_FOUND', workflows.get('nothing').result(patient), { id: 'nothing' });
-    await failure('PAYLOAD_TOO_LARGE', workflows.start('work', 'x'.repeat(40_000)));
+    await failure('PAYLOAD_TOO_LARGE', workflows.start('work', tooLarge()));
   },
 
   'a rate-limited step is retried later without using up an attempt': async (subject) => {

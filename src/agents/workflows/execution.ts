@@ -5,65 +5,53 @@
  *
  * The code receives outcomes one at a time, in journal order. Each replay therefore makes the same calls under the same
  * numbers, even with concurrent calls. If the name of a call differs from the journal's entry for that number, the code
- * has changed.
+ * has changed. Nothing here keeps a result once the code has received it.
  */
 
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { encodeValue } from '../../base/encoding/codec.ts';
-import { isQuorateError, limitedForMs, QuorateError, stopped } from '../../base/errors.ts';
-import { during, type Work } from '../../base/reporting/telemetry.ts';
+import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
-import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import { encodedWithin } from '../../protocols/coordination/client/arguments.ts';
-import { underLease } from '../../protocols/coordination/client/lease.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
+import { type AttemptParts, Attempts, type Tries } from './attempts.ts';
 import {
   calledInStep,
+  causeIn,
   codeHasChanged,
   decoded,
   encodeFailure,
   type Failure,
   failureIn,
+  isUnstorable,
   lostTooMany,
   type Obstacle,
-  outcomeOf,
-  tooLate,
   tooManyCalls,
 } from './failures.ts';
 import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { OwnJournal } from './own-journal.ts';
-import type { Slots } from './slots.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
-import type { StepContext, StepOptions } from './workflows.ts';
+import { WideAbort } from './wide-abort.ts';
+import type { StepContext } from './workflows.ts';
 
-export interface ExecutionParts {
+export interface ExecutionParts extends AttemptParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'rng' | 'self' | 'telemetry' | 'onError'>;
-  readonly id: string;
-  readonly workflow: string;
-  readonly token: number;
   readonly code: (execution: Execution, input: Value) => unknown;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
-  /** Limits the concurrent steps of all runs of this definition on this node. */
-  readonly slots: Slots;
   /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
   readonly outcomesOf: (startedAt: number) => Outcomes;
-  /** How long this node keeps its runs without renewing its lease. */
-  readonly leaseMs: number;
   /** Returns this node's estimate of agreed time. */
   readonly agreedNow: () => number;
 }
 
+/** A call whose outcome the code has not received yet. */
 interface Call {
   readonly resolve: (value: Value) => void;
   readonly reject: (error: Error) => void;
-  readonly terms: CallTerms;
+  readonly errorOf: CallTerms['errorOf'];
 }
 
 export interface CallTerms {
@@ -74,9 +62,6 @@ export interface CallTerms {
   readonly options?: Tries | undefined;
 }
 
-type Tries = Omit<StepOptions<never>, 'undo'>;
-
-const longestBackoffMs = 60_000;
 /** A step or undo that has lost this many nodes in a row is assumed to crash them. Tasks use the same limit. */
 const maxLosses = 16;
 /** Entries that show progress, and so reset the count of lost nodes. */
@@ -86,6 +71,12 @@ const steps: ReadonlySet<string> = new Set(['done', 'failed', 'undone', 'notUndo
  * time.
  */
 const stallMs = 30_000;
+/**
+ * A replay, and a whole run in one process, may never wait for I/O. So timers, such as the lease's, get their turn after
+ * this many entries. A value counts as one more for each `bytesPerEntry`.
+ */
+const entriesPerTurn = 1_024;
+const bytesPerEntry = 8 * 1_024;
 
 export class Execution {
   readonly id: string;
@@ -95,31 +86,28 @@ export class Execution {
   /** Aborts when this node stops executing the run. */
   readonly #over = new AbortController();
   /** Aborts together with `#over`, or earlier when the run starts to be undone. No more steps start then. */
-  readonly #ending = new AbortController();
-  /** Aborts at shutdown. A step that waits for a retry is left to another node. */
-  readonly #leaving = new AbortController();
-  readonly #calls: Call[] = [];
+  readonly #ending = new WideAbort();
+  /** How many calls the code has made. */
+  #made = 0;
+  readonly #calls = new Map<number, Call>();
+  readonly #undos = new Map<number, Pick<CallTerms, 'undo' | 'options'>>();
   readonly #journal: OwnJournal;
+  readonly #attempts: Attempts;
   /** Replaced by `outcomesOf` when the first entry is read. */
   #outcomes: Outcomes = new Map<string, Written>();
   /** Nodes that lost the run since its last progress. The next step may be what crashed them. */
   #losses = 0;
-  /** The names of the calls in the journal, by number. */
-  readonly #names = new Map<number, string>();
-  readonly #settled = new Set<number>();
+  /** For each call that is in the journal and that the code has not made yet, its last entry. */
+  readonly #ahead = new Map<number, { readonly name: string; readonly isSettled: boolean }>();
   readonly #undone = new Set<number>();
   /** The number of journal entries delivered to the code. */
   #delivered = 0;
   #isDelivering = false;
+  #sinceTurn = 0;
   /** When set, the code receives no more outcomes. */
   #isFrozen = false;
   /** The entry for the result or error of the code, until it is written. */
   #end: Written | undefined;
-  readonly #running = new Set<Promise<void>>();
-  /** The members of `#running` that wait for child runs. Child runs continue without this node. */
-  readonly #children = new WeakSet<Promise<void>>();
-  /** Resolved while steps may start. */
-  #unpaused = Promise.withResolvers<void>();
   readonly #stall: Alarm;
   /** The time at which the latest call ended; 0 before the code runs. */
   now = 0;
@@ -128,23 +116,19 @@ export class Execution {
     this.id = parts.id;
     this.#parts = parts;
     this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
-    this.#unpaused.resolve();
     this.#journal = new OwnJournal({
       ...parts,
       over: this.#over.signal,
       onEntry: (entry) => this.#onEntry(entry),
       onNews: () => void this.#deliver(),
-      // A run that is undone has no use for results that nothing undoes.
-      isWanted: (entry) =>
-        entry.kind !== 'done' || !this.#ending.signal.aborted || this.#calls[entry.call]?.terms.undo !== undefined,
+      isUndoing: () => this.#ending.aborted,
+      onNoRoom: (entry, error) => {
+        const [call, was] = 'call' in entry ? [entry.call + 1, entry.name] : [0, ''];
+        this.#refuse({ call, was, cause: causeIn(error) });
+      },
       onLost: (error) => this.stop(error),
     });
-  }
-
-  /** Blocks new steps until `#unpaused` is resolved. */
-  #hold(): void {
-    this.#unpaused = Promise.withResolvers();
-    ignorePromise(this.#unpaused.promise);
+    this.#attempts = new Attempts(parts, this.#journal, this.#over.signal);
   }
 
   get token(): number {
@@ -159,9 +143,10 @@ export class Execution {
     for (const outcome of this.#outcomes.values()) void this.write(outcome);
     await this.#journal.written();
     const [first] = this.#journal.entries;
+    const input = first && (await this.#journal.valueAt(0));
     if (first === undefined || this.#over.signal.aborted) return;
     this.now = first.at;
-    void this.#parts.context.run(this.#run, this, outcomeOf(first));
+    void this.#parts.context.run(this.#run, this, input);
     void this.#deliver();
   }
 
@@ -172,12 +157,7 @@ export class Execution {
 
   /** Starts no more steps, and resolves when the running ones have ended and their outcomes are written. */
   async drain(): Promise<void> {
-    this.#leaving.abort(stopped());
-    this.#unpaused.reject(stopped()); // The steps of a paused run are waiting on this promise.
-    this.#hold();
-    this.#unpaused.reject(stopped());
-    const steps = (): Promise<void>[] => [...this.#running].filter((one) => !this.#children.has(one));
-    for (let left = steps(); left.length > 0; left = steps()) await Promise.race(left);
+    await this.#attempts.drain();
     await this.#journal.written();
   }
 
@@ -189,22 +169,25 @@ export class Execution {
   }
 
   /** Registers the next call, and resolves with its outcome once that is in the journal. */
-  call(name: string, terms: CallTerms): Promise<Value> {
-    if (inStep.getStore() === this) throw calledInStep(this.id, name);
+  call(name: string, { begin, errorOf, undo, options }: CallTerms): Promise<Value> {
+    if (this.#attempts.isInStep) throw calledInStep(this.id, name);
     const { promise, resolve, reject } = Promise.withResolvers<Value>();
     // The code may never await this promise.
     ignorePromise(promise);
-    const number = this.#calls.length;
-    const written = this.#names.get(number);
+    const number = this.#made;
+    const written = this.#ahead.get(number);
     if (this.#isFrozen || this.#over.signal.aborted) return promise;
     if (number >= maxCalls) throw tooManyCalls(this.id);
-    if (written !== undefined && written !== name) {
-      this.#refuse({ call: number + 1, was: written, is: name });
+    if (written !== undefined && written.name !== name) {
+      this.#refuse({ call: number + 1, was: written.name, is: name });
       return promise;
     }
-    this.#calls.push({ resolve, reject, terms });
-    if (this.#settled.has(number)) void this.#deliver();
-    else if (!this.#ending.signal.aborted) terms.begin(number, written !== undefined);
+    this.#made += 1;
+    this.#ahead.delete(number);
+    this.#calls.set(number, { resolve, reject, errorOf });
+    if (undo !== undefined) this.#undos.set(number, { undo, options });
+    if (written?.isSettled) void this.#deliver();
+    else if (!this.#ending.aborted) begin(number, written !== undefined);
     return promise;
   }
 
@@ -214,27 +197,20 @@ export class Execution {
       this.#refuse({ call: number + 1, was: name, losses: this.#losses });
       return;
     }
-    // Waiting for a child takes no slot, because the child run may need that slot.
-    const slots = isChild ? undefined : this.#parts.slots;
-    const terms = { ...options, key: options.key ?? this.#keyOf(number), name };
-    const performing = this.#try(run, terms, this.#ending.signal, slots).then(
-      (tried) => void this.#writeOutcome({ ...tried, call: number, name }),
-    );
+    const job = { ...options, key: options.key ?? this.#keyOf(number), name, run, isChild };
+    const performing = this.#attempts.try(job, this.#ending.share()).then(({ kind, value, tries, error }) => {
+      // A child that cannot start or go on for lack of room has not failed.
+      if (isChild && isUnstorable(error)) this.#refuse({ call: number + 1, was: name, cause: causeIn(error) });
+      else void this.#writeOutcome({ kind, value, tries, call: number, name });
+    });
     // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
-    this.#track(performing, isChild);
-  }
-
-  /** Keeps a step or an undo in `#running` until it has settled. */
-  #track(work: Promise<void>, isChild = false): void {
-    const running = work.catch(() => undefined).finally(() => this.#running.delete(running));
-    this.#running.add(running);
-    if (isChild) this.#children.add(running);
+    this.#attempts.track(performing, isChild);
   }
 
   /** Calls `act` at the given agreed time, unless the run is ending by then. */
   at(time: number, act: () => void): void {
     const waitMs = Math.max(0, time - this.#parts.agreedNow());
-    pause(this.#parts.tools.clock, waitMs, this.#ending.signal).then(act, () => undefined);
+    pause(this.#parts.tools.clock, waitMs, this.#ending.share()).then(act, () => undefined);
   }
 
   /** Resolves when this entry and all earlier ones are in the journal. */
@@ -247,11 +223,10 @@ export class Execution {
     return this.write(outcome);
   }
 
-  async #run(input: Value): Promise<void> {
+  async #run(input: Uint8Array | undefined): Promise<void> {
     try {
-      const result = await this.#parts.code(this, input);
-      const value = encodedWithin(maxValueBytes, 'The result of a workflow', result);
-      this.#end = { kind: 'ended', name: 'done', value };
+      const result = await this.#parts.code(this, decoded(input));
+      this.#end = { kind: 'ended', name: 'done', value: encodeLarge('The result of a workflow', result) };
     } catch (error) {
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
@@ -262,100 +237,35 @@ export class Execution {
     return `${this.id}/${number}`;
   }
 
-  async #try(
-    run: (context: StepContext) => unknown,
-    { retries = 0, backoffMs = 1_000, timeoutMs, key, name }: Tries & { readonly key: string; readonly name: string },
-    unwanted: AbortSignal,
-    slots: Slots | undefined,
-  ): Promise<{ readonly kind: 'done' | 'failed'; readonly value: Uint8Array; readonly tries: number }> {
-    const { tools, leaseMs } = this.#parts;
-    const { clock, rng } = tools;
-    const backoff = new Backoff(rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
-    for (let attempt = 1; ; attempt++) {
-      await this.#enter(slots, unwanted);
-      let blocked: QuorateError | undefined;
-      let limitedMs: number | undefined;
-      let hasReturned = false;
-      try {
-        using late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
-        const signal = firstOf(unwanted, late?.signal);
-        const work = (): Promise<unknown> =>
-          inStep.run(this, () =>
-            during(
-              tools.telemetry,
-              () => this.#workOn(name, key),
-              async () => run({ key, token: this.token, attempt, signal }),
-            ),
-          );
-        const running = underLease(work, `Step '${name}'`, leaseMs, tools, (error) => {
-          blocked = error;
-          tools.onError(error, `workflow run '${this.id}'`);
-        });
-        const tried = untilAborted(running, late?.signal);
-        void hasLeft(clock, tried, unwanted).then(() => slots?.leave());
-        const result = await tried;
-        hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
-        const value = encodedWithin(maxValueBytes, 'The result of a step', result);
-        return { kind: 'done', value, tries: attempt };
-      } catch (error) {
-        // The step blocked the event loop until the lease was lost. A retry would do the same.
-        if (blocked !== undefined && this.#over.signal.aborted) {
-          return { kind: 'failed', value: encodeFailure(blocked), tries: attempt };
-        }
-        unwanted.throwIfAborted();
-        limitedMs = limitedForMs(error);
-        if (limitedMs !== undefined) attempt -= 1;
-        else if (attempt > retries || hasReturned || isQuorateError(error, 'PAYLOAD_TOO_LARGE')) {
-          return { kind: 'failed', value: encodeFailure(error), tries: attempt };
-        }
-      }
-      const waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
-      await pause(clock, waitMs, firstOf(unwanted, this.#leaving.signal));
-    }
-  }
-
-  #workOn(step: string, key: string): Work {
-    const { workflow } = this.#parts;
-    // The process that started the run may be gone, so the parent span comes from the journal.
-    const { name: traceparent } = this.#journal.entries[0] ?? {};
-    const labels = { 'quorate.workflow': workflow, 'quorate.step': step };
-    return {
-      name: `${workflow} ${step}`,
-      kind: 'internal',
-      parent: traceparent === undefined ? undefined : { traceparent },
-      details: { 'quorate.run': this.id, 'quorate.key': key },
-      duration: { metric: 'quorate.step.duration', labels },
-    };
-  }
-
-  /** Waits until the run is not paused and a slot is free. */
-  async #enter(slots: Slots | undefined, unwanted: AbortSignal): Promise<void> {
-    for (;;) {
-      const going = this.#unpaused;
-      await untilAborted(going.promise, unwanted);
-      await slots?.enter(unwanted);
-      if (going === this.#unpaused) return;
-      slots?.leave(); // The run was paused meanwhile.
-    }
-  }
-
   /** Delivers journal entries to the code one by one. The code reacts to each before it receives the next. */
   async #deliver(): Promise<void> {
     if (this.#isDelivering || this.now === 0) return;
     this.#isDelivering = true;
+    const { clock } = this.#parts.tools;
+    const { signal } = this.#over;
     await settled();
-    for (let next = this.#next(); next !== undefined && !this.#over.signal.aborted; next = this.#next()) {
+    for (let next = this.#next(); next !== undefined && !signal.aborted; next = this.#next()) {
+      if (this.#sinceTurn >= entriesPerTurn) {
+        this.#sinceTurn = 0;
+        await pause(clock, 0, signal).catch(() => undefined);
+      }
+      const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
+      const found = isNeeded ? this.#journal.valueAt(this.#delivered) : undefined;
+      const value = found instanceof Promise ? await found : found;
+      if (signal.aborted) break;
+      this.#journal.release(this.#delivered);
       this.#delivered += 1;
-      this.#deliverOne(next);
+      this.#sinceTurn += 1 + (value?.length ?? 0) / bytesPerEntry;
+      this.#deliverOne(next, value);
       await settled();
     }
     this.#isDelivering = false;
     const isAtEnd = this.#delivered === this.#journal.entries.length;
-    if (isAtEnd || this.#over.signal.aborted) this.#stall.cancel();
-    else this.#stall.setBy(this.#parts.tools.clock.now() + stallMs);
-    if (this.#end === undefined || this.#isFrozen || this.#over.signal.aborted) return;
+    if (isAtEnd || signal.aborted) this.#stall.cancel();
+    else this.#stall.setBy(clock.now() + stallMs);
+    if (this.#end === undefined || this.#isFrozen || signal.aborted) return;
     if (!isAtEnd) this.#refuseNext();
-    else if (!this.#ending.signal.aborted) {
+    else if (!this.#ending.aborted) {
       void this.write(this.#end);
       this.#end = undefined;
     }
@@ -364,38 +274,48 @@ export class Execution {
   /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
   #next(): Entry | undefined {
     const entry = this.#journal.entries[this.#delivered];
-    const isOutcome = entry?.kind === 'done' || entry?.kind === 'failed';
-    return isOutcome && !this.#isFrozen && (entry.call ?? 0) >= this.#calls.length ? undefined : entry;
+    const isEarly = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.#made;
+    return isEarly ? undefined : entry;
   }
 
-  #deliverOne(entry: Entry): void {
+  #deliverOne(entry: Entry, value: Uint8Array | undefined): void {
     const { kind, call: number = -1, at } = entry;
     if (kind === 'cancel' || kind === 'failing') {
       this.#isFrozen = true;
-      void this.#parts.context.run(this.#undo, this, entry);
+      void this.#parts.context.run(this.#undo, this, { kind, value });
     }
-    const call = this.#calls[number];
-    if (this.#isFrozen || call === undefined) return;
-    if (kind === 'done' || kind === 'failed') this.now = at;
-    if (kind === 'done') call.resolve(outcomeOf(entry));
-    else if (kind === 'failed') call.reject(call.terms.errorOf(failureIn(entry)));
+    const call = this.#calls.get(number);
+    if (this.#isFrozen || call === undefined || !isOutcome(entry)) return;
+    this.#calls.delete(number);
+    this.now = at;
+    try {
+      if (kind === 'done') call.resolve(decoded(value));
+      else call.reject(call.errorOf(failureIn(value)));
+    } catch (error) {
+      // The validators never read a large value, so any member may have stored one that cannot be decoded.
+      call.reject(error as Error);
+    }
   }
 
-  async #undo({ kind, value }: Entry): Promise<void> {
-    while (this.#running.size > 0) await Promise.race(this.#running);
+  async #undo({ kind, value }: { readonly kind: string; readonly value: Uint8Array | undefined }): Promise<void> {
+    await this.#attempts.idle();
     await this.#journal.written();
     const { entries } = this.#journal;
     const waits = new Set(entries.filter((entry) => entry.kind === 'waits').map(({ call }) => call));
-    for (const { kind: how, call: number = -1, name = '', value: result } of entries.toReversed()) {
-      if (how !== 'done' || this.#undone.has(number)) continue;
-      const { undo, options = {} } = this.#calls[number]?.terms ?? {};
-      if (this.#calls[number] === undefined && !waits.has(number)) {
-        await this.write({ kind: 'notUndone', call: number, name, value: encodeFailure(codeHasChanged()) });
+    // The results that found no room are the latest.
+    const unstored = [...this.#outcomes.values()].flatMap((one) => (one.kind === 'done' ? [one] : []));
+    const stored = entries.length;
+    for (let index = stored + unstored.length - 1; index >= 0; index--) {
+      const held = unstored[index - stored];
+      const { kind: how, call = -1, name = '' } = held ?? (entries[index] as Entry);
+      if (how !== 'done' || this.#undone.has(call)) continue;
+      if (call >= this.#made && !waits.has(call)) {
+        await this.write({ kind: 'notUndone', call, name, value: encodeFailure(codeHasChanged()) });
       }
-      if (undo === undefined) continue;
-      const takeBack = async (context: StepContext): Promise<void> => void (await undo(decoded(result), context));
-      const undoing = this.#undoStep(number, name, takeBack, options);
-      this.#track(undoing);
+      if (!this.#undos.has(call)) continue;
+      const result = held === undefined ? await this.#journal.valueAt(index) : held.value;
+      const undoing = this.#undoStep(call, name, result);
+      this.#attempts.track(undoing);
       try {
         await undoing;
       } catch {
@@ -405,13 +325,17 @@ export class Execution {
     await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
   }
 
-  async #undoStep(call: number, name: string, undo: (context: StepContext) => unknown, options: Tries): Promise<void> {
+  async #undoStep(call: number, name: string, result: Uint8Array | undefined): Promise<void> {
+    const { undo, options = {} } = this.#undos.get(call) ?? {};
+    const run = async (context: StepContext): Promise<void> => void (await undo?.(decoded(result), context));
     const key = `${options.key ?? this.#keyOf(call)}/undo`;
     const { kind, value } =
       this.#losses >= maxLosses
         ? { kind: 'failed', value: encodeFailure(lostTooMany(this.#losses)) }
-        : await this.#try(undo, { ...options, key, name }, this.#over.signal, this.#parts.slots);
+        : await this.#attempts.try({ ...options, key, name, run, isChild: false }, this.#over.signal);
     await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value });
+    // Undos, too, may never wait for I/O.
+    if (this.#undone.size % entriesPerTurn === 0) await pause(this.#parts.tools.clock, 0, this.#over.signal);
   }
 
   #refuseNext(): void {
@@ -425,30 +349,41 @@ export class Execution {
     if (this.#isFrozen) return;
     this.#isFrozen = true;
     // A run that is being undone does not get stuck: its steps are undone as far as the code matches.
-    if (this.#ending.signal.aborted) void this.#deliver();
+    if (this.#ending.aborted) void this.#deliver();
     else {
-      const refusal = { kind: 'refused', value: encodeValue(why) } as const;
+      // Only format 6 refuses for lack of `storage`, and only it knows `holds`.
+      const holds = why.cause?.what === 'storage' && { holds: true as const };
+      const refusal = { kind: 'refused', value: encodeValue(why), ...holds } as const;
       void this.write(refusal).then(() => this.stop(new Error('This run is stuck.')));
     }
   }
 
   /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
-  #onEntry({ kind, at, call = -1, name = '' }: Entry): void {
+  #onEntry(entry: Entry): void {
+    const { kind, at, call = -1, name = '' } = entry;
     if (kind === 'started') this.#outcomes = this.#parts.outcomesOf(at);
     this.#outcomes.delete(placeOf({ kind, call }));
     if (kind === 'lost') this.#losses += 1;
     else if (steps.has(kind)) this.#losses = 0;
-    if (kind === 'done' || kind === 'failed' || kind === 'waits') this.#names.set(call, name);
-    if (kind === 'done' || kind === 'failed') this.#settled.add(call);
-    else if (kind === 'undone' || kind === 'notUndone') this.#undone.add(call);
-    else if (kind === 'pause') this.#hold();
-    else if (kind === 'resume') this.#unpaused.resolve();
+    if (isOutcome(entry) || kind === 'waits') {
+      if (call >= this.#made) this.#ahead.set(call, { name, isSettled: kind !== 'waits' });
+    } else if (kind === 'undone' || kind === 'notUndone') this.#undone.add(call);
+    else if (kind === 'pause') this.#attempts.hold();
+    else if (kind === 'resume') this.#attempts.resume();
     else if (kind === 'cancel' || kind === 'failing') {
       this.#ending.abort(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
-      if (kind === 'cancel') this.#unpaused.resolve();
-    } else if (kind === 'ended') this.stop(new Error('This run has ended here.'));
+      if (kind === 'cancel') this.#attempts.resume();
+    } else if (kind === 'ended') {
+      for (const outcome of this.#outcomes.values()) this.#outcomes.delete(placeOf(outcome));
+      this.stop(hasEnded);
+    }
   }
 }
+
+/** One error for all runs, because creating its stack would take a good part of a short run's time. */
+const hasEnded = new Error('This run has ended here.');
+
+const isOutcome = ({ kind }: Entry): boolean => kind === 'done' || kind === 'failed';
 
 /** Resolves when the microtask queue has drained. Must be called from a microtask. */
 const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
@@ -456,9 +391,3 @@ const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(r
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */
 const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number }): string =>
   `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;
-
-/**
- * The execution whose step is running. Calls inside a step are forbidden: a replay skips the step, and would number the
- * later calls differently.
- */
-const inStep = new AsyncLocalStorage<Execution>();

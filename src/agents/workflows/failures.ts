@@ -1,12 +1,12 @@
 /** Failures of a run: their form in the journal, and the errors that report them. */
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
-import { QuorateError } from '../../base/errors.ts';
+import { decodeLarge, encodeValue } from '../../base/encoding/codec.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import type { Value } from '../../base/value.ts';
 import { otherVersion } from '../../protocols/coordination/client/answers.ts';
 import { describeThrown } from '../../protocols/messaging/outcome.ts';
-import { type Entry, maxCalls } from './journal/commands.ts';
+import { maxCalls } from './journal/commands.ts';
 
 /** A thrown error, as stored in the journal. */
 export interface Failure {
@@ -16,17 +16,15 @@ export interface Failure {
 }
 
 /** Returns the failure in an entry. Tolerates other shapes, because another node may have written the entry. */
-export function failureIn(entry: Entry): Failure {
-  const found = v.safeParse(failureSchema, outcomeOf(entry));
+export function failureIn(value: Uint8Array | undefined): Failure {
+  const found = v.safeParse(failureSchema, decoded(value));
   return found.success ? found.output : { name: 'Error', message: '' };
 }
 const failureSchema = v.object({ name: v.string(), message: v.string(), code: v.exactOptional(v.string()) });
 
-export const outcomeOf = ({ value }: Entry): Value => decoded(value);
-
 export function decoded(bytes: Uint8Array | undefined): Value {
   if (bytes === undefined) return undefined;
-  const result = decodeValue(bytes);
+  const result = decodeLarge(bytes);
   if (result.ok) return result.value;
   throw otherVersion();
 }
@@ -36,7 +34,7 @@ export function encodeFailure(thrown: unknown): Uint8Array {
   return encodeValue({ name, message, ...(code !== undefined && { code }) });
 }
 
-/** The reason why a run is stuck. `call` counts from 1. */
+/** The reason why a run is stuck. `call` counts from 1, and is 0 for the result of the run. */
 export interface Obstacle {
   readonly call: number;
   /** The name of this call in the journal. */
@@ -45,7 +43,33 @@ export interface Obstacle {
   readonly is?: string | undefined;
   /** The number of consecutive processes that exited while running this call. */
   readonly losses?: number;
+  /** Why the validators did not store the outcome. */
+  readonly cause?: Cause;
 }
+
+interface Cause {
+  /** The limit that was reached. Undefined if the validators must be upgraded. */
+  readonly what: string | undefined;
+  readonly message: string;
+}
+
+const roomLimits: readonly unknown[] = ['storage', 'run-bytes', 'runs'];
+
+/** Returns whether the validators have no room for something, or cannot hold its size until they are upgraded. */
+export const isUnstorable = (error: unknown): error is QuorateError =>
+  isQuorateError(error) &&
+  (error.code === 'LIMIT_EXCEEDED' ? roomLimits.includes(error.data['what']) : error.data['reason'] === 'not-upgraded');
+
+export const causeIn = (error: QuorateError): Cause => ({
+  what: error.data['what'] as string | undefined,
+  message: describeThrown(error).message,
+});
+
+export const notOwner = (): QuorateError =>
+  new QuorateError(
+    'STALE_TOKEN',
+    'This node no longer owns the run. Stop working on it; another node will continue it.',
+  );
 
 export const lostTooMany = (losses: number): Error =>
   new Error(`${losses} processes in a row have ended while they worked on it.`);

@@ -1,13 +1,14 @@
 /** Implements `Flow`, the API of workflow code, on top of an execution. */
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { encodeLarge } from '../../base/encoding/codec.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { neverUnhandled } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
-import { encodedWithin, givenName } from '../../protocols/coordination/client/arguments.ts';
-import { maxNameLength, maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
+import { givenName } from '../../protocols/coordination/client/arguments.ts';
+import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import type { Execution } from './execution.ts';
 import type { Failure } from './failures.ts';
 import type { Approval, Flow, StepOptions, WorkflowRun } from './workflows.ts';
@@ -134,7 +135,7 @@ export function flowOver(execution: Execution, { version, startChild, executionO
     }),
     approve: neverUnhandled(async (name, question, options = {}) => {
       checkCall('flow.approve', waitArguments, options, { name });
-      const asked = encodedWithin(maxValueBytes, 'A question', question);
+      const asked = encodeLarge('A question', question);
       const answer = await wait(`approval ${name}`, asked, options.timeoutMs);
       const approval = { ...(answer as object) } as Approval;
       if (approval.approved !== true) throw notApproved(id, name, approval);

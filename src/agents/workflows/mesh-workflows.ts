@@ -1,6 +1,7 @@
 /** The workflows of a node: its definitions, the runs that it executes, and handles for any run. */
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { encodeLarge } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { pause } from '../../base/runtime/clock.ts';
@@ -8,29 +9,16 @@ import { OwnContext } from '../../base/runtime/own-context.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
-import {
-  encodedWithin,
-  givenName,
-  orderingArguments,
-  orderingOptions,
-} from '../../protocols/coordination/client/arguments.ts';
-import type { Following, RetryOptions } from '../../protocols/coordination/client/client.ts';
+import { givenName, orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import { isExpected, type RetryOptions } from '../../protocols/coordination/client/client.ts';
 import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
-import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { Execution } from './execution.ts';
 import { type FlowParts, flowOver } from './flow.ts';
-import {
-  definedSchema,
-  listSchema,
-  maxNodeName,
-  maxServed,
-  nodeTopic,
-  ownedSchema,
-  type Serves,
-} from './journal/commands.ts';
+import { definedSchema, forEver, listSchema, maxNodeName, maxServed } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
+import { type Assignment, OwnedRuns } from './owned-runs.ts';
 import { runHandle, statusOf } from './run-handle.ts';
 import { Slots } from './slots.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
@@ -49,6 +37,7 @@ interface Definition {
   readonly name: string;
   readonly version: number;
   readonly since: number;
+  readonly keepMs: number | undefined;
   readonly slots: Slots;
   readonly code: (flow: Flow, input: never) => unknown;
 }
@@ -62,12 +51,15 @@ const leaveMs = 1_000;
 const refusedMs = 10_000;
 
 const versions = wholeFrom(1, Number.MAX_SAFE_INTEGER);
+const isRetention = (ms: unknown): boolean =>
+  ms === Number.POSITIVE_INFINITY || (Number.isSafeInteger(ms) && (ms as number) >= 1_000);
 const definitionArguments = v.object({
   name: givenName,
   code: functionOf(),
   version: v.optional(versions, 1),
   since: v.optional(versions),
   concurrency: v.optional(wholeFrom(1, 10_000), 100),
+  keepMs: v.optional(v.custom<number>(isRetention, 'must be a whole number of at least 1000, or Infinity')),
 });
 const startArguments = v.object({ workflow: givenName, id: v.optional(givenName), ...orderingOptions });
 const listArguments = v.object({
@@ -80,7 +72,6 @@ const listArguments = v.object({
 export class MeshWorkflows implements Workflows {
   readonly #tools: CoordinationTools;
   readonly #definitions: Definition[] = [];
-  readonly #executions = new Map<string, Execution>();
   readonly #outcomes = new UnwrittenOutcomes();
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
   readonly #context = new OwnContext();
@@ -88,8 +79,12 @@ export class MeshWorkflows implements Workflows {
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
   #isLeaving = false;
+  /** The validators are known to be in format 6, so they can be told that this node takes large runs. */
+  #isUpgraded = false;
   #lease: KeptLease | undefined;
-  #following: Following | undefined;
+  #owned: OwnedRuns | undefined;
+  /** The number in the last id that was generated. */
+  #lastId: number | undefined;
   /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
@@ -102,7 +97,8 @@ export class MeshWorkflows implements Workflows {
     code: (flow: Flow, input: Input) => Result | Promise<Result>,
     options: WorkflowOptions = {},
   ): Workflow<Input, Result> {
-    const { version, since = version, concurrency } = checkCall('define', definitionArguments, options, { name, code });
+    const given = checkCall('define', definitionArguments, options, { name, code });
+    const { version, since = version, concurrency, keepMs } = given;
     checked(v.object({ since: wholeFrom(1, version) }), { since });
     const same = this.#definitions.find((one) => one.name === name && one.since <= version && since <= one.version);
     if (same !== undefined) {
@@ -116,11 +112,11 @@ export class MeshWorkflows implements Workflows {
         { limit: maxServed },
       );
     }
-    this.#definitions.push({ name, version, since, code, slots: new Slots(concurrency) });
+    this.#definitions.push({ name, version, since, keepMs, code, slots: new Slots(concurrency) });
     if (this.#turn === 0) void this.#serve();
     // On failure, the next lease renewal announces the definition.
     else void this.#attend({ signal: this.#stopping.signal }).catch(() => undefined);
-    return { name, version, start: (...given) => this.start<Result>(name, ...given) };
+    return { name, version, start: (...rest) => this.start<Result>(name, ...rest) };
   }
 
   async start<Result = Value>(
@@ -129,8 +125,14 @@ export class MeshWorkflows implements Workflows {
     options: StartRunOptions = {},
   ): Promise<WorkflowRun<Result>> {
     checkCall('start', startArguments, options, { workflow });
-    const { id = `${workflow.slice(0, 200).toWellFormed()}-${newId(this.#tools).slice(0, 12)}`, ...patience } = options;
+    const { id = `${workflow.slice(0, 200).toWellFormed()}-${this.#nextId()}`, ...patience } = options;
     return this.#start(workflow, input, id, patience);
+  }
+
+  /** Counts up from a random number, so that the runs of one process are neighbours in the index of ids. */
+  #nextId(): string {
+    this.#lastId = ((this.#lastId ?? Number.parseInt(newId(this.#tools).slice(0, 12), 16)) + 1) % 16 ** 12;
+    return this.#lastId.toString(16).padStart(12, '0');
   }
 
   async #start<Result>(
@@ -140,13 +142,13 @@ export class MeshWorkflows implements Workflows {
     patience: RetryOptions,
     parent?: readonly [id: string, token: number],
   ): Promise<WorkflowRun<Result>> {
-    const bytes = encodedWithin(maxValueBytes, 'The input of a workflow', input);
+    const bytes = encodeLarge('The input of a workflow', input);
     const { client, telemetry } = this.#tools;
     const command = { kind: 'journal.start', id, workflow, input: bytes, ...(parent !== undefined && { parent }) };
     const work = (): Work => ({ name: `start ${workflow}`, kind: 'producer', details: { 'quorate.run': id } });
     return during(telemetry, work, async (trace) => {
       const traced = trace === undefined ? command : { ...command, trace: trace.traceparent };
-      accepted(await client.repeat(traced, patience), {
+      accepted(await client.repeat(traced, { ...patience, need: parent === undefined ? 'new' : 'open' }), {
         ALREADY_EXISTS: (data) =>
           `Run '${id}' of workflow '${data['workflow']}' already exists, with a different workflow or input. Use another id.`,
       });
@@ -181,7 +183,7 @@ export class MeshWorkflows implements Workflows {
     if (this.#turn > 0) {
       this.#isLeaving = true;
       void this.#attend({ timeoutMs: leaveMs }).catch(() => undefined);
-      const drained = Promise.all([...this.#executions.values()].map((execution) => execution.drain()));
+      const drained = Promise.all([...(this.#owned?.executions.values() ?? [])].map((execution) => execution.drain()));
       await within(clock, drainMs, drained);
     }
     this.#stopping.abort(stopped());
@@ -218,11 +220,7 @@ export class MeshWorkflows implements Workflows {
           if (!signal.aborted) void this.#serve();
         },
       });
-      this.#following = client.follow({
-        topics: [nodeTopic(this.#tools.self)],
-        read: (within) => this.#syncRuns(within),
-        onError: (error) => this.#tools.onError(error, 'reading the runs of this node'),
-      });
+      this.#owned = new OwnedRuns(this.#tools, (assignment) => this.#execute(assignment));
     } catch (error) {
       if (signal.aborted || isQuorateError(error, 'STOPPED')) return;
       this.#tools.onError(error, 'taking runs of workflows');
@@ -236,66 +234,57 @@ export class MeshWorkflows implements Workflows {
 
   #end(): void {
     this.#lease?.end();
-    this.#following?.stop();
-    for (const execution of this.#executions.values()) execution.stop(notOwner());
-    this.#executions.clear();
+    this.#owned?.stop();
   }
 
   async #attend(options: OrderingOptions): Promise<void> {
     const { client, clock, epoch, nameOf, self } = this.#tools;
-    const serves: Serves = (this.#isLeaving ? [] : this.#definitions).map(({ name, since, version }) => [
-      name,
-      since,
-      version,
-    ]);
+    const serves = (this.#isLeaving ? [] : this.#definitions).map(({ name, since, version, keepMs }) =>
+      keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],
+    );
     const command = {
       kind: 'journal.attend',
       session: [epoch, this.#turn],
       leaseMs,
       serves,
       name: nameOf(self).slice(0, maxNodeName),
+      ...(this.#isUpgraded && { large: true }),
     };
-    const time = understood(v.number(), accepted(await client.submit(command, options)));
-    this.#agreed = { time, heardAt: clock.now() };
+    const answer = await client.submit(command, options).catch((error: unknown) => {
+      // This node may follow another group by now.
+      if (isQuorateError(error, 'WRONG_VERSION')) this.#isUpgraded = false;
+      throw error;
+    });
+    this.#agreed = { time: understood(v.number(), accepted(answer)), heardAt: clock.now() };
+    if (!this.#isUpgraded) void this.#offerLarge();
   }
 
-  /** Starts the runs that are assigned to this node, and stops those that no longer are. */
-  async #syncRuns(signal: AbortSignal): Promise<void> {
-    const { client, self } = this.#tools;
-    const owned = new Set<string>();
-    const pages = client.pages({ kind: 'journal.owned', node: self }, ownedSchema, ({ next }) => next, { signal });
-    for await (const { runs } of pages) {
-      for (const [id, workflow, version, token, length] of runs) {
-        owned.add(id);
-        const known = this.#executions.get(id);
-        if (known?.token === token) known.readUpTo(length);
-        else if (!signal.aborted) {
-          known?.stop(notOwner());
-          this.#execute(id, workflow, version, token);
-        }
-      }
-    }
-    for (const [id, execution] of this.#executions) {
-      if (owned.has(id)) continue;
-      execution.stop(notOwner());
-      this.#executions.delete(id);
+  /** Asking first would let a `start` overtake the `define` before it. On failure, the next renewal asks again. */
+  async #offerLarge(): Promise<void> {
+    const { signal } = this.#stopping;
+    try {
+      if (!(await this.#tools.client.isUpgraded({ signal })) || this.#isUpgraded) return;
+      this.#isUpgraded = true;
+      await this.#attend({ signal });
+    } catch (error) {
+      if (!signal.aborted && !isExpected(error)) this.#tools.onError(error, 'taking large runs of workflows');
     }
   }
 
-  #execute(id: string, workflow: string, version: number, token: number): void {
+  #execute({ id, workflow, version, token }: Assignment): Execution | undefined {
     const definition = this.#definitions.find(
       (one) => one.name === workflow && one.since <= version && version <= one.version,
     );
-    if (definition === undefined || this.#isLeaving) return;
+    if (definition === undefined || this.#isLeaving) return undefined;
     const { clock } = this.#tools;
     const patience = { withinMs: Number.POSITIVE_INFINITY, isPatient: true };
     const parts: FlowParts = {
       version,
       startChild: (child, input, { id: as, signal }) =>
         this.#start(child, input, as, { signal, ...patience }, [id, token]),
-      executionOf: (run) => this.#executions.get(run),
+      executionOf: (run) => this.#owned?.executions.get(run),
     };
-    const execution = new Execution({
+    return new Execution({
       tools: this.#tools,
       id,
       workflow,
@@ -307,13 +296,5 @@ export class MeshWorkflows implements Workflows {
       code: (self, input) => definition.code(flowOver(self, parts), input as never),
       agreedNow: () => this.#agreed.time + clock.now() - this.#agreed.heardAt,
     });
-    this.#executions.set(id, execution);
-    void execution.start();
   }
 }
-
-const notOwner = (): QuorateError =>
-  new QuorateError(
-    'STALE_TOKEN',
-    'This node no longer owns the run. Stop working on it; another node will continue it.',
-  );

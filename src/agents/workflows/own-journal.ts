@@ -1,14 +1,24 @@
 /**
  * The owner's copy of a run's journal, and the entries that wait to be appended. Other nodes also add entries: signals,
- * approvals and cancellations.
+ * approvals and cancellations. The copy has every entry, but only some values: the others are read when needed.
  */
 
-import { isQuorateError } from '../../base/errors.ts';
+import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { appendedSchema, type Entry, entriesSchema, maxBatchBytes, type Written } from './journal/commands.ts';
+import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
+import { isUnstorable, notOwner } from './failures.ts';
+import {
+  appendedSchema,
+  type Entry,
+  entriesSchema,
+  isLargeValue,
+  lastKinds,
+  maxBatchBytes,
+  type Written,
+} from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 
 export interface OwnJournalParts {
@@ -21,8 +31,9 @@ export interface OwnJournalParts {
   readonly onEntry: (entry: Entry) => void;
   /** Called after each batch of new entries. */
   readonly onNews: () => void;
-  /** Returns whether a rejected entry should be written again. */
-  readonly isWanted: (entry: Written) => boolean;
+  readonly isUndoing: () => boolean;
+  /** Called when this entry has found no room for some time. It is dropped, with all that wait behind it. */
+  readonly onNoRoom: (entry: Written, error: QuorateError) => void;
   /** Called when writing has become impossible: another node owns the run, or the run has ended. */
   readonly onLost: (error: unknown) => void;
 }
@@ -31,13 +42,30 @@ export interface OwnJournalParts {
  * Delay before a rejected read or write is retried, in milliseconds. Space may be free by then, or a validator healthy.
  */
 const refusedMs = 5_000;
+/** How often a write is retried for lack of room. Other runs may be about to end, and free theirs. */
+const maxRoomRetries = 2;
+/** A read takes only the outline of entries while this many bytes of values wait for the code. */
+const maxHeldBytes = 1 << 20;
+/** Values up to this size stay in memory after the code has received them. They are smaller than their entry. */
+const maxKeptBytes = 128;
+/** No step starts while this many bytes wait to be written. */
+const maxQueuedBytes = 16 << 20;
+
 const losses: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPED']);
 const isLoss = (error: unknown): boolean => isQuorateError(error) && losses.has(error.code);
+const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
+  typeof value === 'object' ? value.length : 0;
+const needsRoom = (entry: Written): boolean => !lastKinds.has(entry.kind) || bytesOf(entry) > maxValueBytes;
 
 export class OwnJournal {
   readonly entries: Entry[] = [];
   readonly #parts: OwnJournalParts;
-  readonly #queue: Written[] = [];
+  #queue: Written[] = [];
+  #queuedBytes = 0;
+  /** The size of the values in `entries` that `release` would drop. */
+  #heldBytes = 0;
+  /** The last page that was read for its values. */
+  #page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
   #writing: Promise<void> | undefined;
   #reading: Promise<void> | undefined;
 
@@ -45,9 +73,10 @@ export class OwnJournal {
     this.#parts = parts;
   }
 
-  /** Resolves when this entry and all earlier ones are in the journal, or `over` has aborted. */
+  /** Resolves when this entry and all earlier ones are in the journal or dropped, or `over` has aborted. */
   write(entry: Written): Promise<void> {
     this.#queue.push(entry);
+    this.#queuedBytes += bytesOf(entry);
     this.#writing ??= this.#flush();
     return this.#writing;
   }
@@ -56,89 +85,144 @@ export class OwnJournal {
     await this.#writing;
   }
 
+  get isBehind(): boolean {
+    return this.#queuedBytes > maxQueuedBytes;
+  }
+
   /** Resolves when the local copy has `length` entries, or `over` has aborted. */
   async read(length: number): Promise<void> {
     while (this.entries.length < length && !this.#parts.over.aborted) {
-      this.#reading ??= this.#read().finally(() => {
+      this.#reading ??= this.#persist((within) => this.#readOn(within)).finally(() => {
         this.#reading = undefined;
       });
       await this.#reading;
     }
   }
 
-  async #read(): Promise<void> {
-    const { tools, id, over: signal, onLost } = this.#parts;
-    const { client, clock, onError } = tools;
-    const readOn = async (within: OrderingOptions): Promise<void> => {
-      let from = this.entries.length;
-      const query = { kind: 'journal.read', id, after: from };
-      for await (const { entries } of client.pages(query, entriesSchema, ({ next }) => next, within)) {
-        this.#learn(from, entries);
-        from += entries.length;
-      }
-    };
-    for (let isTold = false; !signal.aborted; isTold = true) {
-      try {
-        await client.retry(readOn, { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true });
-        return;
-      } catch (error) {
-        if (signal.aborted) return;
-        if (isLoss(error)) {
-          onLost(error);
-          return;
-        }
-        if (!isTold) onError(error, `workflow run '${id}'`);
-        await pause(clock, refusedMs, signal).catch(() => undefined);
-      }
+  /** Returns the encoded value of an entry, as a promise if it must be fetched. That gives undefined if `over` aborts. */
+  valueAt(index: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+    const { value } = this.entries[index] as Entry;
+    if (typeof value !== 'number' && !isLargeValue(value)) return value;
+    return this.#persist(async (within) => {
+      const stored = typeof value === 'number' ? await this.#reread(index, within) : (value as Uint8Array);
+      return this.#parts.tools.client.load(stored, within);
+    });
+  }
+
+  /** Drops the value of an entry from memory. */
+  release(index: number): void {
+    const entry = this.entries[index] as Entry;
+    const bytes = bytesOf(entry);
+    if (bytes <= maxKeptBytes) return;
+    this.entries[index] = { ...entry, value: bytes };
+    this.#heldBytes -= bytes;
+  }
+
+  async #readOn(within: OrderingOptions): Promise<void> {
+    for (let from: number | undefined = this.entries.length; from !== undefined; ) {
+      // Format 5 has no outlines, but its runs are small.
+      const isOutline = this.#heldBytes > maxHeldBytes && (await this.#parts.tools.client.isUpgraded(within));
+      const page = await this.#readPage(isOutline ? 'journal.outline' : 'journal.read', from, within);
+      this.#learn(from, page.entries);
+      from = page.next;
     }
   }
 
+  async #reread(index: number, within: OrderingOptions): Promise<Uint8Array> {
+    if (this.#page.entries[index - this.#page.from] === undefined) {
+      this.#page = { from: index, entries: (await this.#readPage('journal.read', index, within)).entries };
+    }
+    const { at, value } = this.#page.entries[index - this.#page.from] ?? {};
+    // The run has ended, and its results are dropped. By now, its id may even belong to another run.
+    if (typeof value !== 'object' || at !== this.entries[index]?.at) throw notOwner();
+    return value;
+  }
+
+  async #readPage(
+    kind: string,
+    after: number,
+    within: OrderingOptions,
+  ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
+    const { tools, id } = this.#parts;
+    return understood(entriesSchema, accepted(await tools.client.query({ kind, id, after }, within)));
+  }
+
+  /** Repeats a read until it succeeds. Returns undefined if `over` has aborted, as it does when the run is lost. */
+  async #persist<T>(attempt: (within: OrderingOptions) => Promise<T>): Promise<T | undefined> {
+    const { tools, id, over: signal, onLost } = this.#parts;
+    for (let isTold = false; !signal.aborted; isTold = true) {
+      try {
+        return await tools.client.retry(attempt, { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true });
+      } catch (error) {
+        if (signal.aborted) break;
+        if (isLoss(error)) onLost(error);
+        else if (!isTold) tools.onError(error, `workflow run '${id}'`);
+        await pause(tools.clock, refusedMs, signal).catch(() => undefined);
+      }
+    }
+    return undefined;
+  }
+
   async #flush(): Promise<void> {
-    const { tools, id, over, isWanted, onLost } = this.#parts;
+    const { tools, id, over, onLost } = this.#parts;
     await undefined; // Batches the entries that are written in the same tick.
-    let wasRefused = false;
+    let refusals = 0;
     while (this.#queue.length > 0 && !over.aborted) {
       const batch = this.#nextBatch();
       try {
         await this.#append(batch);
-        wasRefused = false;
+        for (const entry of this.#queue.splice(0, batch.length)) this.#queuedBytes -= bytesOf(entry);
+        refusals = 0;
       } catch (error) {
         if (over.aborted) break;
         if (isLoss(error)) {
           onLost(error);
           break;
         }
-        if (!wasRefused) tools.onError(error, `workflow run '${id}'`);
-        wasRefused = true;
-        this.#queue.unshift(...batch.filter(isWanted));
+        if (refusals === 0) tools.onError(error, `workflow run '${id}'`);
+        refusals += 1;
+        if (isUnstorable(error) && this.#givesUp(error, refusals)) continue;
         await pause(tools.clock, refusedMs, over).catch(() => undefined);
       }
     }
     this.#writing = undefined;
   }
 
+  /** Drops the entries that need room, if the run can end without them or has waited enough. Returns whether it did. */
+  #givesUp(error: QuorateError, refusals: number): boolean {
+    const first = this.#queue.find(needsRoom);
+    const rest = this.#queue.filter((entry) => !needsRoom(entry));
+    const isEnding = rest.length > 0 || this.#parts.isUndoing();
+    if (first === undefined || (!isEnding && refusals <= maxRoomRetries)) return false;
+    this.#queue = rest;
+    this.#queuedBytes = rest.reduce((sum, entry) => sum + bytesOf(entry), 0);
+    if (!isEnding) this.#parts.onNoRoom(first, error);
+    return true;
+  }
+
   #nextBatch(): Written[] {
     let bytes = 0;
-    const after = this.#queue.findIndex(({ value }, index) => {
-      bytes += (value?.length ?? 0) + 1_024;
+    const after = this.#queue.findIndex((entry, index) => {
+      bytes += bytesOf(entry) + 1_024;
       return bytes > maxBatchBytes && index > 0;
     });
-    return this.#queue.splice(0, after < 0 ? this.#queue.length : after);
+    return this.#queue.slice(0, after < 0 ? this.#queue.length : after);
   }
 
   async #append(entries: readonly Written[]): Promise<void> {
     const { tools, id, token, over: signal } = this.#parts;
     const command = { kind: 'journal.append', id, token, entries };
-    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true, need: 'open' } as const;
     const answer = accepted(await tools.client.repeat(command, patience), {
       STALE_TOKEN: () => `Another node has taken over run '${id}'.`,
-      LIMIT_EXCEEDED: () => 'The journals of workflows are full. This run waits until others have ended.',
+      LIMIT_EXCEEDED: () =>
+        'The journals of workflows are full: they hold 16 MiB until every validator runs this release. Cancel some runs, or upgrade the remaining validators.',
     });
     const [from, length, at] = understood(appendedSchema, answer);
     const asStored = entries.map((entry) => ({ at, node: tools.self, ...entry }));
-    // Skip the read only if exactly these entries were stored. The validators drop duplicates, and may answer a wait
-    // immediately.
-    const isCertain = entries.length === 1 || entries.every(({ kind }) => kind !== 'waits');
+    // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
+    // immediately, and may answer a refusal by assigning the run anew.
+    const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
     if (isCertain && length === from + entries.length) this.#learn(from, asStored);
     await this.read(length);
   }
@@ -147,6 +231,7 @@ export class OwnJournal {
     if (from > this.entries.length) return; // Earlier entries are missing; a read will fetch them.
     for (const entry of entries.slice(this.entries.length - from)) {
       this.entries.push(entry);
+      if (bytesOf(entry) > maxKeptBytes) this.#heldBytes += bytesOf(entry);
       this.#parts.onEntry(entry);
     }
     this.#parts.onNews();

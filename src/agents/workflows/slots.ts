@@ -4,6 +4,8 @@ import { untilAborted } from '../../base/runtime/waiting.ts';
 export class Slots {
   #free: number;
   readonly #line = new Set<() => void>();
+  /** A new iterator would pass all deleted places again. This one never ends: it is used only if somebody waits. */
+  readonly #first = this.#line.values();
 
   constructor(count: number) {
     this.#free = count;
@@ -26,7 +28,7 @@ export class Slots {
   }
 
   leave(): void {
-    const [next] = this.#line;
+    const next = this.#line.size > 0 ? this.#first.next().value : undefined;
     if (next === undefined) this.#free += 1;
     else {
       this.#line.delete(next);

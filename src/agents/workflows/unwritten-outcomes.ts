@@ -2,6 +2,7 @@
  * The outcomes of steps that ran on this node and are not in a journal yet. They outlive the execution of their run,
  * because this node may lose the run and get it back.
  */
+import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
 import type { Written } from './journal/commands.ts';
 
 /** The outcomes of one run, by their place in it. */
@@ -11,8 +12,8 @@ export interface Outcomes {
   delete(place: string): void;
 }
 
-/** The size limit of all journals together. Above it, the oldest outcomes are dropped. */
-const maxBytes = 16 << 20;
+/** Room for the largest result, and for many small ones. Above it, the oldest outcomes are dropped. */
+const maxBytes = maxLargeValueBytes + (16 << 20);
 const bytesOf = ({ value }: Written): number => 1_024 + (value?.length ?? 0);
 
 export class UnwrittenOutcomes {
@@ -32,6 +33,7 @@ export class UnwrittenOutcomes {
     this.#delete(run, place);
     this.#runs.set(run, (this.#runs.get(run) ?? new Map<string, Written>()).set(place, outcome));
     this.#bytes += bytesOf(outcome);
+    if (this.#bytes <= maxBytes) return;
     for (const [oldest, outcomes] of this.#runs) {
       for (const first of outcomes.keys()) {
         if (this.#bytes <= maxBytes) return;

@@ -31,8 +31,8 @@ export interface Workflows {
    * Starts a run, and resolves when the run is stored. The run waits until some node defines the workflow. If `id` is
    * in use with the same workflow and input, returns the existing run.
    *
-   * Throws `ALREADY_EXISTS` (`id` is in use with another workflow or input), `PAYLOAD_TOO_LARGE` (input above 32 KiB),
-   * `LIMIT_EXCEEDED`, and the errors of any command.
+   * Throws `ALREADY_EXISTS` (`id` is in use with another workflow or input), `PAYLOAD_TOO_LARGE` (input above 64 MiB),
+   * `LIMIT_EXCEEDED` (the storage is full), and the errors of any command.
    *
    * @example
    * const run = await mesh.workflows.start('release', 'v2.0.0', { id: 'release-2.0.0' });
@@ -41,7 +41,7 @@ export interface Workflows {
   start<Result = Value>(workflow: string, input?: unknown, options?: StartRunOptions): Promise<WorkflowRun<Result>>;
   /** Returns a handle for a run, without checking that the run exists. */
   get<Result = Value>(id: string): WorkflowRun<Result>;
-  /** Lists runs, newest first. */
+  /** Lists runs, newest first. Questions above 32 KiB are left out: `status` has them. */
   list(options?: ListRunsOptions): Promise<readonly WorkflowStatus[]>;
   /** Returns the names of up to 200 workflows that live nodes define. */
   defined(options?: Patience): Promise<readonly string[]>;
@@ -66,6 +66,11 @@ export interface WorkflowOptions {
    * `signal` loses its slot after 5 s.
    */
   readonly concurrency?: number;
+  /**
+   * How long a run is kept after it has ended, in milliseconds: at least 1,000, or `Infinity`. By default it is kept for
+   * a week, or less when storage is short. A time that you choose is never shortened.
+   */
+  readonly keepMs?: number;
 }
 
 export interface Workflow<Input, Result> {
@@ -86,7 +91,7 @@ interface Patience {
 }
 
 export interface StartRunOptions extends Patience {
-  /** 1 to 256 characters. Default: the name of the workflow, followed by twelve random characters. */
+  /** 1 to 256 characters. Default: the name of the workflow, followed by twelve hexadecimal digits. */
   readonly id?: string | undefined;
 }
 
@@ -98,6 +103,13 @@ export interface ListRunsOptions extends Patience {
   readonly limit?: number | undefined;
 }
 
+export interface HistoryOptions extends Patience {
+  /** Returns only this many events, the latest. Default: all. */
+  readonly last?: number | undefined;
+  /** `false` leaves out the values above 32 KiB. Default `true`. */
+  readonly largeValues?: boolean | undefined;
+}
+
 /** A handle for a run on any node. All methods throw `NOT_FOUND` if no run has this id. */
 export interface WorkflowRun<Result = Value> {
   readonly id: string;
@@ -105,8 +117,9 @@ export interface WorkflowRun<Result = Value> {
    * Resolves with the return value of the workflow. By default it waits until the run ends or `signal` aborts.
    *
    * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. If the run is
-   * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed) or `WORKFLOW_FAILED` (a step keeps crashing its
-   * process). Rejects with `TIMED_OUT` after `timeoutMs`.
+   * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed), `WORKFLOW_FAILED` (a step keeps crashing its
+   * process), `LIMIT_EXCEEDED` (the storage is full) or `WRONG_VERSION` (the validators must be upgraded for its size).
+   * Rejects with `TIMED_OUT` after `timeoutMs`.
    */
   result(options?: Patience): Promise<Result>;
   status(options?: Patience): Promise<WorkflowStatus>;
@@ -118,8 +131,11 @@ export interface WorkflowRun<Result = Value> {
    * for await (const { waitsFor } of run.watch()) for (const { name, question } of waitsFor) ask(name, question);
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<WorkflowStatus>;
-  /** Returns the events of the run so far, in order. Step results are dropped when the run ends; approvals are kept. */
-  history(options?: Patience): Promise<readonly WorkflowEvent[]>;
+  /**
+   * Returns the events of the run so far, in order, with the first 16 MiB of their values. Step results are dropped when
+   * the run ends; approvals are kept.
+   */
+  history(options?: HistoryOptions): Promise<readonly WorkflowEvent[]>;
   /** Lets running steps finish, and starts no new ones until `resume`. */
   pause(options?: Patience): Promise<void>;
   /**
@@ -133,6 +149,11 @@ export interface WorkflowRun<Result = Value> {
    * `NOT_PERMITTED` if the run has already ended.
    */
   cancel(options?: Patience): Promise<void>;
+  /**
+   * Deletes a run that has ended, and frees its id. Its children stay. Throws `NOT_PERMITTED` if the run is open, or if
+   * it is a child whose parent may still need its result.
+   */
+  delete(options?: Patience): Promise<void>;
   /**
    * Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the
    * run has ended.
@@ -162,8 +183,8 @@ export interface WorkflowStatus {
   readonly version: number | undefined;
   /**
    * - `waiting`: no live node defines this workflow in this version.
-   * - `stuck`: the code does not match the journal, or 16 processes in a row exited during one step. `result` reports
-   *   which. Fix the cause, and call `resume`.
+   * - `stuck`: the code does not match the journal, 16 processes in a row exited during one step, or there is no room
+   *   for a result. `result` reports which. Fix the cause, and call `resume`.
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
@@ -221,6 +242,8 @@ export interface WorkflowEvent {
   readonly tries: number | undefined;
   /** A result, an input, a question or an error. */
   readonly value: Value;
+  /** The encoded size of the value, if that was left out to keep the history small. */
+  readonly omittedBytes?: number;
 }
 
 /**
@@ -236,10 +259,9 @@ export interface Flow {
   /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
   readonly now: number;
   /**
-   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 32
-   * KiB (`PAYLOAD_TOO_LARGE`): store large results elsewhere, and return a reference. If the node dies before the
-   * result is stored, the step runs again elsewhere, so send `key` or `token` with each write. Rejects with
-   * `HANDLER_FAILED` when the last attempt has failed.
+   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 64
+   * MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs again elsewhere, so send
+   * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed.
    *
    * @example
    * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });

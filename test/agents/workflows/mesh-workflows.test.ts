@@ -1,4 +1,4 @@
-/** Workflows whose connection to the validators fails in every way, and a journal without room. */
+/** Workflows whose connection to the validators fails in every way. */
 import { describe, expect, it, vi } from 'vitest';
 import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
@@ -7,25 +7,15 @@ import { QuorateError } from '../../../src/base/errors.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
 import { createMesh } from '../../../src/node/mesh.ts';
-import type { AnyReducer } from '../../../src/protocols/coordination/machine/reducer.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/coordination/local-tools.ts';
+import { outcomeOf, until } from './waiting.ts';
 
 const faults: readonly Fault[] = ['before', 'after', 'later'];
-
-async function until(shared: SharedOrder, isSo: () => boolean): Promise<void> {
-  for (let waited = 0; !isSo(); waited += 50) {
-    if (waited > 600_000) throw new Error(`Not so after ten minutes: ${isSo}`);
-    await shared.clock.advance(50);
-    shared.runLate();
-    shared.tick();
-    await settle();
-  }
-}
 
 describe.each([1, 2, 3, 4, 5])('seed %i', (seed) => {
   it('each step runs once and in order, whatever becomes of the commands', async () => {
     const rng = seededRng(seed);
-    const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+    const shared = new SharedOrder([new JournalReducer()]);
     const tools = shared.node();
     const workflows = new MeshWorkflows(tools);
     const begun: number[] = [];
@@ -53,37 +43,8 @@ describe.each([1, 2, 3, 4, 5])('seed %i', (seed) => {
   });
 });
 
-it('a run waits while the journals are full, and goes on when there is room', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer], undefined, 200_000);
-  const errors: unknown[] = [];
-  const tools = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
-  const workflows = new MeshWorkflows(tools);
-  const fill = async (flow: Flow): Promise<void> => {
-    for (let step = 0; step < 3; step++) await flow.step(`step ${step}`, () => 'x'.repeat(20_000));
-    await flow.event('end');
-  };
-  workflows.define('fill', fill);
-  const [one, two] = [await workflows.start('fill', 1), await workflows.start('fill', 2)];
-  await until(shared, () => errors.length > 0);
-  expect(errors[0]).toMatchObject({ code: 'LIMIT_EXCEEDED' });
-  const steps = async (): Promise<number[]> => [(await one.status()).steps, (await two.status()).steps];
-  expect((await steps()).sort()).toEqual([2, 2]);
-  const later = shared.clock.now() + 30_000;
-  await until(shared, () => shared.clock.now() > later);
-  expect(errors).toHaveLength(2); // One for each run.
-  await one.cancel();
-  let isDone = false;
-  await until(shared, () => {
-    void two.status().then((status) => {
-      isDone = status.steps === 3;
-    });
-    return isDone;
-  });
-  await workflows.stop();
-});
-
 it('a node whose workflows the validators refused offers them again, and then takes its runs', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const errors: unknown[] = [];
   const tools = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
   vi.spyOn(tools.client, 'submit').mockResolvedValueOnce({ ok: false, code: 'LIMIT_EXCEEDED', data: {} });
@@ -99,7 +60,7 @@ it('a node whose workflows the validators refused offers them again, and then ta
 });
 
 it('what a malicious member writes into journals ends no process', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const [honest, hostile] = [shared.node(), shared.node()];
   const { client, self } = hostile;
   const workflows = new MeshWorkflows(honest);
@@ -135,7 +96,7 @@ describe('a child run', () => {
 
   /** A parent on one node, whose only call is a child run on another one, which has begun. */
   async function family(code: (flow: Flow, cut: () => void) => unknown = childOf) {
-    const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+    const shared = new SharedOrder([new JournalReducer()]);
     const [first, second] = [shared.node(), shared.node()] as const;
     const [parents, children] = [new MeshWorkflows(first), new MeshWorkflows(second)] as const;
     const cut = (): void => shared.fail(first.self, 'before', 'before', 'before');
@@ -217,7 +178,7 @@ describe('a child run', () => {
 });
 
 it('a run begins though a validator refused at first to tell of it', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const errors: unknown[] = [];
   const tools = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
   const query = tools.client.query.bind(tools.client);
@@ -240,15 +201,15 @@ it('a run begins though a validator refused at first to tell of it', async () =>
 });
 
 it('a run goes on after a validator has refused what it did, and does nothing twice', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const errors: unknown[] = [];
   const tools = { ...shared.node(), onError: (error: unknown) => void errors.push(error) };
-  const submit = tools.client.submit.bind(tools.client);
+  const repeat = tools.client.repeat.bind(tools.client);
   let refusals = 2;
-  vi.spyOn(tools.client, 'submit').mockImplementation(async (command, options) =>
+  vi.spyOn(tools.client, 'repeat').mockImplementation(async (command, options) =>
     command.kind === 'journal.append' && refusals-- > 0
       ? { ok: false, code: 'VALIDATOR_FAILED', data: {} }
-      : submit(command, options),
+      : repeat(command, options),
   );
   const workflows = new MeshWorkflows(tools);
   let begun = 0;
@@ -263,7 +224,7 @@ it('a run goes on after a validator has refused what it did, and does nothing tw
 });
 
 it('a cancelled step that ignores its signal keeps its place from others for seconds only', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   const begun: string[] = [];
   const code = (flow: Flow): Promise<unknown> =>
@@ -287,7 +248,7 @@ it('a cancelled step that ignores its signal keeps its place from others for sec
 
 describe('a step that blocks its process for longer than the lease', () => {
   async function blocked(nodes: number, step: (block: () => void, signal: AbortSignal) => unknown) {
-    const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+    const shared = new SharedOrder([new JournalReducer()]);
     const warnings: unknown[] = [];
     let begun = 0;
     const block = (): void => {
@@ -340,7 +301,7 @@ it.each([
   ['an object that throws when it is read', Object.defineProperty({}, 'name', { enumerable: true, get: () => fail() })],
   ['an error whose message is cut within a character', new Error(`${'x'.repeat(1_022)}😀😀`)],
 ])('a workflow and a step may throw %s', async (_, thrown) => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   const seen: unknown[] = [];
   const { start } = workflows.define('work', async (flow) => {
@@ -358,7 +319,7 @@ function fail(): never {
 }
 
 it('a node that stops does not wait for the next try of a step', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   let tries = 0;
   const refused = (): never => {
@@ -382,7 +343,7 @@ describe('a run that has lost 16 processes in a row', () => {
 
   /** Each life of the first node takes the run, and ends without a word; the next begins. */
   async function afterLives(lives: number, entries: readonly object[], code: (flow: Flow) => unknown) {
-    const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+    const shared = new SharedOrder([new JournalReducer()]);
     const [{ client, self }, other] = [shared.node(), shared.node()];
     const workflows = new MeshWorkflows(other);
     const run = await workflows.start('work');
@@ -436,7 +397,7 @@ describe('a run that has lost 16 processes in a row', () => {
 });
 
 it('a run that reuses the id of a forgotten run gets none of its step results', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   const late = Promise.withResolvers<string>();
   workflows.define('work', async (flow, day: string) => {
@@ -446,7 +407,7 @@ it('a run that reuses the id of a forgotten run gets none of its step results', 
   expect(await (await workflows.start('work', 'monday', { id: 'daily' })).result()).toBe('monday');
   late.resolve('stale');
   await settle();
-  shared.clock.sleep(25 * 3_600_000);
+  shared.clock.sleep(8 * 24 * 3_600_000);
   shared.tick();
   let result: unknown;
   void (await workflows.start('work', 'tuesday', { id: 'daily' })).result().then((value) => {
@@ -457,16 +418,8 @@ it('a run that reuses the id of a forgotten run gets none of its step results', 
   await workflows.stop();
 });
 
-/** Lets time pass until the promise settles, and returns its value or its error. */
-async function outcomeOf(shared: SharedOrder, promise: Promise<unknown>): Promise<unknown> {
-  const outcomes: unknown[] = [];
-  void promise.catch((error: unknown) => error).then((outcome) => outcomes.push(outcome));
-  await until(shared, () => outcomes.length > 0);
-  return outcomes[0];
-}
-
 it('a step is not repeated because its result cannot be stored', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   const pay = vi.fn(() => new Set(['receipt']));
   const run = await workflows.define('pay', (flow) => flow.step('pay', pay, { retries: 3 })).start();
@@ -486,7 +439,7 @@ it('a run that has ended leaves no alarm, which would keep its journal in memory
 });
 
 it('a made-up id of a run is valid, or the error says what to do', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   const name = `a${'😀'.repeat(110)}`;
   const child = workflows.define(name, () => 1);
@@ -498,7 +451,7 @@ it('a made-up id of a run is valid, or the error says what to do', async () => {
 });
 
 it('steps that end while the lease is lost are not repeated, however many runs there are', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());
   const paid = Promise.withResolvers<void>();
   const pay = vi.fn(() => paid.promise);
@@ -521,7 +474,7 @@ it('a step whose key is given as undefined gets the default key', async () => {
 });
 
 it('a node that stops lets an undo end, so that the next node does not repeat it', async () => {
-  const shared = new SharedOrder([new JournalReducer() as AnyReducer]);
+  const shared = new SharedOrder([new JournalReducer()]);
   const refunded = Promise.withResolvers<void>();
   const undo = vi.fn(() => refunded.promise);
   const code = async (flow: Flow): Promise<void> => {

@@ -1,10 +1,11 @@
 /** Commands, queries and replies of the workflow journal. */
 import * as v from 'valibot';
+import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { maxNameLength, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
 import { bytes, integer, name, node, row, trace, whole } from '../../../protocols/coordination/machine/shapes.ts';
 
 /** Maximum number of calls in one run: steps, sleeps, waits and child runs. */
-export const maxCalls = 10_000;
+export const maxCalls = 1_000_000;
 /** Maximum number of workflows that one node can serve. Each version counts separately. */
 export const maxServed = 100;
 /** Maximum length of a node's name, in characters. */
@@ -13,6 +14,12 @@ export const maxNodeName = 80;
 const maxLeaseMs = 60_000;
 /** Maximum size of the entries in one command, in bytes. The rest of the command is reserved for names. */
 export const maxBatchBytes = 40 * 1024;
+/** Each entry may take several rows. No release sends more than 40 at once. */
+const maxBatchEntries = 128;
+/** A head lists this many waits. */
+export const maxWaitsShown = 16;
+/** The retention that never ends. */
+export const forEver = Number.MAX_SAFE_INTEGER;
 
 /** The name of a call. It has room for a prefix, as in `event <name>` and `approval <name>`. */
 const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
@@ -27,14 +34,22 @@ const written = v.variant('kind', [
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value }),
   /** The workflow threw an error. Its completed steps are now undone. */
   v.strictObject({ kind: v.literal('failing'), value }),
-  /** The owner releases the run because its code does not match the journal, or a step crashes every process. */
-  v.strictObject({ kind: v.literal('refused'), value }),
+  /**
+   * The owner releases the run because it cannot continue it. With `holds`, it has results that found no room, so it
+   * should get the run back.
+   */
+  v.strictObject({ kind: v.literal('refused'), value, holds: v.optional(v.literal(true)) }),
   v.strictObject({ kind: v.literal('ended'), name: v.picklist(['done', 'failed', 'cancelled']), value }),
 ]);
 export type Written = v.InferOutput<typeof written>;
+/** The entries with which a run is undone, released or ended. There is always room for them. */
+export const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'ended']);
 
 const controls = ['signal', 'approve', 'cancel', 'pause', 'resume'] as const;
 export type Control = (typeof controls)[number];
+
+/** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
+const served = v.strictTuple([name, whole(1), whole(1), v.optional(whole(1))]);
 
 export const journalCommands = v.variant('kind', [
   v.strictObject({
@@ -46,25 +61,24 @@ export const journalCommands = v.variant('kind', [
     parent: v.optional(v.strictTuple([name, whole(1)])),
     trace: v.optional(trace),
   }),
-  /**
-   * Announces the workflows that this node serves, as [name, oldest version, latest version]. The node must repeat it
-   * within `leaseMs`, or its runs move to other nodes.
-   */
+  /** Announces the workflows that this node serves. It must repeat that within `leaseMs`, or its runs move on. */
   v.strictObject({
     kind: v.literal('journal.attend'),
     /** A higher session number releases the runs that the node owned in earlier sessions. */
     session: v.strictTuple([whole(), whole()]),
     leaseMs: whole(100, maxLeaseMs),
-    serves: v.pipe(v.array(v.strictTuple([name, whole(1), whole(1)])), v.maxLength(maxServed)),
+    serves: v.pipe(v.array(served), v.maxLength(maxServed)),
     /** The node's display name. It is recorded because another process may later use the same node id. */
     name: v.optional(v.pipe(v.string(), v.maxLength(maxNodeName))),
+    /** The node can execute large runs: those with large values, or with more calls than format 5 allowed. */
+    large: v.optional(v.literal(true)),
   }),
   v.strictObject({ kind: v.literal('journal.leave') }),
   v.strictObject({
     kind: v.literal('journal.append'),
     id: name,
     token: whole(1),
-    entries: v.pipe(v.array(written), v.minLength(1)),
+    entries: v.pipe(v.array(written), v.minLength(1), v.maxLength(maxBatchEntries)),
   }),
   v.strictObject({
     kind: v.literal('journal.tell'),
@@ -73,11 +87,17 @@ export const journalCommands = v.variant('kind', [
     name: v.optional(name),
     value,
   }),
+  v.strictObject({ kind: v.literal('journal.delete'), id: name }),
 ]);
 
 export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.get'), id: name }),
-  v.strictObject({ kind: v.literal('journal.read'), id: name, after: v.optional(whole()) }),
+  /** With `last`, it skips all entries but that many. */
+  v.strictObject({ kind: v.literal('journal.read'), id: name, after: v.optional(whole()), last: v.optional(whole(1)) }),
+  /** Like `journal.read`, but gives only the size of all but the shortest values. */
+  v.strictObject({ kind: v.literal('journal.outline'), id: name, after: v.optional(whole()) }),
+  /** The question of one of the waits in a head, counted from 0, if that is still the wait with this name. */
+  v.strictObject({ kind: v.literal('journal.question'), id: name, wait: whole(0, maxWaitsShown - 1), name: label }),
   v.strictObject({ kind: v.literal('journal.owned'), node, after: v.optional(whole()) }),
   v.strictObject({
     kind: v.literal('journal.list'),
@@ -121,9 +141,14 @@ export interface Entry {
   /** The name of the call. For `taken`, `lost` and `left` it is the node's name, and for `started` the trace. */
   readonly name?: string | undefined;
   readonly call?: number | undefined;
-  readonly value?: Uint8Array | undefined;
+  /** In an outline, a number stands for a value of that many bytes. */
+  readonly value?: Uint8Array | number | undefined;
   readonly tries?: number | undefined;
 }
+
+/** Returns whether these bytes only refer to a value. */
+export const isLargeValue = (value: Uint8Array | undefined): boolean =>
+  value !== undefined && referenceIn(value) !== undefined;
 
 export const entryRow = row({
   kind: v.picklist(kinds),
@@ -131,7 +156,7 @@ export const entryRow = row({
   node: v.string(),
   name: v.optional(v.string()),
   call: v.optional(integer),
-  value: v.optional(bytes()),
+  value: v.optional(v.union([bytes(), integer])),
   tries: v.optional(integer),
 });
 
@@ -149,7 +174,7 @@ export const headSchema = v.strictObject({
   endedAt: v.optional(v.number()),
   /** The number of steps and other calls that have ended. */
   done: integer,
-  /** Each entry is [name, start time, question]. */
+  /** Each entry is [name, start time, question]. Large questions are left out. */
   waits: v.array(v.tuple([v.string(), v.number(), v.optional(bytes())])),
 });
 export type Head = v.InferOutput<typeof headSchema>;
@@ -159,6 +184,7 @@ export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optiona
 /** `next` is the cursor for the next page. */
 export const entriesSchema = v.strictObject({ entries: v.array(entryRow.schema), next: v.optional(integer) });
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
+export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
 export const ownedSchema = v.strictObject({

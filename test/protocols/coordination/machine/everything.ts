@@ -406,6 +406,7 @@ export const queries = (of: string): Value[] => [
   { kind: 'tasks.queues' },
   { kind: 'journal.get', id: of },
   { kind: 'journal.read', id: of },
+  { kind: 'journal.outline', id: of },
   { kind: 'journal.list' },
   { kind: 'journal.defined' },
   { kind: 'machines.query', name: 'notes', version: 1, query: encodePayload(of, 1_000) },

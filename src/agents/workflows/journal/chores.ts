@@ -1,0 +1,80 @@
+/**
+ * The work on a run that grows with its size: cancelling its children, dropping what only an open run needs, and
+ * deleting the rest once it is forgotten. A change does a portion, and leaves the remainder to a deadline. The head says
+ * what is left to do, and commands and queries go by the head, so they never see rows that only wait to be deleted.
+ */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Change, maxRunsAtOnce } from './change.ts';
+import { nodeTopic, runTopic } from './commands.ts';
+import { add } from './entries.ts';
+import { assign } from './owners.ts';
+import { expire } from './retention.ts';
+import { payerOf, type Run } from './run.ts';
+import { children, part, runRows } from './tables.ts';
+
+/** What visiting a child costs, if deleting a row costs 1. */
+const childCost = 4;
+
+interface Budget {
+  left: number;
+}
+
+/** Cancels an open run that is not being undone yet. */
+export function cancel(change: Change, run: Run, node: NodeId): void {
+  add(change.rows, run, { kind: 'cancel', at: change.time, node });
+  cancelChildren(change, run);
+  if (run.owner === undefined) assign(change, run);
+  else change.context.emit(nodeTopic(run.owner), run.id);
+  change.context.emit(runTopic(run.id), true);
+}
+
+/** Call it when a run begins to be undone. From then on it can start no child. */
+export function cancelChildren({ rows, chores }: Change, run: Run): void {
+  if (rows.first(children, [run.number, part.child]) === undefined) return;
+  run.cancelledUpTo = 0;
+  chores.add(run);
+}
+
+/** Does a portion of the chores, parents before their children. */
+export function doChores(change: Change): void {
+  const { chores, context, time } = change;
+  const budget = { left: maxRunsAtOnce * childCost };
+  for (const run of chores) {
+    const isDone = cancelSome(change, run, budget) && dropSome(change, run, budget);
+    if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
+    chores.delete(run);
+  }
+}
+
+/** Returns true if no child is left to cancel. A child that is being undone takes care of its own children. */
+function cancelSome(change: Change, run: Run, budget: Budget): boolean {
+  const { number, cancelledUpTo } = run;
+  if (cancelledUpTo === undefined) return true;
+  const after = [number, part.child, cancelledUpTo] as [number, 0, number];
+  for (const [key] of change.rows.range(children, [number, part.child], { after })) {
+    if (budget.left <= 0) return false;
+    budget.left -= childCost;
+    const child = change.runs.get(key[2]) as Run;
+    if (child.undoing === undefined && child.ended === undefined) cancel(change, child, run.undoneBy as NodeId);
+    run.cancelledUpTo = child.number;
+  }
+  run.cancelledUpTo = undefined;
+  return true;
+}
+
+/** Returns true if no row is left to delete. */
+function dropSome(change: Change, run: Run, budget: Budget): boolean {
+  if (run.ended === undefined) return true;
+  const { rows, runs } = change;
+  const firstKept = run.isForgotten ? part.head : part.entry;
+  for (const [key] of rows.range(runRows, [run.number])) {
+    if (key[1] >= firstKept) break;
+    if (budget.left <= 0) return false;
+    rows.delete(runRows, key);
+    const child = key[1] === part.child ? runs.get((key as number[])[2] as number) : undefined;
+    budget.left -= child === undefined ? 1 : childCost;
+    if (child?.isOverdue) expire(change, child);
+  }
+  if (run.isForgotten) runs.remove(run);
+  return true;
+}

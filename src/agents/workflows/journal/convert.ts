@@ -1,0 +1,50 @@
+/** Takes over the journals of format 5. */
+import * as v from 'valibot';
+import type { Value } from '../../../base/value.ts';
+import { bytes, knownNode, row, whole } from '../../../protocols/coordination/machine/shapes.ts';
+import { lease, newWorker } from './attendance.ts';
+import type { Change } from './change.ts';
+import { entryRow } from './commands.ts';
+import { add, type WholeEntry } from './entries.ts';
+import { keep } from './retention.ts';
+import { newRun, payerOf } from './run.ts';
+import { buffer } from './signals.ts';
+import { children, part } from './tables.ts';
+
+const serves = v.array(v.strictTuple([v.string(), v.number(), v.number(), v.optional(v.number())]));
+const signalRow = row({ name: v.string(), node: knownNode, value: v.optional(bytes()) });
+const snapshotSchema = v.strictObject({
+  workers: v.array(v.strictTuple([knownNode, v.strictTuple([whole(), whole()]), serves, v.optional(v.string())])),
+  runs: v.array(
+    v.strictTuple([
+      ...([v.string(), v.string(), knownNode, v.number(), v.optional(v.number())] as const),
+      ...([v.number(), v.number(), v.optional(knownNode)] as const),
+      v.array(entryRow.schema),
+      v.array(signalRow.schema),
+    ]),
+  ),
+});
+
+/** Runs that have ended get the default retention, counted from their end. */
+export function convert(change: Change, snapshot: Value, deadlines: ReadonlyMap<string, number>): void {
+  const { rows, workers, runs, time } = change;
+  const former = v.parse(snapshotSchema, snapshot ?? { workers: [], runs: [] });
+  for (const [node, session, served, name] of former.workers) {
+    const worker = workers.add({ ...newWorker(node, session, 0), name });
+    workers.serve(node, served);
+    lease(change, worker, deadlines.get(`n/${node}`) ?? time);
+  }
+  for (const [id, workflow, starter, number, parent, version, token, owner, entries, signals] of former.runs) {
+    const run = newRun({ number, id, workflow, starter, parent, startedAt: entries[0]?.at ?? time });
+    runs.add(Object.assign(run, { version, token, owner }));
+    for (const entry of entries) add(rows, run, entry as WholeEntry);
+    for (const signal of signals) buffer(rows, run, signal);
+    if (parent !== undefined) rows.put(children, [parent, part.child, number], true, payerOf(run));
+    const worker = owner === undefined ? undefined : workers.get(owner);
+    if (worker !== undefined) worker.load += 1;
+    if (run.ended === undefined) continue;
+    run.waiting = 0;
+    keep(change, run);
+    change.chores.add(run);
+  }
+}

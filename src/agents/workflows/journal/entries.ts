@@ -1,0 +1,102 @@
+/** The entries of a run, and the rows that follow from them: which calls have ended, wait, or are undone. */
+import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
+import { type Entry, isLargeValue, type Written } from './commands.ts';
+import { payerOf, type Run } from './run.ts';
+import { calls, entries, labels, part, results, type StoredEntry, undone, waits } from './tables.ts';
+
+/** An entry with its value, and not with the size of that. */
+export type WholeEntry = Entry & { readonly value?: Uint8Array | undefined };
+
+/** Values up to this size stay in their entry, and in an outline. A row of their own would take more space. */
+const maxShortBytes = 64;
+/** The most calls that a node can replay which knows only format 5. */
+const maxFormerCalls = 10_000;
+
+export const isShort = (value: Uint8Array): boolean => value.length <= maxShortBytes && !isLargeValue(value);
+
+/** Returns whether the value of this entry is dropped when its run ends. Approvals are kept. */
+export const isResult = (kind: string, name: string | undefined): boolean =>
+  kind === 'done' && name?.startsWith('approval ') !== true;
+
+/** Appends an entry, and updates the head and the rows that follow from it. */
+export function add(rows: Rows, run: Run, entry: WholeEntry): void {
+  const { kind, at, node, name, call, value, tries } = entry;
+  const { number, length: index } = run;
+  const payer = payerOf(run, node);
+  const isApart = value !== undefined && !isShort(value) && isResult(kind, name);
+  if (isApart) rows.put(results, [number, part.result, index], value, payer);
+  const stored: StoredEntry = [kind, at, node, name, call, isApart ? valueBytes(value) : value, tries];
+  rows.put(entries, [number, part.entry, index], stored, payer);
+  run.length += 1;
+  run.lastAt = at;
+  run.isLarge ||= isLargeValue(value) || (call ?? 0) >= maxFormerCalls;
+  if (call === undefined) steer(run, entry, index);
+  else if (kind === 'done' || kind === 'failed') settle(rows, run, call, node);
+  else if (kind === 'waits') {
+    rows.put(calls, [number, part.call, call], [index, name ?? ''], payer);
+    rows.put(waits, [number, part.wait, index], true, payer);
+    rows.put(labels, [number, part.label, name ?? '', index], call, payer);
+    run.waiting += 1;
+  } else rows.put(undone, [number, part.undone, call], true, payer);
+}
+
+function settle(rows: Rows, run: Run, call: number, node: string): void {
+  const { number } = run;
+  const wait = run.waiting > 0 ? rows.get(calls, [number, part.call, call]) : undefined;
+  if (wait !== undefined && wait !== true) {
+    const [index, label] = wait;
+    rows.delete(calls, [number, part.call, call]);
+    rows.delete(waits, [number, part.wait, index]);
+    rows.delete(labels, [number, part.label, label, index]);
+    run.waiting -= 1;
+  }
+  run.settled += 1;
+  if (call === run.inOrder) run.inOrder += 1;
+  else rows.put(calls, [number, part.call, call], true, payerOf(run, node));
+}
+
+/** Applies an entry that belongs to no call. */
+function steer(run: Run, { kind, at, node, name }: Entry, index: number): void {
+  if (kind === 'taken') run.taken = index;
+  if (kind === 'taken' || kind === 'resume') run.runningSince = at;
+  if (kind === 'pause' || kind === 'resume' || kind === 'cancel') run.isPaused = kind === 'pause';
+  if (kind === 'refused') run.refusal = index;
+  else if (kind === 'resume' || kind === 'cancel') run.refusal = undefined;
+  if (kind === 'ended') run.ended = name as Run['ended'];
+  if ((kind === 'cancel' || kind === 'failing') && run.undoing === undefined) {
+    run.undoing = kind === 'cancel' ? 'cancelled' : 'failed';
+    run.undoneBy = node as NodeId;
+  }
+}
+
+/** Returns whether an entry is a duplicate, or is superseded by an earlier entry. */
+export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
+  if (run.ended !== undefined) return true;
+  switch (entry.kind) {
+    case 'done':
+    case 'failed':
+    case 'waits': {
+      if (entry.call < run.inOrder) return true;
+      const hasRows = run.settled > run.inOrder || run.waiting > 0;
+      const known = hasRows ? rows.get(calls, [run.number, part.call, entry.call]) : undefined;
+      return entry.kind === 'waits' ? known !== undefined : known === true;
+    }
+    case 'undone':
+    case 'notUndone':
+      return rows.has(undone, [run.number, part.undone, entry.call]);
+    case 'failing':
+      return run.undoing !== undefined;
+    case 'ended':
+      return (run.undoing ?? 'done') !== entry.name;
+    case 'refused':
+      return false;
+  }
+}
+
+/** Returns an entry that exists, and that is not the result of a step. */
+export function entryAt(rows: RowReader, run: Run, index: number): WholeEntry {
+  const [kind, at, node, name, call, value, tries] = rows.get(entries, [run.number, part.entry, index]) as StoredEntry;
+  return { kind, at, node, name, call, value: value as Uint8Array | undefined, tries };
+}

@@ -1,0 +1,81 @@
+/** Who owns a run: assigning it, taking it away, and ending it. */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Change } from './change.ts';
+import { nodeTopic, runTopic } from './commands.ts';
+import { add, entryAt, type WholeEntry } from './entries.ts';
+import { keep } from './retention.ts';
+import type { Run } from './run.ts';
+import { children, part } from './tables.ts';
+
+/** Changes of owner are recorded until a run has this many entries besides those of its calls. */
+const maxOtherEntries = 40_000;
+
+/** How a node has lost a run. */
+export type Loss = 'lost' | 'left';
+
+/** Gives an ownerless run to a node that serves it, if there is one. `last` is chosen only if there is no other. */
+export function assign(change: Change, run: Run, last?: NodeId): void {
+  if (endsUnbegun(change, run) || run.refusal !== undefined) return;
+  const chosen = change.workers.choose(run, last);
+  if (chosen === undefined) return;
+  const { context, time } = change;
+  const { worker, version, keepMs } = chosen;
+  worker.load += 1;
+  run.owner = worker.node;
+  run.holder = undefined;
+  run.version = version;
+  run.keepMs = keepMs;
+  run.token = context.nextToken();
+  addMove(change, run, { kind: 'taken', at: time, node: worker.node, name: worker.name });
+  context.emit(nodeTopic(worker.node), run.id);
+  context.emit(runTopic(run.id), true);
+}
+
+/** Ends a cancelled run that has nothing to undo. Returns whether it did. */
+function endsUnbegun(change: Change, run: Run): boolean {
+  if (run.undoing !== 'cancelled' || run.settled > 0) return false;
+  if (run.holder !== undefined && change.workers.get(run.holder) !== undefined) return false;
+  add(change.rows, run, { kind: 'ended', at: change.time, node: run.undoneBy as NodeId, name: 'cancelled' });
+  end(change, run);
+  change.context.emit(runTopic(run.id), true);
+  return true;
+}
+
+/** Takes a run from its owner and reassigns it, preferably to another node. */
+export function handOver(change: Change, run: Run): void {
+  const { owner } = run;
+  if (owner === undefined) return;
+  lose(change, run, 'lost');
+  assign(change, run, owner);
+  change.context.emit(nodeTopic(owner), run.id);
+}
+
+/** Removes the owner of a run, and records that. */
+export function lose(change: Change, run: Run, kind: Loss): void {
+  const name = run.taken === undefined ? undefined : entryAt(change.rows, run, run.taken).name;
+  addMove(change, run, { kind, at: change.time, node: run.owner as NodeId, name });
+  release(change, run);
+}
+
+/** Removes the owner of a run. */
+export function release({ rows, workers }: Change, run: Run): void {
+  const worker = run.owner === undefined ? undefined : workers.get(run.owner);
+  if (worker !== undefined && run.token > worker.floor) worker.load -= 1;
+  run.owner = undefined;
+  // Once the run has made a recorded call, its version must not change.
+  const isBegun = run.settled + run.waiting > 0 || rows.first(children, [run.number, part.child]) !== undefined;
+  if (!isBegun) run.version = 0;
+}
+
+/** Completes the `ended` entry of a run. */
+export function end(change: Change, run: Run): void {
+  release(change, run);
+  run.waiting = 0;
+  keep(change, run);
+  change.chores.add(run);
+}
+
+/** Records a change of owner. Correctness does not depend on it, so a run that moves without end stops growing. */
+function addMove({ rows }: Change, run: Run, entry: WholeEntry): void {
+  if (run.length - 3 * (run.settled + run.waiting) < maxOtherEntries) add(rows, run, entry);
+}

@@ -1,0 +1,163 @@
+/** The answers to the journal's queries. Each reads a bounded number of rows, and fits into a reply. */
+import { encodeValue } from '../../../base/encoding/codec.ts';
+import { valueBytes } from '../../../base/encoding/value-reference.ts';
+import type { Value } from '../../../base/value.ts';
+import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
+import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
+import { type Head, isLargeValue, type JournalQuery, maxWaitsShown } from './commands.ts';
+import { entryAt, isResult, isShort, type WholeEntry } from './entries.ts';
+import { refused } from './refusals.ts';
+import { findRun, type Run, readRun, unpackRun } from './run.ts';
+import { byWorkflow, entries, offers, open, owned, part, results, runRows, waits } from './tables.ts';
+import { readWorker } from './workers.ts';
+
+/** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
+const maxPageBytes = 64 * 1024;
+const maxPageEntries = 256;
+const maxPageRuns = 100;
+const maxPageNames = 200;
+/** A page of runs also ends after this many rows, even if it is still empty. */
+const maxPageRows = 1_000;
+/** The most bytes of questions in one head. */
+const maxQuestionBytes = 40 * 1024;
+
+export function answerTo(query: JournalQuery, rows: RowReader): Answer {
+  if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
+  if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
+  if (query.kind === 'journal.defined') return done(definedNames(rows));
+  const run = findRun(rows, query.id);
+  if (run === undefined) return refused('NOT_FOUND', { id: query.id });
+  if (query.kind === 'journal.question') {
+    const wait = firstWaits(rows, run)[query.wait];
+    return done(wait?.name === query.name ? wait.value : undefined);
+  }
+  if (query.kind === 'journal.outline') return done(pageOfEntries(rows, run, query.after ?? 0, true));
+  if (query.kind === 'journal.read') {
+    return done(pageOfEntries(rows, run, Math.max(query.after ?? 0, run.length - (query.last ?? run.length)), false));
+  }
+  const last = run.ended === undefined ? run.refusal : run.length - 1;
+  const outcome = last === undefined ? undefined : entryAt(rows, run, last).value;
+  return done({ head: headOf(rows, run), ...(outcome !== undefined && { outcome }) });
+}
+
+function headOf(rows: RowReader, run: Run): Head {
+  const { id, workflow, version, owner, startedAt, lastAt, settled, ended } = run;
+  let room = maxQuestionBytes;
+  return {
+    id,
+    workflow,
+    ...(version > 0 && { version }),
+    state: stateOf(run),
+    ...(owner !== undefined && { node: owner }),
+    startedAt,
+    ...(ended !== undefined && { endedAt: lastAt }),
+    done: settled,
+    waits: firstWaits(rows, run).map(({ name = '', at, value }) => {
+      if (value === undefined || value.length > room || isLargeValue(value)) return [name, at, undefined];
+      room -= value.length;
+      return [name, at, value];
+    }),
+  };
+}
+
+function firstWaits(rows: RowReader, run: Run): readonly WholeEntry[] {
+  if (run.waiting === 0) return [];
+  const first = rows.range(waits, [run.number, part.wait]).take(maxWaitsShown);
+  return first.map(([[, , index]]) => entryAt(rows, run, index)).toArray();
+}
+
+function stateOf({ ended, refusal, isPaused, undoing, owner }: Run): Head['state'] {
+  if (ended !== undefined) return ended;
+  if (refusal !== undefined) return 'stuck';
+  if (isPaused) return 'paused';
+  if (owner === undefined) return 'waiting';
+  return undoing === undefined ? 'running' : 'undoing';
+}
+
+function pageOfEntries(rows: RowReader, run: Run, after: number, isOutline: boolean): Value {
+  const { number, length, ended } = run;
+  const page: Value[] = [];
+  let room = maxPageBytes;
+  const left = rows.range(entries, [number, part.entry], { from: [number, part.entry, after] });
+  for (const [[, , index], [kind, at, node, name, call, stored, tries]] of left) {
+    let value = ended !== undefined && isResult(kind, name) ? undefined : stored;
+    if (typeof value === 'number' && !isOutline) value = rows.get(results, [number, part.result, index]);
+    room -= Buffer.byteLength(name ?? '') + (typeof value === 'object' ? value.length : 0);
+    if (typeof value === 'object' && isOutline && !isShort(value)) value = valueBytes(value);
+    page.push([kind, at, node, name, call, value, tries]);
+    if (room <= 0 || page.length === maxPageEntries) break;
+  }
+  const end = after + page.length;
+  return { entries: page, next: end < length ? end : undefined };
+}
+
+type Listing = JournalQuery & { kind: 'journal.list' };
+
+/** Returns one page of the matching runs, newest first. */
+function pageOfRuns(rows: RowReader, query: Listing): Value {
+  const runs: Head[] = [];
+  let [room, rowsLeft] = [maxPageBytes, maxPageRows];
+  let next: number | undefined;
+  let visited: number | undefined;
+  for (const [number, run] of candidates(rows, query)) {
+    const isWanted = run !== undefined && !run.isForgotten && (query.open !== false || run.ended !== undefined);
+    if (rowsLeft <= 0) return { runs, next: visited };
+    if (isWanted && (room <= 0 || runs.length === maxPageRuns)) return { runs, next };
+    visited = number;
+    rowsLeft -= run === undefined ? 1 : 2;
+    if (!isWanted) continue;
+    const head = headOf(rows, run);
+    runs.push(head);
+    next = number;
+    room -= encodeValue(head).length;
+    rowsLeft -= 2 * head.waits.length;
+  }
+  return { runs, next: undefined };
+}
+
+/** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
+function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
+  const { workflow, after = Number.MAX_SAFE_INTEGER } = query;
+  if (query.open === true) {
+    for (const [[number], its] of rows.range(open, [], { after: [after], reverse: true })) {
+      yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
+    }
+  } else if (workflow !== undefined) {
+    for (const [[, number]] of rows.range(byWorkflow, [workflow], { after: [workflow, after], reverse: true })) {
+      yield [number, readRun(rows, number)];
+    }
+  } else {
+    // The last row of each run is its head.
+    const before = (number: number) => rows.first(runRows, [], { after: [number], reverse: true });
+    for (let found = before(after); found !== undefined; found = before(found[0][0])) {
+      const [[number], head] = found;
+      yield [number, unpackRun(number, head as readonly Value[])];
+    }
+  }
+}
+
+function pageOfOwned(rows: RowReader, { node, after = 0 }: JournalQuery & { kind: 'journal.owned' }): Value {
+  const floor = readWorker(rows, node)?.floor;
+  if (floor === undefined) return { runs: [], next: undefined };
+  const runs: Value[] = [];
+  let room = maxPageBytes;
+  for (const [[, token], number] of rows.range(owned, [node], { after: [node, Math.max(after, floor)] })) {
+    const { id, workflow, version, length } = readRun(rows, number) as Run;
+    runs.push([id, workflow, version, token, length]);
+    room -= Buffer.byteLength(id) + Buffer.byteLength(workflow);
+    if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
+  }
+  return { runs, next: undefined };
+}
+
+function definedNames(rows: RowReader): readonly string[] {
+  const names: string[] = [];
+  let room = maxPageBytes;
+  for (let found = rows.first(offers, []); found !== undefined && room > 0 && names.length < maxPageNames; ) {
+    const [[workflow]] = found;
+    names.push(workflow);
+    room -= Buffer.byteLength(workflow);
+    found = rows.first(offers, [], { after: [workflow] });
+  }
+  return names;
+}

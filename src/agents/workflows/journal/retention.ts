@@ -1,0 +1,63 @@
+/** How long an ended run is kept. */
+import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
+import type { Change } from './change.ts';
+import { forEver } from './commands.ts';
+import { payerOf, type Run } from './run.ts';
+import { children, part } from './tables.ts';
+
+/** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
+const keptMs = 7 * 24 * 3_600_000;
+/** It lasts this long even then, so that those who wait for the run can read its result. */
+const readMs = 60_000;
+/** The time that a running parent gets to store the result of its child. */
+const collectMs = 3_600_000;
+
+const expiryOf = ({ number, keepMs, isOverdue }: Run, at: number): RowDeadline => ({
+  at,
+  key: number,
+  kind: keepMs === undefined && !isOverdue ? 'spare' : 'retention',
+});
+
+function keepUntil({ context }: Change, run: Run, at: number): void {
+  run.expiresAt = at;
+  context.schedule(expiryOf(run, at), payerOf(run));
+}
+
+/** Begins the retention of a run that has ended. */
+export function keep(change: Change, run: Run): void {
+  if (run.keepMs !== forEver) keepUntil(change, run, Math.min(forEver, run.lastAt + (run.keepMs ?? keptMs)));
+}
+
+/** Returns whether the parent of an ended run may still need its result. If the run were gone, it would start again. */
+export function isAwaited({ runs, time }: Change, run: Run): boolean {
+  const parent = run.parent === undefined ? undefined : runs.get(run.parent);
+  if (parent === undefined || parent.ended !== undefined) return false;
+  const isRunning = parent.owner !== undefined && !parent.isPaused;
+  return !isRunning || Math.max(parent.runningSince, run.lastAt) > time - collectMs;
+}
+
+/** Forgets a run whose retention has ended, unless somebody may be about to read its result. */
+export function expire(change: Change, run: Run): void {
+  const { time } = change;
+  const readBy = run.keepMs === undefined ? run.lastAt + readMs : time;
+  const until = isAwaited(change, run) ? time + collectMs : readBy;
+  if (until <= time) forget(change, run);
+  else {
+    unschedule(change, run);
+    run.isOverdue = true;
+    keepUntil(change, run, until);
+  }
+}
+
+function unschedule({ context }: Change, run: Run): void {
+  if (run.expiresAt !== undefined) context.unschedule(expiryOf(run, run.expiresAt));
+  run.expiresAt = undefined;
+}
+
+/** Hides an ended run at once, and frees its id. Its rows are deleted as a chore. */
+export function forget(change: Change, run: Run): void {
+  unschedule(change, run);
+  if (run.parent !== undefined) change.rows.delete(children, [run.parent, part.child, run.number]);
+  run.isForgotten = true;
+  change.chores.add(run);
+}

@@ -1,0 +1,78 @@
+/**
+ * The rows of the journal. All rows of one run are adjacent: their keys begin with its number, and then with one of the
+ * parts below. So a step changes one or two pages, and a run is dropped by deleting a range.
+ */
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import type { Value } from '../../../base/value.ts';
+import { table } from '../../../protocols/coordination/machine/rows.ts';
+import type { EntryKind, Serves } from './commands.ts';
+
+/** The parts before `entry` are needed only while the run is open. The head comes last, so it is deleted last. */
+export const part = {
+  child: 0,
+  call: 1,
+  wait: 2,
+  label: 3,
+  signal: 4,
+  sender: 5,
+  undone: 6,
+  result: 7,
+  entry: 8,
+  head: 9,
+} as const;
+type Part = typeof part;
+
+const ofRuns = 'journal.run';
+
+/** The fields of `entryRow`. A number in the place of the value is the size of a value in `results`. */
+export type StoredEntry = readonly [
+  kind: EntryKind,
+  at: number,
+  node: string,
+  name: string | undefined,
+  call: number | undefined,
+  value: Uint8Array | number | undefined,
+  tries: number | undefined,
+];
+
+/** All parts of all runs. */
+export const runRows = table<[run: number, part: number], Value>(ofRuns);
+export const heads = table<[run: number, Part['head']], readonly Value[]>(ofRuns);
+export const entries = table<[run: number, Part['entry'], index: number], StoredEntry>(ofRuns);
+/** The values of `done` entries that are too long to outlast the run. */
+export const results = table<[run: number, Part['result'], index: number], Uint8Array>(ofRuns);
+export const children = table<[run: number, Part['child'], child: number]>(ofRuns);
+/** `true` for a call that has ended, unless `Run.inOrder` covers it. For a call that waits, its entry and label. */
+export const calls = table<[run: number, Part['call'], call: number], true | readonly [index: number, label: string]>(
+  ofRuns,
+);
+/** The `waits` entries that are not answered yet. */
+export const waits = table<[run: number, Part['wait'], index: number]>(ofRuns);
+/** The same by label. The value is the call. */
+export const labels = table<[run: number, Part['label'], label: string, index: number], number>(ofRuns);
+/** Signals that arrived before the run waited for them. */
+export const signals = table<
+  [run: number, Part['signal'], label: string, turn: number],
+  readonly [sender: NodeId, value: Uint8Array | undefined]
+>(ofRuns);
+/** How many of those signals each node has sent. */
+export const senders = table<[run: number, Part['sender'], node: string], number>(ofRuns);
+export const undone = table<[run: number, Part['undone'], call: number]>(ofRuns);
+
+// Indexes of runs. `Runs` derives them from the heads.
+
+export const numbers = table<[id: string], number>('journal.id');
+export const byWorkflow = table<[workflow: string, run: number]>('journal.workflow');
+/** The value is the workflow. */
+export const open = table<[run: number], string>('journal.open');
+export const owned = table<[owner: string, token: number], number>('journal.owned');
+/** Runs that wait for an owner. `large` is 0 or 1. */
+export const free = table<[workflow: string, large: number, version: number, run: number]>('journal.free');
+
+// Nodes that execute runs.
+
+export const workers = table<[node: string], readonly Value[]>('journal.worker');
+export const served = table<[node: string], Serves>('journal.serves');
+export type Offer = readonly [since: number, latest: number, keepMs: number | undefined];
+/** An index of `served`. */
+export const offers = table<[workflow: string, node: NodeId], readonly Offer[]>('journal.offer');

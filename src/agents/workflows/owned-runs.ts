@@ -1,0 +1,130 @@
+/**
+ * Keeps the executions of a node in step with the runs that the validators have assigned to it. Each assignment has a
+ * higher token than all before it, and the node's runs are listed by token. So an event costs a read of one page, and
+ * only a periodic check reads them all.
+ */
+import type { Value } from '../../base/value.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import type { Following } from '../../protocols/coordination/client/client.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Execution } from './execution.ts';
+import { notOwner } from './failures.ts';
+import { nodeTopic, ownedSchema } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
+
+export interface Assignment {
+  readonly id: string;
+  readonly workflow: string;
+  readonly version: number;
+  readonly token: number;
+}
+
+/** The least time between two checks of all runs, in milliseconds. Below the interval at which `follow` polls. */
+const checkMs = 1_500;
+/** With many runs, that time is this long for each page. */
+const checkMsPerPage = 200;
+
+export class OwnedRuns {
+  readonly executions = new Map<string, Execution>();
+  readonly #tools: CoordinationTools;
+  readonly #execute: (assignment: Assignment) => Execution | undefined;
+  readonly #following: Following;
+  /** The executions that events have named since the last read. */
+  readonly #named = new Set<Execution>();
+  /** All assignments up to this token have been read. */
+  #highest = 0;
+  #checkAt = Number.NEGATIVE_INFINITY;
+
+  /** `execute` returns an execution that has not started, or undefined if this node does not want the run. */
+  constructor(tools: CoordinationTools, execute: (assignment: Assignment) => Execution | undefined) {
+    this.#tools = tools;
+    this.#execute = execute;
+    this.#following = tools.client.follow({
+      topics: [nodeTopic(tools.self)],
+      read: (signal) => this.#read(signal),
+      onEvent: (id) => this.#onEvent(id),
+      onGap: () => {
+        this.#checkAt = Number.NEGATIVE_INFINITY;
+        // A gap may be reported while `follow` is still subscribing, and then it reads anyway.
+        this.#following?.read();
+      },
+      onError: (error) => tools.onError(error, 'reading the runs of this node'),
+    });
+  }
+
+  stop(): void {
+    this.#following.stop();
+    const reason = notOwner();
+    for (const execution of this.executions.values()) execution.stop(reason);
+    this.executions.clear();
+  }
+
+  #onEvent(id: Value): void {
+    const known = this.executions.get(id as string);
+    if (known !== undefined) this.#named.add(known);
+    this.#following.read();
+  }
+
+  async #read(signal: AbortSignal): Promise<void> {
+    const began = this.#tools.clock.now();
+    const isCheck = began >= this.#checkAt;
+    const doubted = new Set(isCheck ? this.executions.values() : this.#named);
+    this.#named.clear();
+    // A gap during the read resets it again.
+    if (isCheck) this.#checkAt = Number.POSITIVE_INFINITY;
+    try {
+      const tokens = isCheck ? undefined : [...doubted].map(({ token }) => token).sort((a, b) => b - a);
+      const pages = await this.#readPages(tokens, doubted, signal);
+      if (isCheck) this.#checkAt = Math.min(this.#checkAt, began + Math.max(checkMs, pages * checkMsPerPage));
+    } catch (error) {
+      this.#checkAt = Number.NEGATIVE_INFINITY;
+      throw error;
+    }
+    const reason = doubted.size > 0 ? notOwner() : undefined;
+    for (const execution of doubted) {
+      execution.stop(reason);
+      if (this.executions.get(execution.id) === execution) this.executions.delete(execution.id);
+    }
+  }
+
+  /**
+   * Reads the new assignments, and those with these tokens (highest first), or else all. Removes the executions that it
+   * finds from `doubted`, and returns the number of pages.
+   */
+  async #readPages(tokens: number[] | undefined, doubted: Set<Execution>, signal: AbortSignal): Promise<number> {
+    const { client, self: node } = this.#tools;
+    const highest = this.#highest;
+    let pages = 0;
+    for (let after: number | undefined = 0; after !== undefined; pages++) {
+      if (tokens !== undefined) {
+        while ((tokens.at(-1) ?? Number.POSITIVE_INFINITY) <= after) tokens.pop();
+        after = Math.max(after, Math.min((tokens.at(-1) ?? Number.POSITIVE_INFINITY) - 1, highest));
+      }
+      const answer = await client.query({ kind: 'journal.owned', node, after }, { signal });
+      signal.throwIfAborted();
+      const page: { runs: readonly [string, string, number, number, number][]; next?: number | undefined } = understood(
+        ownedSchema,
+        accepted(answer),
+      );
+      for (const [id, workflow, version, token, length] of page.runs) {
+        this.#highest = Math.max(this.#highest, token);
+        const known = this.executions.get(id);
+        if (known?.token !== token) this.#begin({ id, workflow, version, token });
+        else {
+          doubted.delete(known);
+          known.readUpTo(length);
+        }
+      }
+      after = page.next;
+    }
+    return pages;
+  }
+
+  #begin(assignment: Assignment): void {
+    this.executions.get(assignment.id)?.stop(notOwner());
+    const execution = this.#execute(assignment);
+    if (execution === undefined) return;
+    this.executions.set(assignment.id, execution);
+    void execution.start();
+  }
+}

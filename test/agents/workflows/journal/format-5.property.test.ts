@@ -1,0 +1,61 @@
+/** Below the limits of format 5, nobody can tell today's journal from that one, or when one was converted to the other. */
+import fc from 'fast-check';
+import * as v from 'valibot';
+import { expect, it } from 'vitest';
+import type { Value } from '../../../../src/base/value.ts';
+import * as former from '../../../../src/node/files/format-5/journal/commands.ts';
+import { runs } from '../../../simulation/seeds.ts';
+import { FormerMachine, Journals, nodes } from './journals.ts';
+import { opening, resolved, scripts } from './scripts.ts';
+
+/** Everything that a client of format 5 can ask, parsed as strictly as it does. */
+function seenIn(journals: Journals): unknown {
+  const ask = (schema: v.GenericSchema, query: object) => v.parse(schema, journals.ask(query as Value));
+  const filters = [undefined, 'build'].flatMap((workflow) =>
+    [undefined, true, false].map((open) => ({ workflow, open })),
+  );
+  return {
+    lists: filters.map((filter) => ask(former.listSchema, { kind: 'journal.list', ...filter })),
+    owned: nodes.map((node) => ask(former.ownedSchema, { kind: 'journal.owned', node })),
+    defined: ask(former.definedSchema, { kind: 'journal.defined' }),
+    runs: [...journals.ids()].map((id) => {
+      ask(former.entriesSchema, { kind: 'journal.read', id });
+      return [
+        ask(former.foundSchema, { kind: 'journal.get', id }),
+        journals.all({ kind: 'journal.read', id }, 'entries'),
+      ];
+    }),
+  };
+}
+
+it('gives the same answers and events as format 5, and leaves nothing behind', () => {
+  fc.assert(
+    fc.property(scripts([4_000, 11_000]), fc.nat(), (script, point) => {
+      const upgrading = new FormerMachine();
+      const [model, fresh, converted] = [new Journals(new FormerMachine()), new Journals(), new Journals(upgrading)];
+      const say = (client: number, command: Value, afterMs: number): void => {
+        const [expected, ...others] = [model, fresh, converted].map((journals) => ({
+          answer: journals.say(client, command, afterMs),
+          events: journals.machine.takeEvents(),
+        }));
+        for (const other of others) expect(other).toEqual(expected);
+      };
+      const compare = (): void => {
+        const expected = seenIn(model);
+        for (const other of [fresh, converted]) expect(seenIn(other)).toEqual(expected);
+      };
+      for (const command of opening) say(0, command, 0);
+      for (const [index, { client, afterMs, said }] of script.entries()) {
+        if (index === point % script.length) {
+          upgrading.upgrade();
+          compare();
+        }
+        say(...resolved(model, client, said), afterMs);
+        if (index % 8 === 0) compare();
+      }
+      compare();
+      for (const journals of [fresh, converted]) journals.expectNothingLeftInTheEnd();
+    }),
+    { numRuns: runs(300) },
+  );
+});
