@@ -6,8 +6,8 @@ import { afterAll, describe, expect, test } from 'vitest';
 import * as today from '../../src/conformance.ts';
 import { type AgentHandler, createMesh, type Mesh } from '../../src/index.ts';
 import { quiet } from '../mesh/mesh-nodes.ts';
-import { releases } from './releases.ts';
-import { root, sourcesOf } from './sources.ts';
+import { type Release, releases } from './releases.ts';
+import { type Edit, edit, root, sourcesOf } from './sources.ts';
 
 type Suites = Readonly<Record<string, (options: object) => void>> & Pick<typeof today, 'conformanceMachines'>;
 type Subjects = (mesh: Mesh) => Readonly<Record<string, object>> & { readonly others: object };
@@ -26,10 +26,25 @@ const outdated = new Set([
   'bfe389bf: coordinate defaults to the current value, and rejects values out of range',
 ]);
 
+/** Values that must be too large. They grow with the limits, so that the rest of their cases still counts. */
+const ofMaps: Edit = ['coordination-atoms.ts', 'repeat(40_000)', 'repeat(70_000_000)'];
+const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
+  d54ad5b0: [ofMaps],
+  bfe389bf: [
+    ofMaps,
+    ['coordination-tasks.ts', 'repeat(40_000)', 'repeat(70_000_000)'],
+    ['workflows.ts', "'work', 'x'.repeat(40_000)", "'work', 'x'.repeat(70_000_000)"],
+    ['workflows.ts', "=> 'x'.repeat(40_000)", "=> 'x'.repeat(70_000_000)"],
+    ['workflows.ts', '/at most 32768 bytes.*Store large data elsewhere/', '/at most .* bytes/'],
+    ['agents.ts', 'save(16_384)', 'save(70_000_000)'],
+  ],
+};
+
 /** Loads the suites of a release. The public names that they import from its other files are today's. */
-async function suitesOf(release: string): Promise<Suites> {
+async function suitesOf(release: Release): Promise<Suites> {
   const sources = sourcesOf(release, 'src', 'package.json');
   afterAll(() => sources[Symbol.dispose]());
+  for (const one of tooLarge[release]) edit(join(sources.folder, 'src/conformance'), one);
   for (const [path, names] of [
     ['src/errors.ts', 'QuorateError, isQuorateError'],
     ['src/protocols/coordination/state-machines/define.ts', 'defineStateMachine'],

@@ -4,16 +4,14 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { execArgv } from '../programs.ts';
 import { type Release, releases } from './releases.ts';
-import { root, sourcesOf } from './sources.ts';
-
-type Edit = readonly [example: string, text: string, replacement: string];
+import { type Edit, edit, root, sourcesOf } from './sources.ts';
 
 /** The simulations check rates and times, on a virtual clock. */
 const inBoth: readonly Edit[] = [
@@ -37,12 +35,6 @@ const forAnySpeed: Readonly<Record<Release, readonly Edit[]>> = {
   ],
   bfe389bf: inBoth,
 };
-
-function edit(project: string, [example, text, replacement]: Edit): void {
-  const parts = readFileSync(join(project, example), 'utf8').split(text);
-  if (parts.length !== 2) throw new Error(`${example} must have '${text}' exactly once.`);
-  writeFileSync(join(project, example), parts.join(replacement));
-}
 
 describe.each(releases)('%s', (release) => {
   const sources = sourcesOf(release, 'examples', 'tsconfig.json');
