@@ -53,6 +53,8 @@ export interface Versioned<V> {
 
 export interface MapEntry<V> extends Versioned<V> {
   readonly key: string;
+  /** Set only by `entries({ largeValues: false })`: the encoded size of the value that it left out. */
+  readonly omittedBytes?: number;
 }
 
 /** The entries of a map, which are read while you iterate. */
@@ -117,7 +119,13 @@ export interface StrongMap<V = Value> {
    * @example
    * for await (const { key, value } of jobs.entries({ prefix: 'report/' })) console.log(key, value);
    */
-  entries(options?: ReadOptions & { readonly prefix?: string | undefined } & Earlier['entries']): MapEntries<V>;
+  entries(
+    options?: ReadOptions & {
+      readonly prefix?: string | undefined;
+      /** With `false`, a value above 32 KiB is not fetched, and is undefined. Default true. */
+      readonly largeValues?: boolean | undefined;
+    } & Earlier['entries'],
+  ): MapEntries<V>;
   /** @deprecated Use `watch({ key })`. */
   watch(key: string): AsyncIterable<MapChange<V>>;
   /** @deprecated Use `watch({ key, signal })` or `watch({ prefix, signal })`. */

@@ -39,7 +39,11 @@ const addArguments = v.object({
 const getArguments = v.object({ key, ...readOptions });
 const writeArguments = v.object({ key, ifVersion: v.optional(version), ...orderingOptions });
 const compareArguments = v.object({ key, expectedVersion: version, ...orderingOptions });
-const entriesArguments = v.object({ prefix, ...readOptions });
+const entriesArguments = v.object({
+  prefix,
+  largeValues: v.optional(v.boolean('must be true or false')),
+  ...readOptions,
+});
 const pageArguments = v.object({
   ...entriesArguments.entries,
   limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), maxPageEntries),

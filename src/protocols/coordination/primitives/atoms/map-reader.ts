@@ -1,4 +1,5 @@
 /** Reads entries with their values. A large value may be replaced while it is loaded; its entry is then read again. */
+import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { isReleased, understood } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
@@ -27,11 +28,15 @@ export class MapReader<V> {
 
   async *entriesOf(
     pages: AsyncIterable<MapPage> | Iterable<MapPage>,
-    options: ReadOptions | undefined,
+    { largeValues = true, ...options }: ReadOptions & { readonly largeValues?: boolean | undefined },
   ): AsyncGenerator<MapEntry<V>, void> {
     for await (const { entries } of pages) {
       for (const [key, ...stored] of entries) {
-        const entry = await this.loaded(key, stored, options);
+        const omittedBytes = largeValues ? undefined : referenceIn(stored[0])?.bytes;
+        const entry =
+          omittedBytes === undefined
+            ? await this.loaded(key, stored, options)
+            : { value: undefined as V, version: stored[1], omittedBytes };
         if (entry !== undefined) yield { key, ...entry };
       }
     }
