@@ -65,6 +65,8 @@ const otherWords = new Map<string, string>([
   ['budgets', 'limits'],
   ['quota', 'limits'],
   ['quotas', 'limits'],
+  ['disk', 'storage'],
+  ['usage', 'storage'],
   ['queue', 'tasks'],
   ['queues', 'tasks'],
   ['jobs', 'tasks'],

@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 import type { Mesh } from '../node/mesh.ts';
-import { parseMessage } from './json.ts';
+import { parseMessage, preview } from './json.ts';
 import { parseTerms } from './terms.ts';
 
 type Schema<T> = v.GenericSchema<unknown, T>;
@@ -142,7 +142,7 @@ export function parseJson(typed: string): Value {
   if (parsed !== undefined) return parsed.value;
   throw new QuorateError(
     'INVALID_ARGUMENT',
-    `This begins like JSON, but is not valid; check quotes and braces: ${typed}`,
+    `This begins like JSON, but is not valid; check quotes and braces: ${preview(typed, 1_000)}`,
   );
 }
 

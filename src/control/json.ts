@@ -42,3 +42,9 @@ export function parseMessage(typed: string): { readonly value: Value } | undefin
 export function plainValue(value: unknown): string {
   return typeof value === 'string' ? value : toJson(value ?? null);
 }
+
+/** Formats a value like `plainValue`, and cuts it after `most` characters. */
+export function preview(value: unknown, most: number): string {
+  const text = plainValue(value);
+  return text.length <= most ? text : `${text.slice(0, most - 1).toWellFormed()}…`;
+}

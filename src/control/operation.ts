@@ -62,6 +62,8 @@ export interface Operation<Of extends Fields = Fields, Answer = unknown> extends
   readonly isReading?: boolean;
   /** Whether the operation streams replies until the caller cancels it. */
   readonly isEndless?: boolean;
+  /** The field whose value may be too large to type. The command then has `--from-file`. */
+  readonly largeField?: string;
   /** Runs the operation. Returns a generator if there are several replies. */
   run(mesh: Mesh, input: Input<Of>, context: OperationContext): Promise<Answer> | AsyncGenerator<Answer, void>;
   /** Returns a message to print while the reply is pending. */

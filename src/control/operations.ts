@@ -19,6 +19,7 @@ import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
 import { scoped } from './operations/scope.ts';
 import { status } from './operations/status.ts';
+import { storage } from './operations/storage.ts';
 import { drain, supervision } from './operations/supervision.ts';
 import { tasks } from './operations/tasks.ts';
 import { top } from './operations/top.ts';
@@ -38,6 +39,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...claims,
     ...[...atoms, barrier, ...proposals, ...auctions].map(scoped),
     ...workflows,
+    scoped(storage),
   ],
   'Tuning and protection:': [...variables, ...infrastructure],
 };

@@ -301,7 +301,7 @@ function namesIn(value: unknown, membership: Mesh['membership'], names: Record<s
   if (typeof value === 'string') {
     if (isNodeId(value)) names[value] = membership.nameOf(value);
   } else if (typeof value === 'object' && value !== null && !(value instanceof Uint8Array)) {
-    const parts = value instanceof Map ? [...value].flat() : Object.entries(value).flat();
+    const parts = Array.isArray(value) ? value : value instanceof Map ? value : Object.entries(value);
     for (const part of parts) namesIn(part, membership, names);
   }
   return names;

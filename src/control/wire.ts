@@ -5,18 +5,18 @@
  * as items, followed by one end or error frame. An invalid frame closes the connection, and never stops the node.
  */
 import * as v from 'valibot';
-import { decodeValue } from '../base/encoding/codec.ts';
-import { encodePayload } from '../base/encoding/payload.ts';
+import { decodeLarge, encoded } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Value } from '../base/value.ts';
 
 export const controlVersion = 2;
-/** Room for the largest message that the mesh carries by default (4 MiB), and its envelope. */
-export const maxRequestBytes = 8 * 1024 * 1024;
-/** Room for all agent records of a mesh at its limits, in one answer. */
-export const maxReplyBytes = 64 * 1024 * 1024;
+/** Room for the largest value (64 MiB), and its envelope. */
+export const maxRequestBytes = 65 * 1024 * 1024;
+/** Room for a task with the largest input and result. */
+export const maxReplyBytes = 129 * 1024 * 1024;
 
 const headerBytes = 4;
+const firstBufferBytes = 4096;
 
 type Fields = { readonly [key: string]: Value };
 
@@ -74,11 +74,11 @@ export const asServerFrame = reader(serverFrame);
 /** Encodes a frame. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`. */
 export function encodeFrame(frame: Greeting | ClientFrame | ServerFrame, maxBytes: number): Buffer {
   // This encoding preserves the order of fields, which matters for display.
-  const body = encodePayload(frame, Number.POSITIVE_INFINITY);
+  const body = encoded(frame, Number.POSITIVE_INFINITY, false, false, 'A request or reply on the control socket');
   if (body.length > maxBytes) {
     throw new QuorateError(
       'PAYLOAD_TOO_LARGE',
-      `This takes ${body.length} bytes on the control socket, which carries at most ${maxBytes} at once. Ask for less (limit, criteria), or use the library.`,
+      `This takes ${body.length} bytes on the control socket, which carries at most ${maxBytes} at once. A value can have at most 64 MiB. Of a list, ask for less (limit, criteria).`,
       { bytes: body.length, limit: maxBytes },
     );
   }
@@ -91,7 +91,7 @@ export function encodeFrame(frame: Greeting | ClientFrame | ServerFrame, maxByte
 /** Reassembles frames from socket data, in a single buffer that grows as needed. */
 export class FrameReader {
   readonly #maxBytes: number;
-  #buffer = Buffer.alloc(4096);
+  #buffer = Buffer.alloc(firstBufferBytes);
   #start = 0;
   #end = 0;
 
@@ -113,6 +113,9 @@ export class FrameReader {
     const values: Value[] = [];
     for (;;) {
       const held = this.#end - this.#start;
+      // An idle connection must not keep the room of its largest frame.
+      if (held === 0 && this.#buffer.length > 256 * firstBufferBytes) this.#buffer = Buffer.alloc(firstBufferBytes);
+      if (held === 0) [this.#start, this.#end] = [0, 0];
       if (held < headerBytes) return { values };
       const length = this.#buffer.readUInt32BE(this.#start);
       if (length > this.#maxBytes) {
@@ -121,7 +124,7 @@ export class FrameReader {
       if (held < headerBytes + length) return { values };
       const from = this.#start + headerBytes;
       // Copy the bytes, because decoded byte strings may be views and this buffer is reused.
-      const decoded = decodeValue(Uint8Array.prototype.slice.call(this.#buffer, from, from + length));
+      const decoded = decodeLarge(Uint8Array.prototype.slice.call(this.#buffer, from, from + length));
       if (!decoded.ok) return { values, refused: `not valid CBOR: ${decoded.reason}` };
       values.push(decoded.value);
       this.#start = from + length;

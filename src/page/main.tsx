@@ -9,6 +9,7 @@ import { Mesh } from './pieces.tsx';
 import { Results } from './search.tsx';
 import { Sheet, thingIn } from './sheet.tsx';
 import { current, start } from './state.ts';
+import { Storage } from './storage.tsx';
 
 function App() {
   const { link, mesh, now } = current();
@@ -95,6 +96,7 @@ function App() {
             </div>
             <aside>
               <Agreement />
+              <Storage />
               <RecentEvents />
               <SlowCalls />
             </aside>

@@ -250,10 +250,12 @@ interface Run {
   }[];
 }
 
+const maxEvents = 500;
+
 function RunSheet({ id }: Of) {
   const { mesh } = useMesh();
   const run = mesh.runs.find((one) => one.id === id);
-  const { answer, problem } = useAnswer<Run>('workflows show', { id });
+  const { answer, problem } = useAnswer<Run>('workflows show', { id, last: maxEvents });
   return (
     <>
       <Title sort={run?.workflow ?? 'run'}>{id}</Title>
@@ -274,6 +276,7 @@ function RunSheet({ id }: Of) {
           </li>
         ))}
       </ol>
+      {answer?.history.length === maxEvents && <p>These are the last {maxEvents} events.</p>}
     </>
   );
 }

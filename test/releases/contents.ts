@@ -235,6 +235,8 @@ async function removeValidator({ mesh }: Node, node: string): Promise<void> {
 
 const status = async ({ mesh }: Node) => ({ id: mesh.id, ...mesh.coordination.status() });
 
+const findings = async ({ mesh }: Node) => mesh.health().findings;
+
 /** Adds to a counter and takes a lock in turns, and reports each answer, until `stopLoad`. */
 let isLoading = false;
 async function load({ mesh }: Node, name: string): Promise<void> {
@@ -274,4 +276,5 @@ export const steps = {
   stopLoad,
   afterLoad,
   status,
+  findings,
 };

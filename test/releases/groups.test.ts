@@ -143,6 +143,11 @@ test.each(['stop', 'kill'] as const)(
       await expect.poll(() => hasThree(upgraded)).toBe(true);
       // Both versions sign the same checkpoint.
       await expectOneState(nodes);
+      const waitedFor = async () => {
+        const finding = (await (nodes[0] as RemoteNode).call('findings')).find(({ check }) => check === 'upgrade');
+        return finding?.found.split(': ')[1]?.split(', ').length ?? 0;
+      };
+      await expect.poll(waitedFor).toBe(nodes.length - 1 - host);
     }
     await answersBy(client, 20);
     await client.call('stopLoad');

@@ -1,4 +1,6 @@
 /** Renders the screen of `quorate top`, which has the same content as the dashboard page. Pure. */
+import { byteSize } from '../../base/reporting/byte-size.ts';
+import { inUse } from '../../control/operations/storage.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
 import { ago, figure, milliseconds, paint, plural } from '../../control/text.ts';
@@ -172,7 +174,7 @@ function runRow(
   };
 }
 
-function aside({ events, agreement, members }: Overview, width: number, now: number): string[] {
+function aside({ events, agreement, members, storage = [] }: Overview, width: number, now: number): string[] {
   const { validators, quorum } = agreement;
   const nameOf = (node: string): string => members.find(({ id }) => id === node)?.name ?? node.slice(-8);
   const answering = validators.filter(({ view }) => view !== undefined).length;
@@ -188,6 +190,14 @@ function aside({ events, agreement, members }: Overview, width: number, now: num
           },
           width,
         ),
+      ),
+    ),
+    ...storage.flatMap((usage) =>
+      section(
+        `Storage${usage.scope === 'zone' ? ' of this zone' : ''}: ${inUse(usage)}`,
+        usage.largest
+          .slice(0, 3)
+          .map(({ kind, name, bytes }) => row({ name, about: kind, end: byteSize(bytes) }, width)),
       ),
     ),
     ...few('Recent events', events.toReversed(), ({ at, level, what, text, times }) =>

@@ -4,6 +4,7 @@ import { argument, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
 import { paint, table } from '../text.ts';
+import { collect, limit, omitted } from './listing.ts';
 
 const map = argument('<map>', 'the name of the map', text);
 const key = argument('<key>', 'the key of the entry', text);
@@ -38,15 +39,20 @@ export const atoms: readonly Operation[] = [
     name: 'map list',
     isReading: true,
     summary: 'list the entries of a shared map',
-    input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text), timeoutMs },
-    run: (mesh, { map: name, ...options }, { signal }) =>
-      Array.fromAsync(mesh.coordination.map(name).entries({ ...options, signal })),
+    input: { map, prefix: option('--prefix <text>', 'only keys with this prefix', text), limit, timeoutMs },
+    run(mesh, { map: name, limit: most, ...options }, { signal }) {
+      const entries = mesh.coordination.map(name).entries({ ...options, largeValues: false, signal });
+      return collect(entries, { limit: most, values: ['value'], narrowing: '--prefix' });
+    },
     text: (entries) =>
       entries.length === 0
         ? `${paint.dim('No entry was found.')}\n`
         : table(
             ['KEY', 'VALUE'],
-            entries.map((entry) => [entry.key, plainValue(entry.value)]),
+            entries.map(({ key: of, value, omittedBytes }) => [
+              of,
+              omittedBytes ? omitted(omittedBytes) : plainValue(value),
+            ]),
           ),
   }),
   operation({
@@ -61,6 +67,7 @@ export const atoms: readonly Operation[] = [
   operation({
     name: 'map set',
     summary: 'write an entry',
+    largeField: 'value',
     input: { map, key, value: argument('<value>', 'JSON, or plain text', json), ifVersion, timeoutMs },
     run: (mesh, { map: name, key: wanted, value, ...options }, { signal }) =>
       mesh.coordination.map(name).set(wanted, value, { ...options, signal }),

@@ -3,6 +3,7 @@ import { messageOf } from '../../base/errors.ts';
 import { type Finding, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
+import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
 import { readHeld } from '../overview/agreed.ts';
 import { concernsOfWork } from '../overview/concerns.ts';
@@ -15,7 +16,10 @@ export const doctor = operation({
   input: {},
   async run(mesh, _, { facts, signal }) {
     await mesh.infrastructure.limits(); // Refreshes the totals of the limits.
-    return [...(await diagnose(mesh, facts, signal)), ...(await checkWork(mesh, signal))];
+    const storage = await readStorage(mesh, { timeoutMs: 2_000, signal });
+    const findings = await diagnose(mesh, facts, signal);
+    const others = storage.filter(({ check }) => !findings.some((known) => known.check === check));
+    return [...findings, ...others, ...(await checkWork(mesh, signal))];
   },
 });
 

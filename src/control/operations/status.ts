@@ -2,9 +2,11 @@
 import { isQuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { founding } from '../diagnosis/agreement.ts';
+import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
 import { ago, figure, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
+import { inUse } from './storage.ts';
 import { askValidators, describeValidators } from './validators.ts';
 
 type MeshStatus = ReturnType<Mesh['status']>;
@@ -21,11 +23,13 @@ export const status = operation({
   input: { timeoutMs: timeout('1000') },
   async run(mesh, options, { signal }): Promise<Status> {
     const totals = mesh.infrastructure.limits(); // Refreshes the totals that `mesh.status` returns.
+    // Refreshes the usage in `mesh.status`. If the validators do not answer, the rest of the screen says so.
+    const usage = readStorage(mesh, { timeoutMs: 1_000, ...options, signal });
     const validators = await askValidators(mesh, { ...options, signal }).catch((error: unknown) => {
       if (isQuorateError(error, 'NO_VALIDATORS')) return null;
       throw error;
     });
-    await totals;
+    await Promise.all([totals, usage]);
     return { ...mesh.status(), validators, health: mesh.health() };
   },
   text: describe,
@@ -64,9 +68,11 @@ function describeHealth({ ready, findings }: Status['health']): string[] {
   return [row('health', ready ? 'ready' : paint.red('not ready')), ...lines];
 }
 
-/** Formats the node's pending commands, and any rival validator group. */
-function describeAgreement({ pending, rival }: MeshStatus['coordination']): string[] {
+/** Formats the storage, the node's pending commands, and any rival validator group. */
+function describeAgreement({ pending, rival, storage, zone }: MeshStatus['coordination']): string[] {
   const lines: string[] = [];
+  if (storage !== undefined) lines.push(row('storage', inUse(storage)));
+  if (zone?.storage !== undefined) lines.push(row('storage', `${inUse(zone.storage)} in this zone`));
   if (pending > 0) lines.push(row('agreement', `${plural(pending, 'command')} unanswered`));
   if (rival?.stands === false) {
     lines.push(

@@ -4,8 +4,9 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, names, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
 import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { ago, paint, table } from '../text.ts';
+import { ago, paint, plural, table } from '../text.ts';
 import { HeldByClients } from './held.ts';
+import { collect, limit, maxListed, omitted, tooLong } from './listing.ts';
 
 type Info = NonNullable<Awaited<ReturnType<ReturnType<Mesh['coordination']['tasks']>['get']>>>;
 type Queue = Awaited<ReturnType<Mesh['coordination']['queues']>>[number];
@@ -81,19 +82,40 @@ export const tasks: readonly Operation[] = [
         'only waiting, ready, running, asking (a human), done, failed or cancelled',
         oneOf('waiting', 'ready', 'running', 'asking', 'done', 'failed', 'cancelled'),
       ),
+      limit,
       timeoutMs,
     },
-    async run({ coordination }, { queue: name, timeoutMs: within, ...options }, { signal }): Promise<Listed> {
+    async run({ coordination }, { queue: name, state, limit: most, timeoutMs: within }, { signal }): Promise<Listed> {
       const patience = { timeoutMs: within, signal };
       if (name === undefined) return coordination.queues(patience);
-      return Array.fromAsync(coordination.tasks(name).list({ ...options, ...patience }));
+      const listed = coordination.tasks(name);
+      if (most === undefined) {
+        const found = (await coordination.queues(patience)).find((one) => one.queue === listed.name);
+        const counts = Object.entries(found?.tasks ?? {}).filter(([of]) => of === (state ?? of));
+        if (counts.reduce((sum, [, count]) => sum + count, 0) > maxListed) throw tooLong('--state');
+      }
+      const all = listed.list({ state, largeValues: false, ...patience });
+      return collect(all, { limit: most, values: ['input', 'result', 'note'], narrowing: '--state' });
     },
     text: describe,
     outcome: (found, { queue: name }) => (name !== undefined && found.length === 0 ? 'noMatch' : undefined),
   }),
   operation({
+    name: 'tasks get',
+    isReading: true,
+    summary: 'print a task with its whole input and result; exit code 4 if it does not exist',
+    input: { queue, key, timeoutMs },
+    run: async (mesh, { queue: name, key: wanted, ...options }, { signal }) =>
+      (await mesh.coordination.tasks(name).get(wanted, { ...options, signal })) ?? missing(name, [wanted]),
+    text: ({ state, input, note, question, error, result }) =>
+      Object.entries({ state, input, note, question, error, result })
+        .map(([label, value]) => (value === undefined ? '' : `${paint.dim(label.padEnd(8))} ${plainValue(value)}\n`))
+        .join(''),
+  }),
+  operation({
     name: 'tasks add',
     summary: 'add a task, and print its key',
+    largeField: 'input',
     input: {
       queue,
       input: argument('<input>', 'the input for the worker: JSON, or plain text', json),
@@ -128,12 +150,40 @@ export const tasks: readonly Operation[] = [
     input: { queue, keys: argument('<keys...>', 'the keys of the tasks', words), timeoutMs },
     async run(mesh, { queue: name, keys, ...options }, { signal }) {
       const tasks = mesh.coordination.tasks(name);
-      const all = await Promise.all(keys.map(async (one) => [one, await tasks.cancel(one, { ...options, signal })]));
-      const over = all.filter(([, wasOpen]) => !wasOpen).map(([one]) => one);
-      if (over.length === 0) return;
-      throw new QuorateError('NOT_FOUND', `No task '${over.join("', '")}' in '${name}' is open.`, { keys: over });
+      const wereOpen = await Promise.all(keys.map((one) => tasks.cancel(one, { ...options, signal })));
+      const over = keys.filter((_, at) => !wereOpen[at]);
+      if (over.length > 0) missing(name, over, 'is open');
     },
     text: () => 'cancelled\n',
+  }),
+  operation({
+    name: 'tasks delete',
+    summary: 'delete tasks that have ended, and free their space',
+    input: {
+      queue,
+      keys: argument('[keys...]', 'the keys of the tasks', words),
+      ended: option('--ended', 'all done, failed and cancelled tasks', flag),
+      state: option(
+        '--state <state>',
+        'all done, all failed or all cancelled tasks',
+        oneOf('done', 'failed', 'cancelled'),
+      ),
+      timeoutMs,
+    },
+    check({ keys = [], ended = false, state }) {
+      if (keys.length > 0 !== (ended || state !== undefined)) return;
+      throw new QuorateError('INVALID_ARGUMENT', 'Give either the keys of tasks, or --ended or --state.');
+    },
+    async run(mesh, { queue: name, keys = [], state, timeoutMs: within }, { signal }) {
+      const [tasks, patience] = [mesh.coordination.tasks(name), { timeoutMs: within, signal }];
+      if (keys.length === 0) return { deleted: await tasks.deleteEnded({ state, ...patience }) };
+      const wereDeleted = await Promise.all(keys.map((one) => tasks.delete(one, patience)));
+      const kept = keys.filter((_, at) => !wereDeleted[at]);
+      return kept.length > 0
+        ? missing(name, kept, 'has ended and is needed by no open task')
+        : { deleted: keys.length };
+    },
+    text: ({ deleted }) => `${plural(deleted, 'task')} deleted\n`,
   }),
   operation({
     name: 'tasks answer',
@@ -144,6 +194,10 @@ export const tasks: readonly Operation[] = [
     text: () => 'answered\n',
   }),
 ];
+
+function missing(name: string, keys: readonly string[], state = 'exists'): never {
+  throw new QuorateError('NOT_FOUND', `No task '${keys.join("', '")}' in '${name}' ${state}.`, { keys });
+}
 
 function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly queue?: string }): string {
   if (all.length === 0) {
@@ -160,7 +214,7 @@ function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly q
   }
   const now = Date.now();
   const rows = (all as readonly Info[]).map((task) => {
-    const { holder, question, error, note, result } = task;
+    const { holder, question, error, note, result, omittedBytes } = task;
     const by = holder === undefined ? '' : (holder.agent ?? nameOf(holder.node));
     const said = question ?? (task.state === 'failed' ? error : undefined) ?? result ?? note;
     return [
@@ -168,7 +222,7 @@ function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly q
       task.state,
       by,
       ago(task.changedAt, now),
-      said === undefined ? '' : plainValue(said).slice(0, 80),
+      said !== undefined ? plainValue(said).slice(0, 80) : omittedBytes ? omitted(omittedBytes) : '',
     ];
   });
   return table(['TASK', 'STATE', 'WORKER', 'SINCE', 'DETAILS'], rows);

@@ -3,7 +3,7 @@ import { userInfo } from 'node:os';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
-import { toJson } from '../json.ts';
+import { preview, toJson } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
 
@@ -70,10 +70,11 @@ export const workflows: readonly Operation[] = [
     name: 'workflows show',
     isReading: true,
     summary: 'show a run with its history',
-    input: { id, timeoutMs },
-    async run({ workflows: all }, { id: wanted, ...options }, { signal }) {
+    input: { id, last: option('--last <n>', 'only the last n events', wholeFrom(1)), timeoutMs },
+    async run({ workflows: all }, { id: wanted, last = 0, ...options }, { signal }) {
       const run = all.get(wanted);
-      return { ...(await run.status({ ...options, signal })), history: await run.history({ ...options, signal }) };
+      const status = await run.status({ ...options, signal });
+      return { ...status, history: (await run.history({ ...options, signal })).slice(-last) };
     },
     text: (run, reader) =>
       describeRun(run, reader) + run.history.map((event) => describeEvent(event, run.startedAt, reader)).join(''),
@@ -81,6 +82,7 @@ export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows start',
     summary: 'start a run on a node that defines the workflow',
+    largeField: 'input',
     input: {
       workflow: argument('<workflow>', 'the name of the workflow', text),
       input: argument('[input]', 'JSON, or plain text', json),
@@ -101,6 +103,7 @@ export const workflows: readonly Operation[] = [
   operation({
     name: 'workflows signal',
     summary: 'send an event to a run',
+    largeField: 'value',
     input: {
       id,
       event: argument('<event>', 'the name of the event', text),
@@ -139,7 +142,7 @@ function describeRun({ id: run, workflow, state, steps, node, waitsFor }: Status
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
   const lines = [`${paint.bold(run)} (${workflow}) is ${paintState(state)}${where}, ${plural(steps, 'step')} done`];
   for (const { kind, name, question } of waitsFor) {
-    const asked = question === undefined ? '' : `: ${toJson(question)}`;
+    const asked = question === undefined ? '' : `: ${preview(toJson(question), 40_000)}`;
     lines.push(`  waits for the ${kind} ${paint.yellow(name)}${asked}`);
     if (kind === 'approval') lines.push(paint.dim(`    quorate workflows approve ${run} ${name}`));
   }

@@ -57,7 +57,7 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Ov
     const shown: TaskRow[] = [];
     for (const state of shownStates) {
       if (tasks[state] === 0) continue;
-      for await (const task of coordination.tasks(queue).list({ state, ...cheaply })) {
+      for await (const task of coordination.tasks(queue).list({ state, largeValues: false, ...cheaply })) {
         shown.push(taskRow(task));
         if (shown.length >= maxTasks) break;
       }

@@ -13,7 +13,17 @@ import { toJson } from '../json.ts';
 import { readAgreement, readHeld } from './agreed.ts';
 import { CallLog } from './call-log.ts';
 import { concernsOf } from './concerns.ts';
-import { agentsOf, breakersOf, callsOf, limitsOf, membersOf, monitorsOf, nodeOf, VariableReader } from './known.ts';
+import {
+  agentsOf,
+  breakersOf,
+  callsOf,
+  limitsOf,
+  membersOf,
+  monitorsOf,
+  nodeOf,
+  storageOf,
+  VariableReader,
+} from './known.ts';
 import type { Hold, Overview, Part } from './overview.ts';
 
 const lookMs = 1_000;
@@ -132,6 +142,7 @@ class Board {
     if (this.#agentsChanged) this.#set('agents', agentsOf(this.#mesh));
     this.#agentsChanged = this.#mesh.agents.list().some(({ state }) => state !== 'running' && state !== 'ended');
     this.#set('calls', callsOf(status, calls));
+    this.#set('storage', storageOf(status));
     this.#set('variables', variables.read(this.#mesh));
     this.#set('breakers', breakersOf(status));
     this.#set('limits', limitsOf(status));

@@ -72,9 +72,9 @@ function* ofRuns({ runs }: Work): Generator<Concern> {
     if (state === 'stuck' || state === 'waiting') {
       const why =
         state === 'stuck'
-          ? 'Its code no longer matches its history, or its processes have crashed repeatedly.'
+          ? 'Its code no longer matches its history, its processes have crashed repeatedly, or the storage is full.'
           : `No live node defines the workflow '${workflow}' in its version.`;
-      const advice = state === 'stuck' ? 'Fix the code, then resume it.' : 'Start a node that defines it.';
+      const advice = state === 'stuck' ? 'Fix the cause, then resume it.' : 'Start a node that defines it.';
       const acts = [
         act(state === 'stuck' ? 'Resume' : 'Cancel', `workflows ${state === 'stuck' ? 'resume' : 'cancel'}`, { id }),
       ];

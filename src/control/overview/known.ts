@@ -84,6 +84,16 @@ export function agentsOf({ registry, agents }: Mesh): AgentRow[] {
   ];
 }
 
+export function storageOf({ coordination }: Status): Overview['storage'] {
+  return Object.entries({ cluster: coordination.storage, zone: coordination.zone?.storage }).flatMap(
+    ([scope, usage]) => {
+      if (usage === undefined) return [];
+      const { usedBytes, quotaBytes, level, largest } = usage;
+      return [{ scope, usedBytes, quotaBytes, level, largest }];
+    },
+  );
+}
+
 export function callsOf({ calls }: Status, log: CallLog): Calls {
   const busy = calls.mailboxes.filter(({ running, queued }) => running + queued > 0);
   return {

@@ -18,6 +18,8 @@ export interface Overview {
   readonly agents: readonly AgentRow[];
   readonly calls: Calls;
   readonly agreement: Agreement;
+  /** Empty until the usage is known. A hybrid node has that of its zone too. */
+  readonly storage: readonly StorageRow[];
   readonly queues: readonly QueueRow[];
   readonly runs: readonly RunRow[];
   readonly variables: readonly VariableRow[];
@@ -147,6 +149,14 @@ export interface ValidatorRow {
   readonly lag?: number | undefined;
   readonly logBytes?: number | undefined;
   readonly isActive?: boolean | undefined;
+}
+
+export interface StorageRow {
+  readonly scope: string;
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+  readonly level: 'ok' | 'warning' | 'full';
+  readonly largest: readonly { readonly kind: string; readonly name: string; readonly bytes: number }[];
 }
 
 export interface QueueRow {

@@ -201,7 +201,7 @@ function* ofValidator(status: OrderingStatus, open: Finding | undefined): Genera
     const found = `the validator here copies the state from the others: ${byteSize(copying.bytes)} so far`;
     const advice = 'Stop no other validator until it is done. If the number does not grow, check the network to them.';
     // A rolling update must wait for a copy that the group needs, but not for that of a further candidate.
-    const isNeeded = awaitsSeat === true || exceeds(behind, manyBatches, open);
+    const isNeeded = awaitsSeat === true || replica !== undefined;
     yield (isNeeded ? unready : warn)('validator', found, advice);
   } else if (awaitsSeat === true) {
     // A rolling update must not stop the next host before this one has the state.

@@ -19,12 +19,15 @@ const fewValuesBytes = 256 << 20;
 
 const raise = 'give every validator a larger disk, or a larger coordination.quotaBytes (--quota)';
 const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>> = {
-  queue: (name) => `Finish or cancel tasks of ${name}, and delete the ended ones: quorate tasks delete ${name} --ended`,
-  workflow: (name) => `Let runs of ${name} end, and delete them: quorate workflows delete --workflow ${name} --ended`,
-  map: (name) => `Delete entries of ${name}: quorate map delete ${name} KEY`,
+  queue: (name) => `Let tasks finish or cancel them, and delete the ended ones: quorate tasks delete ${name} --ended`,
+  workflow: (name) => `Let runs end, and delete them: quorate workflows delete --workflow ${name} --ended`,
+  map: (name) => `Delete entries: quorate map delete ${name} KEY`,
   agents: () => 'Delete the states of agents that are no longer needed: quorate agents delete ID',
   uploads: () => 'Wait for the uploads to finish or expire',
 };
+
+/** Any member chooses names, and advice is pasted into a shell. */
+const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'NAME');
 
 function describeUser({ kind, name, bytes }: StorageUser): string {
   return `${kind === 'uploads' ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
@@ -39,7 +42,7 @@ export function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Gene
     const [first] = largest;
     const users = first === undefined ? '' : `; most by ${largest.slice(0, maxNamed).map(describeUser).join(', ')}`;
     const facts = `${used} are in use${users}${writers.length === 0 ? '' : `; stored by ${writers.join(', ')}`}`;
-    const advice = `${first === undefined ? 'Delete what is not needed' : howToFree[first.kind](first.name)}. Or ${raise}.`;
+    const advice = `${first === undefined ? 'Delete what is not needed' : howToFree[first.kind](asWord(first.name))}. Or ${raise}.`;
     const refused =
       usedBytes >= quotaBytes * reserveShare * 0.99 ? 'even open work cannot save' : 'new work is refused';
     yield level === 'full'

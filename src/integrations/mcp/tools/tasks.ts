@@ -1,13 +1,16 @@
 /** Tools for work that a team shares: each task has one agent at a time. */
 import * as z from 'zod';
 import { isQuorateError } from '../../../base/errors.ts';
-import { plainValue } from '../../../control/json.ts';
+import { plainValue, preview } from '../../../control/json.ts';
 import { plural } from '../../../control/text.ts';
 import type { Session, TaskAction } from '../../sessions/session.ts';
 import { longestWaitSeconds, tool, waitSeconds } from '../../sessions/tool.ts';
 
 /** A note is limited to 4 KiB. Longer text belongs in a file. */
 const maxText = 4_000;
+
+/** A longer input would fill the model's context. */
+const maxInput = 65_536;
 
 const actions = {
   progress: 'progress',
@@ -30,7 +33,12 @@ export const tasks = {
       const { key, input, note, failures } = task;
       const failed = failures === 0 ? '' : `\nIt has failed before: ${plural(failures, 'time')}.`;
       const before = note === undefined ? '' : `\nThe agent before you said: ${plainValue(note)}`;
-      return `Do task ${key}, then call update_task: ${plainValue(input)}${failed}${before}${others(session, key)}`;
+      const whole = plainValue(input);
+      const rest =
+        whole.length <= maxInput
+          ? ''
+          : `\nThis is only the start of its ${plural(whole.length, 'character')}. For all, run: quorate tasks get ${session.queue} ${key} --json > FILE`;
+      return `Do task ${key}, then call update_task: ${preview(whole, maxInput)}${rest}${failed}${before}${others(session, key)}`;
     },
   }),
   update_task: tool({

@@ -34,7 +34,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['tasks', 'queue'],
   ['journal', 'workflow'],
   ['map', 'map'],
-  ['states', 'agents'],
+  ['agents', 'agents'],
   ['values', 'uploads'],
 ]);
 

@@ -1,0 +1,36 @@
+/** The storage check of `quorate doctor`. What is wrong with a usage that could be read is told by `mesh.health()`. */
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { inUse } from '../operations/storage.ts';
+
+interface Patience {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+/** Reads the usage of each group of validators that has a quorum, which also refreshes the node's health. */
+export async function readStorage({ coordination, membership }: Mesh, patience: Patience): Promise<Finding[]> {
+  const status = coordination.status();
+  const groups = [
+    { scope: 'cluster', prefix: '', group: status },
+    { scope: 'zone', prefix: 'zone ', group: status.zone },
+  ] as const;
+  const reachable = groups.filter(({ group }) => group && group.present.length >= Math.max(1, group.quorum));
+  return Promise.all(
+    reachable.map(async ({ scope, prefix }) => {
+      try {
+        return ok(`${prefix}storage`, `${inUse(await coordination.storage({ scope, ...patience }))} are in use`);
+      } catch (error) {
+        if (!isQuorateError(error, 'WRONG_VERSION')) {
+          const advice = "Check the validators with 'quorate validators', then run this again.";
+          return warn(`${prefix}storage`, `the use of the storage was not checked: ${messageOf(error)}`, advice);
+        }
+        const now = coordination.status();
+        const old = ((scope === 'zone' ? now.zone : now)?.notUpgraded ?? []).map((id) => membership.nameOf(id));
+        const found = `large values and the quota wait for the upgrade of these validators: ${old.sort().join(', ')}`;
+        return warn(`${prefix}upgrade`, found, 'Upgrade and start them, one at a time.');
+      }
+    }),
+  );
+}

@@ -1,0 +1,56 @@
+/** Bounds the lists of tasks and map entries, which may have millions of items, each with large values. */
+import * as v from 'valibot';
+import { encodeState } from '../../base/encoding/codec.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { byteSize } from '../../base/reporting/byte-size.ts';
+import { option, wholeFrom } from '../field.ts';
+import { paint } from '../text.ts';
+
+export const maxListed = 100_000;
+/** The bytes of values in one list. Later items have `omittedBytes` instead. */
+const maxListedBytes = 32 * 1024 * 1024;
+
+const whole = wholeFrom(1);
+export const limit = option('--limit <n>', `only the first n (at most ${maxListed})`, {
+  ...whole,
+  schema: v.pipe(whole.schema, v.maxValue(maxListed, `must be at most ${maxListed}`)),
+});
+
+export const tooLong = (narrowing: string): QuorateError =>
+  new QuorateError(
+    'LIMIT_EXCEEDED',
+    `This list has more than ${maxListed.toLocaleString('en-US')} items. Ask for the first ones with --limit, or for a part with ${narrowing}.`,
+    { limit: maxListed },
+  );
+
+interface Bounds<Item> {
+  readonly limit: number | undefined;
+  /** The fields that hold the application's values. */
+  readonly values: readonly (keyof Item)[];
+  /** The flag that makes the list shorter. */
+  readonly narrowing: string;
+}
+
+/** Collects a list. Without a limit it is whole, or else refused: a script must not mistake a part for all. */
+export async function collect<Item extends { readonly omittedBytes?: number }>(
+  items: AsyncIterable<Item>,
+  { limit: most, values, narrowing }: Bounds<Item>,
+): Promise<Item[]> {
+  const found: Item[] = [];
+  let room = maxListedBytes;
+  for await (const item of items) {
+    if (found.length === maxListed) throw tooLong(narrowing);
+    const bytes = values.reduce(
+      (sum, name) => sum + (item[name] === undefined ? 0 : encodeState(item[name]).length),
+      0,
+    );
+    room -= bytes;
+    const without = Object.fromEntries(values.map((name) => [name, undefined]));
+    found.push(room >= 0 ? item : { ...item, ...without, omittedBytes: bytes + (item.omittedBytes ?? 0) });
+    if (found.length === most) break;
+  }
+  return found;
+}
+
+/** Stands in a table for values that were left out. */
+export const omitted = (bytes: number): string => paint.dim(`(${byteSize(bytes)})`);

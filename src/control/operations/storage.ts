@@ -1,0 +1,35 @@
+/** What the validators store, and how near they are to their quota. */
+import { byteSize } from '../../base/reporting/byte-size.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { timeout } from '../field.ts';
+import { operation } from '../operation.ts';
+import { ago, paint, table } from '../text.ts';
+
+type Usage = Awaited<ReturnType<Mesh['coordination']['storage']>>;
+
+/** Formats a usage: "3.2 GiB of 50 GiB (6 %)". */
+export const inUse = ({ usedBytes, quotaBytes }: Pick<Usage, 'usedBytes' | 'quotaBytes'>): string =>
+  `${byteSize(usedBytes)} of ${byteSize(quotaBytes)} (${Math.round((100 * usedBytes) / quotaBytes)} %)`;
+
+export const storage = operation({
+  name: 'storage',
+  isReading: true,
+  summary: 'show what the mesh stores, and its quota',
+  input: { timeoutMs: timeout() },
+  run: (mesh, options, { signal }) => mesh.coordination.storage({ ...options, signal }),
+  text(usage, { nameOf }) {
+    const { level, largest, nodes, forgotten, forgottenAt, refusedAt } = usage;
+    const state = { ok: '', warning: paint.yellow(': nearly full'), full: paint.red(': full, new work is refused') };
+    const lines = [`${inUse(usage)} are in use${state[level]}`];
+    if (refusedAt !== undefined) lines.push(`A write was last refused ${ago(refusedAt, Date.now())} ago.`);
+    if (forgottenAt !== undefined) {
+      const last = ago(forgottenAt, Date.now());
+      lines.push(`Ended tasks and runs forgotten early: ${forgotten.toLocaleString('en-US')}, the last ${last} ago.`);
+    }
+    const users = largest.map(({ kind, name, bytes }) => [kind, name, byteSize(bytes)]);
+    const writers = nodes.map(({ node, bytes }) => [nameOf(node), byteSize(bytes)]);
+    const tables =
+      users.length === 0 ? [] : [table(['USED BY', 'NAME', 'SIZE'], users), table(['STORED BY', 'SIZE'], writers)];
+    return [`${lines.join('\n')}\n`, ...tables].join('\n');
+  },
+});

@@ -1,0 +1,42 @@
+/** How much the validators store, and for what. */
+import { byteSize } from '../base/reporting/byte-size.ts';
+import { Few, Section, useMesh } from './pieces.tsx';
+
+const verdicts = { ok: '', warning: ' It is nearly full.', full: ' It is full: new work is refused.' };
+
+export function Storage() {
+  return (
+    <>
+      {useMesh().mesh.storage.map(({ scope, usedBytes, quotaBytes, level, largest }) => (
+        <Section key={scope} title={scope === 'zone' ? 'Storage of this zone' : 'Storage'}>
+          <p class={level === 'full' ? 'verdict bad' : 'verdict'}>
+            {byteSize(usedBytes)} of {byteSize(quotaBytes)} are in use.{verdicts[level]}
+          </p>
+          <meter
+            min={0}
+            max={1}
+            low={0.8}
+            high={0.895}
+            optimum={0}
+            value={usedBytes / quotaBytes}
+            aria-label="in use"
+          />
+          <Few of={largest} most={4}>
+            {(shown) => (
+              <ul class="rows">
+                {shown.map(({ kind, name, bytes }) => (
+                  <li key={`${kind} ${name}`}>
+                    <div>
+                      <b>{name}</b> <small>{kind}</small>
+                    </div>
+                    <span>{byteSize(bytes)}</span>
+                  </li>
+                ))}
+              </ul>
+            )}
+          </Few>
+        </Section>
+      ))}
+    </>
+  );
+}
