@@ -133,6 +133,32 @@ const cases: Cases<Subject> = {
     assert.deepEqual(await run.result(patient), ['text', 'HANDLER_FAILED', 'HANDLER_FAILED', 'TIMED_OUT']);
   },
 
+  'inputs, results, signals, questions and approvals may be large': async (subject) => {
+    const large = (word: string): string => numbers(20_000).join(word);
+    nodeAt(subject, 2).workflows.define('child', (_, input: string) => `${input}!`);
+    const run = await begin<readonly unknown[]>(
+      subject,
+      async (flow, input: string) => {
+        const page = await flow.step('fetch', () => large('page'));
+        const child = await flow.child('child', large('child'));
+        const events = [await flow.event('mail'), await flow.event('mail')];
+        const { note } = await flow.approve('publish', large('question'));
+        return [input, page, child, ...events, note];
+      },
+      large('input'),
+    );
+    await Promise.all([run.signal('mail', large('mail'), patient), run.signal('mail', 'short', patient)]);
+    await waitsFor(run, 'publish');
+    assert.equal((await run.status(patient)).waitsFor[0]?.question, large('question'));
+    const fetched = async (largeValues: boolean) =>
+      (await run.history({ largeValues, ...patient })).find(({ name }) => name === 'fetch');
+    assert.equal((await fetched(true))?.value, large('page'));
+    assert.equal((await fetched(false))?.omittedBytes, large('page').length + 5);
+    await run.approve('publish', { approved: true, note: large('note') }, patient);
+    const expected = [large('input'), large('page'), `${large('child')}!`, large('mail'), 'short', large('note')];
+    assert.deepEqual(await run.result(patient), expected);
+  },
+
   'an oversized result fails its step with a clear error': async (subject) => {
     const run = await begin(subject, (flow) => flow.step('large', tooLarge, { retries: 9 }));
     const { message } = await failure('WORKFLOW_FAILED', run.result(patient));

@@ -81,6 +81,8 @@ export class MeshWorkflows implements Workflows {
   #isLeaving = false;
   /** The validators are known to be in format 6, so they can be told that this node takes large runs. */
   #isUpgraded = false;
+  /** A new group is upgraded in its first moments, so the first questions are repeated after these pauses. */
+  readonly #upgradeWaitsMs = [20, 80, 300, 600];
   #lease: KeptLease | undefined;
   #owned: OwnedRuns | undefined;
   /** The number in the last id that was generated. */
@@ -261,9 +263,15 @@ export class MeshWorkflows implements Workflows {
 
   /** Asking first would let a `start` overtake the `define` before it. On failure, the next renewal asks again. */
   async #offerLarge(): Promise<void> {
+    const { client, clock } = this.#tools;
     const { signal } = this.#stopping;
     try {
-      if (!(await this.#tools.client.isUpgraded({ signal })) || this.#isUpgraded) return;
+      while (!(await client.isUpgraded({ signal }))) {
+        const waitMs = this.#upgradeWaitsMs.shift();
+        if (waitMs === undefined) return;
+        await pause(clock, waitMs, signal);
+      }
+      if (this.#isUpgraded) return;
       this.#isUpgraded = true;
       await this.#attend({ signal });
     } catch (error) {

@@ -105,7 +105,11 @@ export class OwnJournal {
     if (typeof value !== 'number' && !isLargeValue(value)) return value;
     return this.#persist(async (within) => {
       const stored = typeof value === 'number' ? await this.#reread(index, within) : (value as Uint8Array);
-      return this.#parts.tools.client.load(stored, within);
+      return this.#parts.tools.client.load(stored, within).catch((error: unknown) => {
+        // No retry can mend it. As bytes that cannot be decoded, it fails its call.
+        if (isQuorateError(error, 'UNSUPPORTED_VALUE')) return stored;
+        throw error;
+      });
     });
   }
 
