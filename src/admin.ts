@@ -9,7 +9,13 @@ export type { Placement, Rebalancing } from './agents/placement/placement.ts';
 export type { WorkflowEvent } from './agents/workflows/workflows.ts';
 export type { Finding, NodeHealth } from './base/reporting/finding.ts';
 export { type ControlOptions, type ControlServer, serveControl } from './control/server.ts';
-export { backupDataDir, type RestoredNode, type RestoreOptions, restoreDataDir } from './node/backup/backup.ts';
+export {
+  type BackupOptions,
+  backupDataDir,
+  type RestoredNode,
+  type RestoreOptions,
+  restoreDataDir,
+} from './node/backup/backup.ts';
 export { type RecoveredNode, type RecoverOptions, recoverDataDir } from './node/backup/recover.ts';
 export { checkStoredFiles } from './node/backup/stored-files.ts';
 export { ensureNodeKey } from './node/files/node-key.ts';

@@ -4,8 +4,10 @@ import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { messageOf, QuorateError } from '../base/errors.ts';
 
+type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
+
 /** Creates a file (0600) whose content is on disk before its name appears. Returns false if the file exists. */
-export async function createWhole(file: string, content: string | Uint8Array): Promise<boolean> {
+export async function createWhole(file: string, content: Content): Promise<boolean> {
   const temporary = await writeTemporary(file, content);
   try {
     await link(temporary, file);
@@ -55,11 +57,13 @@ export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
 /** Returns whether `name` is the name of a temporary file created by this module. */
 export const isTemporary = (name: string): boolean => /\.\d+\.[0-9a-f]{8}\.tmp$/.test(name);
 
-async function writeTemporary(file: string, content: string | Uint8Array): Promise<string> {
+async function writeTemporary(file: string, content: Content): Promise<string> {
   const temporary = `${file}.${process.pid}.${randomBytes(4).toString('hex')}.tmp`;
   const handle = await open(temporary, 'wx', 0o600);
   try {
-    await handle.writeFile(content);
+    const pieces = typeof content === 'string' || content instanceof Uint8Array ? [content] : content;
+    // Each call continues where the last one ended.
+    for await (const piece of pieces) await handle.writeFile(piece);
     await handle.sync();
   } catch (error) {
     await rm(temporary, { force: true });

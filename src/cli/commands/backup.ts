@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
-import { argument, oneOf, option, requiredOption, text, words } from '../../control/field.ts';
+import { argument, flag, oneOf, option, requiredOption, text, words } from '../../control/field.ts';
 import { toJson } from '../../control/json.ts';
 import { given } from '../../control/operation.ts';
 import { quote, upWords } from '../../control/shell/join-line.ts';
@@ -19,15 +19,24 @@ export const backup = command({
   input: {
     file: argument('<file>', 'the file to create; it will contain the private key of the node', text),
     dataDir: option('--data-dir <dir>', 'the data directory to back up (default: that of the running node)', text),
+    incomplete: option(
+      '--incomplete',
+      'go on without large values or saved states that the node lacks or cannot read',
+      flag,
+    ),
   },
-  async run({ file, dataDir }, { terminal, json, node }) {
+  async run({ file, dataDir, incomplete }, { terminal, json, node }) {
     const path = dataDir ?? (await askDataDir(node));
     const { backupDataDir } = await import('../../admin.ts');
-    await backupDataDir(path, file);
-    terminal.out(json ? `${toJson({ file, dataDir: path })}\n` : `Backed up ${path} to ${file}. Keep it secret.\n`);
+    const losses: string[] = [];
+    await backupDataDir(path, file, incomplete ? { onLoss: (what) => losses.push(what) } : {});
+    const lines = [`Backed up ${path} to ${file}. Keep it secret.`, ...losses.map(lossLine)];
+    terminal.out(`${json ? toJson({ file, dataDir: path, ...(incomplete && { losses }) }) : lines.join('\n')}\n`);
     return exitCodes.ok;
   },
 });
+
+const lossLine = (what: string): string => `It is incomplete: ${what}.`;
 
 async function askDataDir(node: string | undefined): Promise<string> {
   const { client } = await chooseNode(node, { mustBeNamed: true });
@@ -78,15 +87,19 @@ export const recover = command({
   async run({ dataDir, backup: file, load: paths = [] }, { terminal, json }) {
     const { recoverDataDir } = await import('../../admin.ts');
     const machines = (await Promise.all(paths.map(load))).flatMap((module) => module.machines ?? []);
-    const { id, mesh, zone, group, asOf } = await recoverDataDir(dataDir, { machines, ...given({ backup: file }) });
+    const { id, mesh, zone, group, asOf, losses } = await recoverDataDir(dataDir, {
+      machines,
+      ...given({ backup: file }),
+    });
     const state =
       asOf === 0 ? 'Nothing had been agreed' : `It has what was agreed until ${new Date(asOf).toISOString()}`;
     const lines = [
       `${dataDir} is node ${id} now, the only validator of the new group ${group.slice(0, 8)}. ${state}.`,
+      ...losses.map(lossLine),
       `Start it first, with its usual addresses and keys: ${startLine(dataDir, mesh, zone)}`,
       'When it runs, start the other hosts, with empty disks or those that they have. Do not recover them too.',
     ];
-    terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf }) : lines.join('\n')}\n`);
+    terminal.out(`${json ? toJson({ node: id, dataDir, mesh, zone, group, asOf, losses }) : lines.join('\n')}\n`);
     return exitCodes.ok;
   },
 });

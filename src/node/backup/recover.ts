@@ -6,23 +6,33 @@ import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { realClock } from '../../base/runtime/clock.ts';
-import { encodeDefinition, idOf } from '../../protocols/coordination/group/definition.ts';
+import {
+  defineGroup,
+  encodeDefinition,
+  type GroupDefinition,
+  idOf,
+} from '../../protocols/coordination/group/definition.ts';
 import { type Recovery, recoverGroup } from '../../protocols/coordination/group/recovery.ts';
 import { asStateMachine } from '../../protocols/coordination/primitives/state-machines/define.ts';
-import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
-import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { removeChunkFile } from '../../storage/chunk-file.ts';
 import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
 import { replaceIdentity } from '../../storage/key-file.ts';
+import { RowTree } from '../../storage/tree/row-tree.ts';
 import { replaceWhole, unusable } from '../../storage/whole-file.ts';
 import { migrateFiles, withMachineForLog } from '../files/format-1/load.ts';
-import { memoryFile, validatorFiles } from '../files/validator-files.ts';
+import { memoryFile, storeFile, validatorFiles } from '../files/validator-files.ts';
 import type { DefinedStateMachine } from '../options.ts';
 import { hasIdentity, joinedIn, nodesIn } from '../site/site-root.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
 import { createReducers } from '../wiring/machine.ts';
-import { groupInFiles, type NodeFiles, type RestoredNode, readBackup, readDataDir } from './backup.ts';
+import type { RestoredNode } from './backup.ts';
+import { openBackup } from './backup-file.ts';
+import { NewStores } from './new-stores.ts';
+import { groupInFiles, type NodeData, type NodeFiles, statesName } from './node-data.ts';
+import { openDirectory } from './read-directory.ts';
+import { checkCopiedRows, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
 
 export interface RecoverOptions {
   /** A file from `backupDataDir`. The directory must then hold no node. Default: the directory's own data. */
@@ -36,6 +46,8 @@ export interface RecoveredNode extends RestoredNode {
   readonly group: string;
   /** When the last command that was carried over was agreed, in milliseconds since 1970. 0 if there was none. */
   readonly asOf: number;
+  /** Says which large values the node lacked or could not read. Reading one fails with `NOT_FOUND`. Usually empty. */
+  readonly losses: readonly string[];
 }
 
 const recoverArguments = v.object({
@@ -59,7 +71,7 @@ const maxAheadMs = 3_600_000;
  */
 export async function recoverDataDir(dataDir: string, options: RecoverOptions = {}): Promise<RecoveredNode> {
   const { backup, machines } = checkCall('recoverDataDir', recoverArguments, options);
-  const backedUp = backup === undefined ? undefined : await readBackup(backup);
+  await using backedUp = backup === undefined ? undefined : await openBackup(backup);
   if (backedUp === undefined && !(await hasIdentity(dataDir))) throw await noNode(dataDir);
   const lock = await lockDataDir(dataDir);
   try {
@@ -67,21 +79,27 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
       throw new Error('a node has run there already. Move it away, or choose a new directory');
     }
     await migrateFiles(dataDir);
-    const files = backedUp ?? (await readDataDir(dataDir));
+    const losses: string[] = [];
+    const onLoss = (what: string): void => void losses.push(what);
+    await using own = backedUp ? undefined : await openDirectory(dataDir, { purpose: 'recovery', onLoss });
+    const data = backedUp ?? (own as NodeData);
+    const { files } = data;
     const founder = createIdentity();
-    // A hybrid node has its second group in `mesh`.
-    const groups = await Promise.all(
-      ['', 'mesh/'].map(async (folder) => ({ folder, recovery: await recoverFrom(files, folder, founder, machines) })),
-    );
-    const first = groups.find(({ recovery }) => recovery !== undefined)?.recovery;
-    if (first === undefined) throw noValidator(backup ?? dataDir);
+    const groups = await recoverGroups(data, { dataDir, backup, founder, machines, onLoss });
     if (backedUp !== undefined) await checkLayout(dataDir);
-    for (const { folder, recovery } of groups) await writeGroup(dataDir, folder, recovery, files);
-    if (backedUp?.[feedsName] !== undefined) await replaceWhole(join(dataDir, feedsName), backedUp[feedsName]);
+    for (const folder of folders) {
+      await writeGroup(dataDir, folder, groups.find((group) => group.folder === folder)?.recovery, files);
+    }
+    const feeds = backedUp?.files[feedsName];
+    if (feeds !== undefined) await replaceWhole(join(dataDir, feedsName), feeds);
     // The key comes last. After an interruption, the same command finds the same state again.
     await replaceIdentity(dataDir, founder);
-    const [mesh, zone] = (groupInFiles(files, memoryFile) ?? first.definition).name.split('/');
-    return { id: founder.id, mesh, zone, group: idOf(first.definition), asOf: first.time };
+    for (const { log } of own === undefined ? [] : groups) {
+      for (const copied of [log.rows, log.values]) await removeChunkFile(join(dataDir, copied));
+    }
+    const { definition, time } = (groups[0] as RecoveredGroup).recovery;
+    const [mesh, zone] = (groupInFiles(files, memoryFile) ?? definition).name.split('/');
+    return { id: founder.id, mesh, zone, group: idOf(definition), asOf: time, losses };
   } catch (error) {
     throw unusable(dataDir, error);
   } finally {
@@ -89,27 +107,68 @@ export async function recoverDataDir(dataDir: string, options: RecoverOptions = 
   }
 }
 
-/** Returns undefined if the files hold no log of the group that `folder` remembers. */
-async function recoverFrom(
-  files: NodeFiles,
-  folder: string,
-  founder: Identity,
-  machines: readonly DefinedStateMachine[],
-): Promise<Recovery | undefined> {
-  const former = groupInFiles(files, folder + memoryFile);
-  if (former === undefined) return undefined;
-  const logs = Object.entries(files).filter(([name]) => name.startsWith(folder) && name.endsWith(logName));
-  const log = logs.find(([, content]) => Buffer.compare(groupOfLog(content) ?? Buffer.of(), former.id) === 0);
-  if (log === undefined) return undefined;
-  const found = readLog(log[1], former.id);
-  if (!found.ok) throw new Error(`${log[0]} is damaged: at byte ${found.offset} ${found.why}`);
+/** A hybrid node has its second group in `mesh`. */
+const folders = ['', 'mesh/'];
+
+interface Plan {
+  readonly dataDir: string;
+  readonly backup: string | undefined;
+  readonly founder: Identity;
+  readonly machines: readonly DefinedStateMachine[];
+  readonly onLoss: (what: string) => void;
+}
+
+interface FormerGroup {
+  readonly folder: string;
+  readonly former: GroupDefinition;
+  readonly log: StoredLog;
+}
+
+interface RecoveredGroup extends FormerGroup {
+  readonly recovery: Recovery;
+}
+
+/** Writes the stores of the new groups. They are copies, so the former state stays whole until the recovery is done. */
+async function recoverGroups(data: NodeData, plan: Plan): Promise<RecoveredGroup[]> {
+  const { dataDir, backup, founder } = plan;
+  const logs = logsIn(data.files);
+  const groups = folders.flatMap((folder): FormerGroup[] => {
+    const former = groupInFiles(data.files, folder + memoryFile);
+    const log = logs.find(({ groupFile, isCurrent }) => isCurrent && groupFile === folder + memoryFile);
+    return former === undefined || log === undefined ? [] : [{ folder, former, log }];
+  });
+  if (groups.length === 0) throw noValidator(backup ?? dataDir);
+  const paths = new Map(backup === undefined ? [] : [[statesName, join(dataDir, statesName)]]);
+  for (const { folder, former, log } of groups) {
+    const next = defineGroup(former.name, [founder.id], 0);
+    for (const name of ['rows', 'values'] as const)
+      paths.set(log[name], await storeFile(join(dataDir, folder), next, name));
+  }
+  await using stores = new NewStores();
+  await stores.fill(data, paths);
+  const recovered: RecoveredGroup[] = [];
+  for (const group of groups) recovered.push({ ...group, recovery: await recoverFrom(group, stores, plan) });
+  await stores.keep();
+  return recovered;
+}
+
+async function recoverFrom({ former, log }: FormerGroup, stores: NewStores, plan: Plan): Promise<Recovery> {
+  const { founder, machines, onLoss } = plan;
+  const tree = new RowTree(stores.get(log.rows));
+  await checkCopiedRows(tree.store, log.root, plan.backup ?? plan.dataDir);
   const wallMs = realClock.wallNow();
-  const recovery = await withMachineForLog(
+  const { recovery, values } = await withMachineForLog(
     () => createReducers(verifyWith(new SignatureVerifier()), machines.map(asStateMachine)),
-    (machine) => recoverGroup({ former, records: found.records, machine, founder, wallMs }),
+    (machine) => ({
+      recovery: recoverGroup({ former, records: log.records, machine, founder, wallMs }),
+      values: machine.values,
+    }),
+    { tree },
   ).catch((error: unknown) => {
     throw error instanceof Error && isQuorateError(error.cause, 'STATE_MACHINE_MISSING') ? lacking(error.cause) : error;
   });
+  const missing = await countMissingValues(values, stores.get(log.values));
+  if (missing > 0) onLoss(`${log.values} lacks ${missing} of the large values in use`);
   if (recovery.time <= wallMs + maxAheadMs) return recovery;
   const message = `The clock of this machine is earlier than the agreed state, ${new Date(recovery.time).toISOString()}. Fencing tokens continue from the clock, so set it first.`;
   throw new QuorateError('INVALID_ARGUMENT', message, { time: recovery.time });

@@ -10,16 +10,21 @@ import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { SignatureVerifier } from '../../protocols/pbft/driver/verifier.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import type { LogRecord } from '../../protocols/pbft/effects.ts';
+import { decodeStable } from '../../protocols/pbft/encoding.ts';
 import { restore } from '../../protocols/pbft/recovery.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
+import { viewChunkFile } from '../../storage/chunk-file.ts';
+import { isDamage } from '../../storage/chunk-store.ts';
 import { checkLayout, lockName, namesInDataDir } from '../../storage/data-dir.ts';
 import { loadOrCreateIdentity, readEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
+import { RowTree } from '../../storage/tree/row-tree.ts';
 import { unusable } from '../../storage/whole-file.ts';
 import { withMachineForLog } from '../files/format-1/load.ts';
 import { groupMemory, memoryFile } from '../files/validator-files.ts';
 import { verifyWith } from '../wiring/coordination-tools.ts';
 import { createReducers } from '../wiring/machine.ts';
+import { checkRows, rootIn, ScratchStore, storesOf } from './stored-rows.ts';
 
 const check = 'files';
 const prevents = 'The node cannot start until this is mended.';
@@ -28,7 +33,7 @@ const lostVotes =
 
 /**
  * Checks whether a node can start with the files in `dataDir`. Returns a finding of level `fail` for each file that
- * prevents it. It replays the log of a validator, in memory, and writes nothing.
+ * prevents it. It reads all rows of a validator, and replays its log in memory. It changes no data.
  *
  * @example
  * const canStart = (await checkStoredFiles('./node-1')).every(({ level }) => level !== 'fail');
@@ -96,11 +101,49 @@ async function checkValidator(folder: string, group?: GroupDefinition, identity?
   if (content === undefined) return [fail(check, `the log of the validator is gone: ${file}`, lostVotes)];
   // `readLog` modifies its input, so pass a copy.
   const found = readLog(Uint8Array.from(content), id);
-  if (found.ok)
-    return group === undefined || identity === undefined ? [] : replay(file, found.records, group, identity);
-  const isBeingWritten = (await readIn(folder, logName))?.equals(content) === false;
-  if (isBeingWritten) return [ok(check, `${file} was not checked: a running validator writes it`)];
-  return [fail(check, `${file} cannot be used: at byte ${found.offset} ${found.why}`, lostVotes)];
+  const unlessWritten = async (findings: Finding[]): Promise<Finding[]> =>
+    (await readIn(folder, logName))?.equals(content) === false
+      ? [ok(check, `${file} was not checked: a running validator writes it`)]
+      : findings;
+  if (!found.ok) {
+    return unlessWritten([fail(check, `${file} cannot be used: at byte ${found.offset} ${found.why}`, lostVotes)]);
+  }
+  if (group === undefined || identity === undefined) return [];
+  try {
+    return await checkState(file, found.records, group, identity);
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return unlessWritten([damagedState(folder, error, found.records, group)]);
+  }
+}
+
+/** Throws what `isDamage` recognizes if a store is damaged. */
+async function checkState(
+  file: string,
+  records: readonly LogRecord[],
+  group: GroupDefinition,
+  identity: Identity,
+): Promise<Finding[]> {
+  const stores = storesOf(file);
+  const rows = await viewChunkFile(stores.rows);
+  try {
+    await (await viewChunkFile(stores.values)).close();
+    await checkRows(rows, rootIn(file, records));
+    return await replay(file, records, group, identity, new RowTree(new ScratchStore(rows)));
+  } finally {
+    await rows.close();
+  }
+}
+
+function damagedState(folder: string, error: unknown, records: readonly LogRecord[], group: GroupDefinition): Finding {
+  const checkpoint = records.findLast(({ kind }) => kind === 'checkpoint');
+  const { validators } = (checkpoint && decodeStable(checkpoint.bytes))?.proof.head.group ?? group.founders;
+  const file = (isQuorateError(error) && error.data['path']) || join(folder, 'rows.db');
+  const found = `${messageOf(file)} is damaged or incomplete`;
+  if (validators.length > 1)
+    return warn(check, found, 'The validator copies it again from the others. Check the disk.');
+  const advice = "There is no other validator to copy it from. Put the file back, or use a backup: 'quorate recover'.";
+  return fail(check, found, advice);
 }
 
 /** Whole records may still hold a state that this version cannot read. */
@@ -109,6 +152,7 @@ async function replay(
   records: readonly LogRecord[],
   group: GroupDefinition,
   identity: Identity,
+  tree: RowTree,
 ): Promise<Finding[]> {
   const { name, founders, parameters } = group;
   const setup = { self: identity.id, sign: (bytes: Uint8Array) => identity.sign(bytes), name, founders, parameters };
@@ -116,6 +160,7 @@ async function replay(
     await withMachineForLog(
       () => createReducers(verifyWith(new SignatureVerifier()), []),
       (application) => restore({ ...setup, application }, records),
+      { tree },
     );
     return [];
   } catch (error) {

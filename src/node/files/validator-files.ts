@@ -58,7 +58,11 @@ async function directoryFor(dataDir: string, definition: GroupDefinition): Promi
   return isOfAnother ? `${first}-${group.slice(0, 16)}` : first;
 }
 
-async function storeFile(dataDir: string | undefined, definition: GroupDefinition, name: StoreName): Promise<string> {
+export async function storeFile(
+  dataDir: string | undefined,
+  definition: GroupDefinition,
+  name: StoreName,
+): Promise<string> {
   if (dataDir === undefined) throw noDirectory();
   return join(await directoryFor(dataDir, definition), `${name}.db`);
 }

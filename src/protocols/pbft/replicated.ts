@@ -129,12 +129,15 @@ export function snapshotOf(
   state: Replicated,
   limits: GroupParameters,
 ): Snapshot {
-  const chunks: Digest[] = [];
-  for (let at = 0; at < bytes.length; at += limits.chunkBytes) {
-    chunks.push(digestOf(bytes.subarray(at, at + limits.chunkBytes)));
-  }
+  const chunks = chunksOf(bytes, limits);
   const head = { seq: state.executed, root: rootOf(chunks), bytes: bytes.length, group: state.membership.current };
   return { head, bytes, chunks, reference };
+}
+
+function chunksOf(bytes: Uint8Array, { chunkBytes }: GroupParameters): Digest[] {
+  const chunks: Digest[] = [];
+  for (let at = 0; at < bytes.length; at += chunkBytes) chunks.push(digestOf(bytes.subarray(at, at + chunkBytes)));
+  return chunks;
 }
 
 export function rootOf(chunks: readonly Digest[]): Digest {
@@ -159,6 +162,15 @@ export function referenceIn(
 ): string | undefined {
   const read = application.referenceOf && readSnapshot(bytes, limits);
   return read && application.referenceOf?.(read.application);
+}
+
+/** Returns the application's part of a snapshot, or undefined if these are not the bytes that `head` names. */
+export function applicationStateOf(
+  bytes: Uint8Array,
+  head: CheckpointHead,
+  limits: GroupParameters,
+): Uint8Array | undefined {
+  return rootOf(chunksOf(bytes, limits)) === head.root ? readSnapshot(bytes, limits)?.application : undefined;
 }
 
 function readSnapshot(bytes: Uint8Array, limits: GroupParameters) {

@@ -53,13 +53,23 @@ function handleOf(entry: Entry, path: string) {
   const file = (): File => asFile(entry, path);
   const write = (content: string | Uint8Array, position = 0) =>
     call((disk) => disk.write(file(), Buffer.from(content), position, false));
+  /** Where a call without a position continues. */
+  let at = 0;
   return {
     stat: () => call(() => statsOf(entry)),
-    read: (buffer: Uint8Array, offset: number, length: number, position: number) =>
-      call(() => ({ buffer, bytesRead: file().read(buffer.subarray(offset, offset + length), position) })),
+    read: (buffer: Uint8Array, offset: number, length: number, position: number | null) =>
+      call(() => {
+        const bytesRead = file().read(buffer.subarray(offset, offset + length), position ?? at);
+        if (position === null) at += bytesRead;
+        return { buffer, bytesRead };
+      }),
     readFile: (encoding: Encoding) => call(() => decoded(file(), encoding)),
     write,
-    writeFile: (content: string | Uint8Array) => write(content),
+    writeFile(content: string | Uint8Array) {
+      const position = at;
+      at += Buffer.byteLength(content);
+      return write(content, position);
+    },
     sync: () => call((disk) => disk.sync(entry), syncMs),
     close: () => call(() => undefined),
     [Symbol.asyncDispose]: () => call(() => undefined),

@@ -39,8 +39,8 @@ export const crypto = {
 
 export const zlib = {
   ...realZlib,
-  gzip: (bytes: Uint8Array, done: () => void) => inPool(realZlib.gzipSync(bytes, { level: 1 }), done),
-  gunzip: (bytes: Uint8Array, done: () => void) => inPool(realZlib.gunzipSync(bytes), done),
+  gzip: (bytes: Uint8Array, _: object, done: () => void) => inPool(realZlib.gzipSync(bytes, { level: 1 }), done),
+  gunzip: (bytes: Uint8Array, _: object, done: () => void) => inPool(realZlib.gunzipSync(bytes), done),
 };
 
 export const os = inPlaceOf(realOs, {
