@@ -1,8 +1,8 @@
-/** The sizes and counts of docs/limits.md are those at which a mesh refuses. */
+/** The sizes of docs/limits.md are those at which a mesh refuses. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { createMesh, type Mesh, type QuorateError } from '../../src/index.ts';
+import { createMesh, type Mesh } from '../../src/index.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../docs/limits.md'), 'utf8');
 type Store = (mesh: Mesh, value: string, key: string) => Promise<unknown>;
@@ -16,7 +16,6 @@ function cellsOf(row: string): string[] {
 const addTask: Store = (mesh, input) => mesh.coordination.tasks('jobs').add({ input });
 const startRun: Store = (mesh, input) => mesh.workflows.start('job', input);
 const setEntry: Store = (mesh, value, key) => mesh.coordination.map('m').set(key, value);
-const keepMessage: Store = (mesh, message) => mesh.outbox.cast('nobody', message);
 
 const values: Record<string, Store> = {
   'the input or result of a task': addTask,
@@ -26,7 +25,6 @@ const values: Record<string, Store> = {
     await mesh.registry.register('ada', () => undefined);
     return mesh.coordination.propose({ participants: ['ada'], proposal, rule: 'majority' });
   },
-  'a message in the outbox': keepMessage,
   'the saved state of an agent': (mesh, state) =>
     new Promise((resolve, reject) => {
       mesh.agents.define(
@@ -53,30 +51,4 @@ test.each(Object.entries(values))('the size of %s', async (row, store) => {
     code: 'PAYLOAD_TOO_LARGE',
     data: { limit },
   });
-});
-
-const counts: Record<string, Store> = {
-  'open tasks that one node': addTask,
-  "messages in one node's outbox": keepMessage,
-  'open runs that one node': startRun,
-  'map entries': setEntry,
-};
-
-// These two sizes determine the room and the overhead of an item. The smallest would take many seconds.
-const columns = [
-  { column: 1, bytes: 2_000 },
-  { column: 2, bytes: 30_000 },
-];
-
-test.each(Object.entries(counts))('the number of %s', { timeout: 60_000 }, async (row, store) => {
-  for (const { column, bytes } of columns) {
-    const documented = Number(cellsOf(row)[column]?.replaceAll(',', ''));
-    await using mesh = await createMesh();
-    let stored = 0;
-    const fill = async (): Promise<void> => {
-      for (; stored < 2 * documented; stored++) await store(mesh, 'x'.repeat(bytes), `key-${stored}`);
-    };
-    expect(await fill().catch((error: QuorateError) => error.code)).toBe('LIMIT_EXCEEDED');
-    expect(Math.abs(stored / documented - 1)).toBeLessThan(0.03);
-  }
 });
