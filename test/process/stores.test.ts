@@ -72,8 +72,23 @@ test('members that are promoted take over the rows and the large values', async 
     site.start(host, undefined, { dataDir: site.dataDirOf(host), ...(host === 0 && { bootstrap: [] }) });
   const founder = start(0);
   await founder.call('fillRows', entries);
+  await founder.call('fillValue');
   const heirs = [start(1), start(2)];
   await expect.poll(async () => (await founder.call('status')).present).toHaveLength(3);
   await founder.kill();
   for (const heir of heirs) await heir.call('checkRows', entries);
+  await heirs[0]?.call('checkValue');
+});
+
+test('the only validator hands its rows and large values over when it stops', async () => {
+  await using site = await hosts(2);
+  const founder = site.start(0, undefined, { dataDir: site.dataDirOf(0), bootstrap: [] });
+  await founder.call('fillRows', entries);
+  await founder.call('fillValue');
+  const heir = site.start(1, undefined, { dataDir: site.dataDirOf(1) });
+  await heir.call('count', 1);
+  await founder.stop();
+  expect(founder.logged).not.toMatch(/did not take over/);
+  await heir.call('checkRows', entries);
+  await heir.call('checkValue');
 });

@@ -3,6 +3,7 @@
  * a later version, finds all of it, and goes on with it. So `fill` uses only what every release has.
  */
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { defineStateMachine, Mesh } from '../../src/index.ts';
 
@@ -201,6 +202,17 @@ async function checkRows({ mesh: { coordination } }: Node, entries: number): Pro
   }
 }
 
+const largeValue = () => new Uint8Array(createHash('shake256', { outputLength: 8e6 }).digest());
+
+async function fillValue({ mesh }: Node): Promise<void> {
+  await mesh.coordination.map('values').set('large', largeValue(), patient);
+}
+
+async function checkValue({ mesh }: Node): Promise<void> {
+  const found = await mesh.coordination.map<Uint8Array>('values').get('large', patient);
+  assert.equal(Buffer.compare(found?.value ?? new Uint8Array(), largeValue()), 0);
+}
+
 /** For a hybrid node that reaches no other. */
 async function fillZone({ mesh }: Node) {
   await mesh.coordination.counter('parts', { scope: 'zone' }).add(5, patient);
@@ -270,6 +282,8 @@ export const steps = {
   checkZone,
   fillRows,
   checkRows,
+  fillValue,
+  checkValue,
   addValidator,
   removeValidator,
   load,

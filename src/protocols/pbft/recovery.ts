@@ -131,6 +131,8 @@ function repeatExecution(state: ReplicaState, record: LogRecord, message: Messag
   const digest = message.type === 'committed' ? message.digest : message.type === 'batch' ? message.batch.digest : '';
   if (state.isDamaged) {
     slot.committed = digest;
+    // It may have signed the end of its epoch, so it must answer no read from an earlier state.
+    state.promised = Math.max(state.promised, record.seq);
     return;
   }
   // A replica that replaced its state by a fetched one has executed the later batches twice, and noted both times.

@@ -27,6 +27,8 @@ export interface TableOptions {
   readonly spares?: number;
   readonly parameters?: Partial<GroupParameters>;
   readonly options?: Partial<ReplicaOptions>;
+  /** Default: a `Ledger`. */
+  readonly application?: () => Ledger;
   /** Default true. */
   readonly isPaceKnown?: boolean;
 }
@@ -73,15 +75,15 @@ export class Table {
         Array.from({ length: n }, (_, at) => nodeNumber(at)),
         f,
       ),
-      application: new Ledger(),
+      application: this.#options.application?.() ?? new Ledger(),
       parameters: { checkpointInterval: 4, window: 8, chunkBytes: 64, sessionWindow: 8, ...parameters },
       options: { requestTimeoutMs: 200, statusIntervalMs: 50, maxInFlight: 8, ...options },
     };
   }
 
   /** Replicas that know each other for quick, so that patience is the shortest. */
-  #begin(at: number): ReplicaState {
-    const state = restore(this.setup(at), this.disks[at] ?? []);
+  #begin(at: number, isIntact = true): ReplicaState {
+    const state = restore(this.setup(at), this.disks[at] ?? [], () => isIntact);
     if (this.#options.isPaceKnown ?? true) for (let round = 0; round < 9; round++) noteRound(state.pace, 1, this.now);
     return state;
   }
@@ -170,8 +172,8 @@ export class Table {
   }
 
   /** The process dies; what it had persisted is what it starts from. */
-  restart(at: number): string[] {
-    this.states[at] = this.#begin(at);
+  restart(at: number, isIntact = true): string[] {
+    this.states[at] = this.#begin(at, isIntact);
     return this.feed(at, { type: 'start' });
   }
 
