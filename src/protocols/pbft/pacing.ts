@@ -5,17 +5,19 @@
  * The interval between checkpoints is a constant of the group, counted in sequences. So a primary whose batches are
  * heavy adds null batches, and the checkpoints come sooner. Any backup accepts those. Light loads get none.
  *
- * All costs are in bytes of a batch, of which a replica executes about eight in a microsecond.
+ * All costs are in bytes of a batch, of which a replica executes about ten in a microsecond.
  */
 import type { Batch, Request } from './messages.ts';
 import { executedBy, type ReplicaState } from './state.ts';
 
-const commandCost = 128;
+const commandCost = 32;
+/** Measured with tasks, whose work is mostly the writing of rows. */
+const workCost = 6;
 /** The average that a sequence may cost, and how far a burst may exceed it. */
 const sequenceCost = 64 << 10;
 const burstCost = 1 << 20;
 /** A batch takes no further request, and an input executes no further batch, once it has cost this much. */
-export const sliceCost = 192 << 10;
+export const sliceCost = 128 << 10;
 /** The most null batches in flight. Backups take a long run of proposals without votes for a primary that withholds them. */
 const maxFillers = 6;
 
@@ -24,7 +26,7 @@ export const costOfRequest = ({ bytes, operation }: Request): number =>
 
 /** Records an executed batch, and returns its cost. `work` is the sum of the application's `work` for its commands. */
 export function noteExecuted(state: ReplicaState, batch: Batch, work: number): number {
-  const cost = batch.requests.reduce((sum, request) => sum + costOfRequest(request), 2 * work);
+  const cost = batch.requests.reduce((sum, request) => sum + costOfRequest(request), workCost * work);
   // An application that encodes all its state for a checkpoint gains nothing from more of them.
   if (state.replicated.application.isIncremental !== true) return cost;
   // It is capped, so that no primary has to make up for all the excess of the one before.

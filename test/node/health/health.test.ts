@@ -226,6 +226,7 @@ it('a node tells others why it is not ready, but not what they see themselves', 
 it('a mesh that loses its quorum is not ready on any node until it is back', async () => {
   await using mesh = await simulateMesh({ nodes: 5, seed: 3 });
   const [a, b, c, , last] = mesh.nodes;
+  await last.coordination.storage(); // Every validator has declared its format now.
   const said: string[] = [];
   last.on('health', ({ finding, ended }) => said.push(`${ended ? 'ended' : 'began'}: ${finding.check}`));
   expect(mesh.nodes.map((node) => node.health())).toEqual(Array(5).fill({ alive: true, ready: true, findings: [] }));

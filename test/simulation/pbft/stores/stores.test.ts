@@ -111,6 +111,33 @@ test('a peer that serves a wrong page is not asked while others supply them', as
   expect(lies).toBeLessThan(scene.diskOf(late as NodeId).files.rows.names('', Infinity).length / 2);
 });
 
+test('a validator catches up although the group passes many checkpoints while it copies', async () => {
+  using scene = new Scene({ seed: 8, validators: 3 });
+  const [primary, late] = (await scene.start()).toSorted() as Three;
+  scene.crash(late);
+  await fill(scene);
+  await scene.load(10);
+  await scene.restart(late);
+  const { network, ordering } = scene.node(late);
+  const statusOf = (id: NodeId) => scene.node(id).ordering.validator?.replica.status() ?? expect.fail('It stopped.');
+  const began = statusOf(primary).stable;
+  scene.world.slow(network, 1);
+  let copied = 0;
+  for (let round = 0; statusOf(late).stable === 0; round++) {
+    expect(round).toBeLessThan(2_000);
+    copied = Math.max(copied, ordering.copiedBytes ?? 0);
+    await scene.load(1);
+  }
+  expect(statusOf(primary).stable - began).toBeGreaterThan(3 * 4);
+  expect(copied).toBeGreaterThan(1 << 20);
+  scene.world.slow(network, 0);
+  for (let round = 0; statusOf(primary).executed - statusOf(late).executed > 2; round++) {
+    expect(round).toBeLessThan(2_000);
+    await scene.load(1);
+  }
+  await scene.finish();
+});
+
 describe('a candidate', () => {
   test('has the rows before it is voted for, while the group goes on under load', async () => {
     using scene = new Scene({ seed: 5, validators: 1 });
