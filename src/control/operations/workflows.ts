@@ -1,11 +1,13 @@
 /** Operations that show and control workflow runs. */
 import { userInfo } from 'node:os';
 import { didYouMean } from '../../base/checks/known-names.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
-import { preview, toJson } from '../json.ts';
+import { argument, flag, json, option, text, timeout, wholeFrom, words } from '../field.ts';
+import { plainValue, preview, toJson } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
+import { omitted } from './listing.ts';
 
 type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
 type Run = ReturnType<Mesh['workflows']['get']>;
@@ -71,13 +73,23 @@ export const workflows: readonly Operation[] = [
     isReading: true,
     summary: 'show a run with its history',
     input: { id, last: option('--last <n>', 'only the last n events', wholeFrom(1)), timeoutMs },
-    async run({ workflows: all }, { id: wanted, last = 0, ...options }, { signal }) {
+    async run({ workflows: all }, { id: wanted, last, ...options }, { signal }) {
       const run = all.get(wanted);
       const status = await run.status({ ...options, signal });
-      return { ...status, history: (await run.history({ ...options, signal })).slice(-last) };
+      return { ...status, history: await run.history({ last, largeValues: false, ...options, signal }) };
     },
     text: (run, reader) =>
       describeRun(run, reader) + run.history.map((event) => describeEvent(event, run.startedAt, reader)).join(''),
+  }),
+  operation({
+    name: 'workflows result',
+    isReading: true,
+    summary: 'wait for a run to end, and print its whole result',
+    input: { id, timeoutMs: timeout('none') },
+    run: async ({ workflows: all }, { id: wanted, ...options }, { signal }) => ({
+      result: await all.get(wanted).result({ ...options, signal }),
+    }),
+    text: ({ result }) => `${plainValue(result)}\n`,
   }),
   operation({
     name: 'workflows start',
@@ -100,6 +112,27 @@ export const workflows: readonly Operation[] = [
   runCommand('pause', 'keep a run from starting further steps'),
   runCommand('resume', 'continue a run that is paused or stuck, or whose node makes no progress'),
   runCommand('cancel', 'cancel a run, and undo its finished steps'),
+  operation({
+    name: 'workflows delete',
+    summary: 'delete runs that have ended, and free their space',
+    input: {
+      ids: argument('[ids...]', 'the ids of the runs', words),
+      ended: option('--ended', 'all runs that have ended', flag),
+      workflow: option('--workflow <name>', 'with --ended: only runs of this workflow', text),
+      timeoutMs,
+    },
+    check({ ids = [], ended = false, workflow }) {
+      if (ended ? ids.length === 0 : ids.length > 0 && workflow === undefined) return;
+      throw new QuorateError('INVALID_ARGUMENT', 'Give either the ids of runs, or --ended and perhaps --workflow.');
+    },
+    async run({ workflows: all }, { ids = [], ended, workflow, ...options }, { signal }) {
+      if (ended) return deleteEnded(all, workflow, { ...options, signal });
+      for (const one of ids) await all.get(one).delete({ ...options, signal });
+      return { deleted: ids.length, kept: 0 };
+    },
+    text: ({ deleted, kept }) =>
+      `${plural(deleted, 'run')} deleted${kept === 0 ? '' : `; kept for open parents: ${plural(kept, 'run')}`}\n`,
+  }),
   operation({
     name: 'workflows signal',
     summary: 'send an event to a run',
@@ -138,6 +171,34 @@ export const workflows: readonly Operation[] = [
   }),
 ];
 
+const deletedAtOnce = 200;
+
+/** Deletes the ended runs, but for the children whose parents still need them. */
+async function deleteEnded(
+  all: Mesh['workflows'],
+  workflow: string | undefined,
+  patience: Patience,
+): Promise<{ readonly deleted: number; readonly kept: number }> {
+  const kept = new Set<string>();
+  let deleted = 0;
+  const deleteOne = async ({ id: run }: Status): Promise<void> => {
+    try {
+      await all.get(run).delete(patience);
+      deleted += 1;
+    } catch (error) {
+      if (isQuorateError(error, 'NOT_PERMITTED')) kept.add(run);
+      // Otherwise its retention has ended meanwhile.
+      else if (!isQuorateError(error, 'NOT_FOUND')) throw error;
+    }
+  };
+  for (;;) {
+    const limit = kept.size + deletedAtOnce;
+    const runs = await all.list({ workflow, open: false, limit, ...patience });
+    await Promise.all(runs.filter((run) => !kept.has(run.id)).map(deleteOne));
+    if (runs.length < limit) return { deleted, kept: kept.size };
+  }
+}
+
 function describeRun({ id: run, workflow, state, steps, node, waitsFor }: Status, { nameOf }: Reader): string {
   const where = node === undefined ? '' : ` on ${nameOf(node)}`;
   const lines = [`${paint.bold(run)} (${workflow}) is ${paintState(state)}${where}, ${plural(steps, 'step')} done`];
@@ -159,11 +220,16 @@ function describeStarted(
   return `${describeRun(run, reader)}  ${paint.yellow(`No node defines workflow '${workflow}'${meant}`)}; the run waits until one does, or: quorate workflows cancel ${of}\n`;
 }
 
-function describeEvent({ at, what, node, name, tries = 1, value }: Event, since: number, { nameOf }: Reader): string {
+function describeEvent(
+  { at, what, node, name, tries = 1, value, omittedBytes }: Event,
+  since: number,
+  { nameOf }: Reader,
+): string {
   const facts = [
     name ?? (['taken', 'lost', 'left'].includes(what) ? nameOf(node) : ''),
     tries > 1 ? `(try ${tries})` : '',
     value === undefined ? '' : paint.dim(toJson(value).slice(0, 120)),
+    omittedBytes === undefined ? '' : omitted(omittedBytes),
   ].filter((fact) => fact !== '');
   return `  ${((at - since) / 1_000).toFixed(3).padStart(10)} s  ${what.padEnd(9)} ${facts.join(' ')}\n`;
 }

@@ -59,6 +59,45 @@ describe('tasks delete', () => {
   });
 });
 
+describe('workflows', () => {
+  it('delete takes all ended runs of one workflow, and leaves open ones and the children that they need', async () => {
+    await using mesh = await served();
+    const quick = mesh.workflows.define('quick', async () => null);
+    const other = mesh.workflows.define('other', async () => null);
+    const parent = mesh.workflows.define('parent', async (flow) => {
+      await flow.child('quick', null);
+      await flow.event('never');
+    });
+    await Promise.all(Array.from({ length: 250 }, async () => (await quick.start(null)).result()));
+    await (await other.start(null, { id: 'one' })).result();
+    const open = await parent.start(null, { id: 'open' });
+    await expect.poll(async () => (await open.status()).waitsFor).toMatchObject([{ name: 'never' }]);
+    for (const wrong of ['', ' one --ended', ' one --workflow other']) {
+      expect((await quorate(`workflows delete${wrong}`)).code).toBe(exitCodes.usage);
+    }
+    const { deleted, kept } = await json('workflows delete --ended --workflow quick');
+    expect([deleted, kept]).toEqual([250, 1]);
+    expect((await quorate('workflows delete open')).err).toContain('has not ended');
+    expect((await quorate('workflows delete one')).out).toBe('1 run deleted\n');
+  });
+
+  it('show has the last events with the sizes of large values, and result has the whole value', async () => {
+    await using mesh = await served();
+    const long = mesh.workflows.define('long', async (flow) => {
+      for (let at = 0; at < 20; at++) await flow.step(`small ${at}`, () => at);
+      const page = await flow.step('large', () => 'x'.repeat(1e6));
+      await flow.event('go');
+      return page;
+    });
+    const started = await long.start(null, { id: 'r' });
+    await expect.poll(async () => (await started.status()).waitsFor).toMatchObject([{ name: 'go' }]);
+    expect((await json('workflows show r --last 3')).history).toHaveLength(3);
+    expect((await quorate('workflows show r --last 3')).out).toContain('large (977 KiB)');
+    await quorate('workflows signal r go');
+    expect((await quorate('workflows result r')).out).toHaveLength(1e6 + 1);
+  });
+});
+
 describe('a list', () => {
   async function* items(count: number, value: unknown): AsyncGenerator<{ value: unknown; omittedBytes?: number }> {
     for (let at = 0; at < count; at++) yield { value };

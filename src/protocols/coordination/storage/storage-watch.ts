@@ -51,7 +51,7 @@ export function describeUsage(usage: Usage, now: number): StorageUsage {
     level: usedBytes < quota * warningShare ? 'ok' : isFull ? 'full' : 'warning',
     largest: byName.flatMap(([reducer, name, bytes]) => {
       const kind = kinds.get(reducer);
-      return kind === undefined ? [] : [{ kind, name, bytes }];
+      return kind === undefined || name === '' ? [] : [{ kind, name, bytes }];
     }),
     nodes: byNode.flatMap(([node, bytes]) => (node === '' ? [] : [{ node, bytes }])),
     forgotten,
