@@ -4,7 +4,7 @@ import * as v from 'valibot';
 import { expect, it } from 'vitest';
 import { decodeValue } from '../../../../../src/base/encoding/codec.ts';
 import * as released from '../../../../../src/node/files/format-5/tasks/commands.ts';
-import { runs } from '../../../../simulation/seeds.ts';
+import { seeds } from '../../../../simulation/seeds.ts';
 import { day, nothing, Replica } from './replica.ts';
 import { play, queues, type Step, steps } from './steps.ts';
 
@@ -49,13 +49,13 @@ function compare(all: readonly Step[], convertAt: number): void {
 // Format 5 forgets a task after an hour.
 const withinAnHour = steps([0, 0, 0, 0, 0, 0, 0, 1_500, 1_500, 25_000]);
 
-it('gives the answers and events of format 5, and leaves nothing', () => {
+it.each(seeds(5))('gives the answers and events of format 5, and leaves nothing: seed %i', (seed) => {
   fc.assert(
     fc.property(withinAnHour, (all) => compare(all, -1)),
-    { numRuns: runs(300) },
+    { seed, numRuns: 60 },
   );
 });
 
-it('takes over the state of format 5 at any point', () => {
-  fc.assert(fc.property(withinAnHour, fc.nat(80), compare), { numRuns: runs(300) });
+it.each(seeds(5))('takes over the state of format 5 at any point: seed %i', (seed) => {
+  fc.assert(fc.property(withinAnHour, fc.nat(80), compare), { seed, numRuns: 60 });
 });
