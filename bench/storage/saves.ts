@@ -17,7 +17,7 @@ export async function saveFigures({ mesh }: Group): Promise<Record<string, numbe
   const context = Promise.withResolvers<AgentContext<Conversation>>();
   mesh.agents.define('chat', (given: AgentContext<Conversation>) => {
     context.resolve(given);
-    return {};
+    return () => undefined;
   });
   await mesh.agents.start('chat', { id: 'chat' });
   const { save } = await context.promise;

@@ -301,4 +301,66 @@ const loopCases: Cases<Subject> = {
   },
 };
 
-export const tasksConformance = suite<Subject>({ ...takingCases, ...holdingCases, ...loopCases });
+/** Text of this many characters that has no repeating part. */
+const long = (length: number, seed: string): string =>
+  Array.from({ length: length / 10 }, (_, n) => `${seed}${String(n).padStart(9, '0')}`).join('');
+
+const keepingCases: Cases<Subject> = {
+  'large inputs and results reach workers, dependents and readers': async (subject) => {
+    const [one, two, third] = queues(subject) as [Tasks<unknown>, Tasks<unknown>, Tasks<unknown>];
+    const [input, result] = [long(300_000, 'i'), long(200_000, 'r')];
+    const added = [
+      { key: 'a', input },
+      { key: 'b', input: 'small', after: ['a'] },
+    ];
+    await one.add(added);
+    await two.add(added);
+    await failure('ALREADY_EXISTS', one.add({ key: 'a', input: result }));
+    const first = await taken(two);
+    assert.ok(first.input === input, 'the worker has another input');
+    await first.finish(result);
+    const second = await taken(third);
+    assert.ok((await third.result('a')) === result, 'the dependent reads another result');
+    await second.finish();
+    const [listed] = await Array.fromAsync(one.list());
+    const watch = one.watch()[Symbol.asyncIterator]();
+    for (const info of [await one.get('a'), listed, (await watch.next()).value])
+      assert.ok(info.input === input && info.result === result, 'a reader has another input or result');
+    await watch.return?.();
+    const brief = await Array.fromAsync(one.list({ largeValues: false }));
+    assert.deepEqual(
+      brief.map((task) => [task.input, task.omittedBytes]),
+      [
+        [undefined, 500_010],
+        ['small', undefined],
+      ],
+    );
+  },
+
+  'a queue keeps its ended tasks for the time that it chose': async (subject) => {
+    const [node] = three(subject);
+    const tasks = node.coordination.tasks<unknown>('work', { keepDoneMs: 0, keepFailedMs: Number.POSITIVE_INFINITY });
+    await tasks.add(['fails', 'ends', 'stays'].map((key) => ({ key, input: 0 })));
+    const [, other] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
+    await (await taken(other)).fail('no', { retry: false });
+    await (await taken(other)).finish();
+    await eventually('the done task is removed', async () => (await other.get('ends')) === undefined);
+    assert.deepEqual(await keysOf(other.list()), ['stays', 'fails']);
+  },
+
+  'ended tasks can be deleted, unless an open task needs their result': async (subject) => {
+    const [tasks, other] = queues(subject) as [Tasks<unknown>, Tasks<unknown>];
+    await tasks.add(['needed', 'done', 'failed'].map((key) => ({ key, input: 0 })));
+    await tasks.add({ key: 'open', input: 0, after: ['needed'] });
+    for (const _ of numbers(2)) await (await taken(other)).finish();
+    await (await taken(other)).fail('no', { retry: false });
+    const deleted = await Promise.all(['needed', 'done', 'open', 'unknown'].map((key) => other.delete(key)));
+    assert.deepEqual(deleted, [false, true, false, false]);
+    await tasks.add(numbers(120).map((input) => ({ input, after: ['failed'] })));
+    assert.equal(await other.deleteEnded({ state: 'cancelled' }), 0);
+    assert.equal(await other.deleteEnded(), 121);
+    assert.deepEqual(await keysOf(tasks.list()), ['needed', 'open']);
+  },
+};
+
+export const tasksConformance = suite<Subject>({ ...takingCases, ...holdingCases, ...loopCases, ...keepingCases });
