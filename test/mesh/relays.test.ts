@@ -40,6 +40,17 @@ describe('two nodes that nobody can dial', () => {
     await lock.release();
   });
 
+  it('store and load large values, although one of them is the validator', async () => {
+    const relay = await node();
+    const a = await beside([relay], { listen: [], coordination: { validators: ['self'], durable: false } });
+    const b = await beside([relay], { listen: [] });
+    await meet(relay, a, b);
+    await found(a, b);
+    const large = Array.from({ length: 300_000 }, (_, index) => index).join();
+    await b.coordination.map('m').set('k', large);
+    expect((await b.coordination.map('m').get('k'))?.value === large).toBe(true);
+  });
+
   it('find another relay when one is lost, and the same when it is back', async () => {
     const [dataDir, mesh] = [await directory(), 'lost-relay'];
     const first = await node({ mesh, dataDir });

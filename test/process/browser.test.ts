@@ -99,6 +99,19 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     expect(lock.token).toBeGreaterThan(1);
   });
 
+  it('stores and loads large values', async () => {
+    const server = await node({ listen, discover: false, coordination: decides });
+    const page = await pages.page();
+    await join(page, server);
+    const large = Array.from({ length: 300_000 }, (_, index) => index).join();
+    await server.coordination.map('m').set('from the server', large);
+    await page.evaluate(async () => {
+      const map = mesh.coordination.map<string>('m');
+      await map.set('from the page', `${(await map.get('from the server'))?.value}!`);
+    });
+    expect((await server.coordination.map('m').get('from the page'))?.value === `${large}!`).toBe(true);
+  });
+
   it('calls agents of nodes that listen for TCP only', async () => {
     const server = await node({ listen, discover: false });
     const other = await beside([server], { discover: false });

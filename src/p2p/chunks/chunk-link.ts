@@ -14,7 +14,7 @@ import { decodeAnswer, encodeRequest, type Hash, maxWindow } from './frames.ts';
 
 /** The delay that a transfer may add to the link, in milliseconds. */
 const targetDelayMs = 30;
-const leastWindow = 4;
+const leastWindow = 8;
 const firstWindow = 16;
 /** A peer that owes an answer for this long has failed. Milliseconds. */
 export const unansweredMs = 10_000;
@@ -98,9 +98,9 @@ export class ChunkLink {
     for (const ask of asks) ask.onEnd();
   }
 
-  /** Fills the window once a quarter of it is free, so that a request has many hashes. */
+  /** Fills the window once half of it is free, so that a request has many hashes. */
   #request(): void {
-    if (this.#hasEnded || this.#inFlight.length > 0.75 * this.#window) return;
+    if (this.#hasEnded || this.#inFlight.length > this.#window / 2) return;
     const sentAt = this.#parts.clock.now();
     const hashes: Hash[] = [];
     const spent: Ask[] = [];

@@ -103,7 +103,7 @@ test('a long round trip opens the window, and a queue on the link closes it', as
   };
   const missing = near.exchange.fetch(hashes, { peers: near.peers.map(({ self }) => self), onChunk });
   expect(await near.world.settled(missing)).toEqual([]);
-  expect(most).toBeLessThan(8);
+  expect(most).toBeLessThan(12);
 });
 
 test('a small fetch does not wait for a large one', async () => {

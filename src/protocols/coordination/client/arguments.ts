@@ -50,7 +50,7 @@ export function encodedWithin(
   if (bytes.length <= limit) return bytes;
   throw new QuorateError(
     'PAYLOAD_TOO_LARGE',
-    `${subject} can have at most ${limit} bytes, encoded; this has ${bytes.length}. Store large data elsewhere, and pass a reference to it.`,
+    `${subject} can have at most ${limit} bytes, encoded; this has ${bytes.length}. Put large data into a map entry, and pass its key.`,
     { bytes: bytes.length, limit },
   );
 }

@@ -20,7 +20,7 @@ interface Tally {
 
 interface Stored extends Pick<Shape, 'level' | 'bytes'> {
   /** True for the top list of a value, once everything below it was stored. */
-  readonly isWhole?: boolean;
+  readonly isWhole: boolean;
 }
 
 interface Watch extends Disposable {
@@ -30,11 +30,14 @@ interface Watch extends Disposable {
 
 /** Further damaged chunks are found again when they are read. */
 const maxDamaged = 10_000;
+/** Storing a chunk reads its tally four times. This many are remembered: those of the largest value, as a rule. */
+const maxRemembered = 16_384;
 
 export class CountedChunks {
   readonly #store: ChunkStore;
   readonly #onDamage: () => void;
   readonly #damaged = new Set<Hash>();
+  readonly #tallies = new Map<Hash, Tally>();
   readonly #watches = new Set<Watch>();
 
   constructor(store: ChunkStore, onDamage: () => void) {
@@ -72,7 +75,7 @@ export class CountedChunks {
       if (this.#damaged.delete(hash)) this.#store.put(hash, chunk);
     } else if (referrers > 0) {
       this.#store.put(hash, chunk);
-      this.#setTally(hash, { referrers, stored: shape });
+      this.#setTally(hash, { referrers, stored: { level: shape.level, bytes: shape.bytes, isWhole: false } });
       for (const part of shape.parts) this.refer(part.hash);
     } else return 'unwanted';
     return 'stored';
@@ -128,10 +131,21 @@ export class CountedChunks {
   #delete(hash: Hash): void {
     this.#store.delete(hash);
     this.#store.delete(`${hash}n`);
+    this.#tallies.delete(hash);
     this.#damaged.delete(hash);
   }
 
   #tally(hash: Hash): Tally {
+    return this.#tallies.get(hash) ?? this.#remember(hash, this.#readTally(hash));
+  }
+
+  #remember(hash: Hash, tally: Tally): Tally {
+    if (this.#tallies.size === maxRemembered) this.#tallies.clear();
+    this.#tallies.set(hash, tally);
+    return tally;
+  }
+
+  #readTally(hash: Hash): Tally {
     const record = this.#store.get(`${hash}n`);
     if (record === undefined) return { referrers: 0, stored: undefined };
     const reader = new Reader(record);
@@ -146,8 +160,9 @@ export class CountedChunks {
       writer
         .uint(stored.level)
         .uint(stored.bytes)
-        .uint(stored.isWhole === true ? 1 : 0);
+        .uint(stored.isWhole ? 1 : 0);
     this.#store.put(`${hash}n`, writer.finish().slice());
+    this.#remember(hash, { referrers, stored });
   }
 
   #queue(): [first: number, end: number] {

@@ -91,6 +91,14 @@ export class ValueStore {
 
   /** Fetches the chunks that a held value lacks. `whole` means that all of it is on disk. */
   async fill(reference: ValueReference, fetch: FetchChunks, signal?: AbortSignal): Promise<'whole' | Flaw> {
+    const top = this.#chunks.describe(reference.hash);
+    const isWhole = top?.isWhole === true && top.bytes === reference.bytes && this.damaged === 0;
+    const outcome = isWhole ? 'whole' : await this.#fill(reference, fetch, signal);
+    if (outcome === 'whole') await this.#store.flush();
+    return outcome;
+  }
+
+  async #fill(reference: ValueReference, fetch: FetchChunks, signal?: AbortSignal): Promise<'whole' | Flaw> {
     let isMalformed = false;
     const keep: FetchChunks = (hashes, onChunk) =>
       this.#inBatches(hashes, fetch, signal, (hash, chunk) => {
@@ -109,7 +117,6 @@ export class ValueStore {
     if (isMalformed || lacking === 'malformed') return 'malformed';
     if (lacking === 'incomplete' || lacking.length > 0 || top.wasDeleted) return 'incomplete';
     this.#chunks.markWhole(reference.hash);
-    await this.#store.flush();
     return 'whole';
   }
 

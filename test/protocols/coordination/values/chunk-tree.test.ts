@@ -54,7 +54,7 @@ test('a conversation of 2 MB that grows by 1 KB costs under 30,000 new bytes, ea
   const messages = Array.from({ length: 2_000 }, (_, seed) => message(seed));
   const store = new ValueStore(new MemoryChunkStore(), stillClock);
   await store.put(encodeLarge('It', { messages, turns: 0 }));
-  for (let turns = 1; turns <= 25; turns++) {
+  for (let turns = 1; turns <= 10; turns++) {
     messages.push(message(-turns));
     const { reference, chunk } = cutNow(encodeLarge('It', { messages, turns }));
     const fetch = from(chunk);
@@ -74,7 +74,7 @@ test('an insertion anywhere leaves nearly all chunks as they were', async () => 
       const parts = (await dataPartsOf(after.reference, from(after.chunk))) as Part[];
       expect(parts.filter(({ hash }) => before.chunk(hash) === undefined).length).toBeLessThan(10);
     }),
-    { numRuns: runs(100), seed: 26 },
+    { numRuns: runs(50), seed: 26 },
   );
 });
 

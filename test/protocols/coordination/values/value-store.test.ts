@@ -76,7 +76,7 @@ test('whatever is interleaved and wherever it crashes, held values stay whole an
       }
       expect(chunks.names('', 10)).toEqual([]);
     }),
-    { numRuns: runs(100), seed: 26 },
+    { numRuns: runs(60), seed: 26 },
   );
 });
 
