@@ -27,7 +27,9 @@ export interface PublisherParts {
 
 export class Publisher {
   readonly #parts: PublisherParts;
-  readonly #sending = new Set<Promise<void>>();
+  #sending = 0;
+  /** One promise for all waiters: thousands of them may each wait for thousands of envelopes. */
+  #allSent: Promise<unknown> = Promise.resolve();
   readonly #stopListening: () => void;
   #started = false;
   #scheduled = false;
@@ -54,7 +56,7 @@ export class Publisher {
 
   /** The number of envelopes that the network has not accepted yet. */
   get sending(): number {
-    return this.#sending.size;
+    return this.#sending;
   }
 
   /** Starts publishing, including the writes made so far. */
@@ -66,13 +68,13 @@ export class Publisher {
   /** Resolves when the network has accepted all writes so far. It does not cut their batching delay short. */
   async settled(): Promise<void> {
     if (this.#started && this.#parts.store.dirty) await this.#flushed.promise;
-    await Promise.all(this.#sending);
+    await this.#allSent;
   }
 
   /** Sends the pending writes now, and resolves when the network has accepted all writes so far. */
   async flush(): Promise<void> {
     this.flushNow();
-    await Promise.all(this.#sending);
+    await this.#allSent;
   }
 
   stop(): void {
@@ -133,8 +135,8 @@ export class Publisher {
 
   #send(only?: StoreName): void {
     for (const envelope of this.#parts.store.flush(only)) {
-      const sent: Promise<void> = this.#parts.send(envelope).finally(() => this.#sending.delete(sent));
-      this.#sending.add(sent);
+      const sent = this.#parts.send(envelope).finally(() => this.#sending--);
+      this.#allSent = this.#sending++ === 0 ? sent : this.#allSent.then(() => sent);
     }
     // `flushStore` may have sent the last pending write, and then no later flush would release the waiters.
     if (only !== undefined && this.#parts.store.dirty) return;
