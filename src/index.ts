@@ -10,6 +10,7 @@ export type {
   Agents,
   AnyApi,
   FailedAgent,
+  SavedAgent,
   StartedAgent,
   StartOptions,
 } from './agents/agents.ts';

@@ -20,10 +20,12 @@ export interface AgentContext<State = Value, Input = Value> {
   /** The state that the agent saved last, on any node; undefined if it has saved nothing. */
   readonly state: State | undefined;
   /**
-   * Saves the state that the agent receives at its next start, on any node. The limit is 16 KiB.
-   * Resolves when the state is on disk and has been sent to other nodes, which takes milliseconds.
-   * If the process is killed before that, the state may be lost.
-   * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, and `NOT_REGISTERED` once the agent runs elsewhere.
+   * Saves the state that the agent receives at its next start, on any node. The limit is 64 MiB, and only what has
+   * changed is sent. The state is kept until `agents.delete`, also when the agent ends.
+   * Resolves when the state is on disk and has been sent to other nodes, which takes milliseconds. One of more than
+   * 16 KiB is then on the disks of a quorum, if there is one. If the process is killed before that, it may be lost.
+   * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, `LIMIT_EXCEEDED` if the state grows while the storage is full,
+   * and `NOT_REGISTERED` once the agent runs elsewhere.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
@@ -94,7 +96,7 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
   readonly consistency?: 'eventual' | 'strong';
   /**
    * Combines two states when both sides of a partition have saved. `state` is that of the larger side.
-   * The states may share a past, so combine them like the union of sets. The result may have at most 16 KiB.
+   * The states may share a past, so combine them like the union of sets.
    * Default: the state of the larger side counts.
    */
   readonly merge?: (state: State | undefined, other: State) => State;
@@ -128,9 +130,9 @@ export interface AgentKind<Api = AnyApi> extends AsyncDisposable {
 
 /**
  * - `starting`: a node was chosen, and is starting it.
- * - `waiting`: no live node hosts its kind, or has room for it.
+ * - `waiting`: no live node hosts its kind, or has room for it, or its saved state cannot be reached.
  * - `failed`: it failed too often, and is no longer restarted. `start` tries again.
- * - `ended`: it was stopped, or has finished its work. The mesh forgets it after an hour.
+ * - `ended`: it was stopped, or has finished its work. It is listed for up to an hour. Its state is kept.
  */
 export type AgentState = 'starting' | 'running' | 'waiting' | 'failed' | 'ended';
 
@@ -142,6 +144,22 @@ export interface AgentStatus {
   readonly node: NodeId | undefined;
   /** The last error, or the reason why the agent cannot start yet. */
   readonly error: string | undefined;
+}
+
+/** A state that the validators keep. */
+export interface SavedAgent {
+  readonly id: AgentId;
+  readonly kind: string;
+  /** Its encoded size. */
+  readonly bytes: number;
+}
+
+/** The agents that have been unable to start for a while. */
+export interface StuckAgents {
+  readonly count: number;
+  /** One of them, and why it does not run. */
+  readonly id: AgentId;
+  readonly why: string;
 }
 
 /** The payload of the event `agentFailed`. */
@@ -181,6 +199,20 @@ export interface Agents {
    * Resolves with false if there is no such agent.
    */
   stop(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
+  /**
+   * Stops an agent, and deletes its saved state: its next start has none. Its children stop, and keep their states.
+   * Resolves with false if it neither ran nor had a state. Throws `NO_QUORUM` if the validators keep the state and do
+   * not answer, and `CONFLICT` if the agent is started again meanwhile.
+   */
+  delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
+  /**
+   * Yields the states that the validators keep, ordered by id: those of agents that have ended, and large ones.
+   * Throws `NO_QUORUM`.
+   *
+   * @example
+   * for await (const { id } of mesh.agents.saved({ prefix: 'chat/' })) await mesh.agents.delete(id);
+   */
+  saved(options?: { readonly prefix?: string; readonly signal?: AbortSignal }): AsyncIterable<SavedAgent>;
   /**
    * Moves an agent and its state to the node `to`, by default to the best other node. Calls wait during the move,
    * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.
@@ -227,6 +259,7 @@ export interface Agents {
   /**
    * After all nodes have stopped, agents wait for the nodes that stopped last, which have the latest saves. If one of
    * those will not come back, this lets all agents go on from the states that the running nodes have.
+   * Likewise, an agent that waits for a state which only lost nodes have goes on from the one that the validators have.
    * Returns the names of the nodes that were awaited.
    */
   resume(): readonly string[];

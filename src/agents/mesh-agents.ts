@@ -33,11 +33,16 @@ import type {
   Agents,
   AnyApi,
   RebalanceOptions,
+  SavedAgent,
   StartedAgent,
   StartOptions,
+  StuckAgents,
 } from './agents.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
+import { Archive, type ArchiveParts } from './states/archive.ts';
+import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
+import { Fences } from './supervision/fences.ts';
 import { type HostedKind, kindTerms } from './supervision/kind-options.ts';
 import { type Placed, Placer } from './supervision/placer.ts';
 import type { Spec } from './supervision/spec.ts';
@@ -46,7 +51,10 @@ import { WrittenSpecs } from './supervision/written-specs.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
-export interface MeshAgentsParts extends Omit<SupervisorParts, 'startChild' | 'specs' | 'kinds' | 'place' | 'hasRoom'> {
+export interface MeshAgentsParts
+  extends Omit<SupervisorParts, 'startChild' | 'specs' | 'states' | 'fences' | 'kinds' | 'place' | 'hasRoom'>,
+    Pick<ArchiveParts, 'client' | 'status'>,
+    Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly registry: SupervisorParts['registry'] & Pick<Registry, 'lookup' | 'resolve' | 'watch'>;
   readonly rng: Rng;
   readonly membership: Pick<Membership, 'get'>;
@@ -56,6 +64,7 @@ export interface MeshAgentsParts extends Omit<SupervisorParts, 'startChild' | 's
 
 type Wanted = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
 type Patience = Pick<StartOptions, 'signal' | 'timeoutMs'>;
+type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
 type MoveOptions = NonNullable<Parameters<Agents['move']>[1]>;
 
 const kindName = textUpTo(128);
@@ -77,6 +86,10 @@ const rebalanceArguments = v.object({
   dryRun: v.optional(v.boolean('must be true or false'), false),
   ...signalArguments.entries,
 });
+const savedArguments = v.object({
+  prefix: v.optional(v.pipe(v.string('must be a string'), v.maxLength(256, 'must have at most 256 characters')), ''),
+  ...signalArguments.entries,
+});
 const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...orderingOptions });
 const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
 /** Errors of a single move that do not fail a rebalancing. */
@@ -90,15 +103,27 @@ export class MeshAgents implements Agents, AgentKeeper {
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
+  readonly #states: SavedStates;
+  readonly #fences: Fences;
 
   constructor(parts: MeshAgentsParts) {
     this.#parts = parts;
-    const specs = new WrittenSpecs(parts.entries, parts.clock, parts.hlc);
+    const specs = new WrittenSpecs(parts.entries, parts.clock, parts.hlc, (bytes) => parts.store.putShort(bytes));
+    // Peers may ask for what this disk holds.
+    parts.store.ready().catch((error: unknown) => parts.onError(error, 'opening the saved states of agents'));
+    const archive = new Archive(parts);
+    const authorsOf = (id: AgentId): NodeId[] => specs.of(id).map(({ author }) => author);
+    const states = new SavedStates({ ...parts, archive, hosts: specs.hosts, authorsOf });
+    this.#states = states;
     const kinds = new Map<string, HostedKind>();
-    this.#placer = new Placer(specs, parts.membership, parts.clock, kinds);
+    const fences = new Fences(parts.entries, specs, archive);
+    this.#fences = fences;
+    this.#placer = new Placer(specs, parts.membership, parts.clock, kinds, fences);
     this.#supervisor = new Supervisor({
       ...parts,
       specs,
+      states,
+      fences,
       kinds,
       place: (wanted) => this.#placer.place(wanted),
       hasRoom: (wanted, running) => this.#placer.hasRoom(wanted, running),
@@ -137,6 +162,21 @@ export class MeshAgents implements Agents, AgentKeeper {
     await this.#until(id, () => this.#parts.registry.lookup(id) === undefined, options);
     await this.#parts.settled();
     return true;
+  }
+
+  async delete(id: AgentId, options: Patience = {}): Promise<boolean> {
+    checkCall('delete', stopArguments, options, { id });
+    checkStart(id, undefined);
+    const wasRunning = await this.stop(id, options);
+    await this.#until(id, () => !this.#isEnding(id), options);
+    const hadState = await untilAborted(this.#supervisor.archiver.erase(id), options.signal);
+    await this.#parts.settled();
+    return wasRunning || hadState;
+  }
+
+  async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {
+    const { prefix, signal } = checkCall('saved', savedArguments, options);
+    yield* this.#states.archive.list(prefix, signal);
   }
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
@@ -302,6 +342,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   }
 
   resume(): readonly string[] {
+    this.#supervisor.giveUpStates();
     return this.#parts.resumption.force();
   }
 
@@ -317,6 +358,13 @@ export class MeshAgents implements Agents, AgentKeeper {
     });
   }
 
+  /** Returns the agents that have been unable to start for a while, and why one of them is. */
+  stuck(): StuckAgents | undefined {
+    const ids = this.#supervisor.stuck();
+    const [id] = ids;
+    return id === undefined ? undefined : { count: ids.length, id, why: this.#whyLate(id, this.#spec(id)) };
+  }
+
   /** Moves the agents of this node to other nodes that can run them. */
   drain(): Promise<void> {
     return this.#supervisor.drain(false);
@@ -325,8 +373,12 @@ export class MeshAgents implements Agents, AgentKeeper {
   /** Moves the agents of this node, ends those that cannot move, and stops the supervisor. */
   async close(): Promise<void> {
     this.#parts.resumption.leave();
-    await this.#supervisor.drain(true);
-    this.#supervisor.stop();
+    try {
+      await this.#supervisor.drain(true);
+    } finally {
+      this.#supervisor.stop();
+      await this.#states.stop();
+    }
   }
 
   #spec(id: AgentId): Spec | undefined {
@@ -334,11 +386,11 @@ export class MeshAgents implements Agents, AgentKeeper {
     return spec?.ending === undefined ? spec : undefined;
   }
 
-  #statusOf(id: AgentId, { kind, host, ending, error }: Spec): AgentStatus {
+  #statusOf(id: AgentId, { kind, host, ending, error, isWaiting }: Spec): AgentStatus {
     const isHosted = host !== undefined && this.#supervisor.specs.hosts.has(host, kind);
-    const alive = this.#isAt(id, host) ? 'running' : isHosted ? 'starting' : 'waiting';
+    const alive = this.#isAt(id, host) ? 'running' : isHosted && !isWaiting ? 'starting' : 'waiting';
     const state = ending === undefined ? alive : ending === 'failed' ? 'failed' : 'ended';
-    return { id, kind, state, node: host, error };
+    return { id, kind, state, node: host, error: this.#supervisor.problemOf(id) ?? error };
   }
 
   async #start<Api>(kind: string, options: StartOptions = {}, wanted: Wanted): Promise<StartedAgent<Api>> {
@@ -409,8 +461,8 @@ export class MeshAgents implements Agents, AgentKeeper {
   #isRunning(id: AgentId, kind: string): boolean {
     const spec = this.#supervisor.specs.newest(id)?.spec;
     if (spec === undefined) return false;
-    // Two nodes started the same id at the same moment, with different kinds.
-    if (spec.kind !== kind) throw otherAgent(id, kind);
+    // Two nodes started the same id at the same moment, with different kinds. Either may win until one runs.
+    if (spec.kind !== kind && (spec.ending !== undefined || this.#isAt(id, spec.host))) throw otherAgent(id, kind);
     if (spec.ending === undefined) return this.#isAt(id, spec.host);
     if (spec.ending === 'unwanted' && spec.parent === undefined) {
       this.#want(kind, id, { input: spec.input }); // Another caller that waited for it has given up.
@@ -465,7 +517,8 @@ export class MeshAgents implements Agents, AgentKeeper {
   }
 
   #whyLate(id: AgentId, spec: Spec | undefined): string {
-    const { kind = '', host, error } = spec ?? {};
+    const { kind = '', host, zone } = spec ?? {};
+    const error = this.#supervisor.problemOf(id) ?? spec?.error;
     const { obstacle } = this.#parts.resumption;
     if (obstacle !== undefined) return obstacle.replace(/^T/, 't');
     if (this.#isEnding(id)) return 'its last run has not ended yet.';
@@ -474,9 +527,13 @@ export class MeshAgents implements Agents, AgentKeeper {
       const meant = didYouMean(kind, [...this.#supervisor.specs.hosts.kinds()]);
       return `no live node hosts the kind '${kind}'.${meant} Call agents.define('${kind}', …) in a process of this mesh.`;
     }
+    if (this.#supervisor.specs.hosts.of(kind).every(({ node }) => this.#fences.bars(node, kind))) {
+      return `only nodes of an earlier release host the kind '${kind}', and they cannot read its saved states. Upgrade them.`;
+    }
     if (error !== undefined) return `${withoutStop(error)}. ${more}`;
-    if (host !== undefined) return `its node has not started it yet. ${more}`;
-    return `${this.#placer.planOne({ id, kind }, () => true).text.replaceAll('\n', ' ')} ${more}`;
+    if (host !== undefined && this.#supervisor.specs.hosts.has(host, kind))
+      return `its node has not started it yet. ${more}`;
+    return `${this.#placer.planOne({ id, kind, zone }, () => true).text.replaceAll('\n', ' ')} ${more}`;
   }
 }
 

@@ -236,7 +236,34 @@ export const agentsConformance = suite<Subject>({
       input: 'x'.repeat(8_000),
     });
     assert.equal(await store.save(16_000), undefined);
-    assert.equal(await store.save(16_384), 'PAYLOAD_TOO_LARGE');
+    assert.equal(await store.save(64 << 20), 'PAYLOAD_TOO_LARGE');
+  },
+
+  'a large state is there at the next start, until it is deleted': async (subject) => {
+    const [one, two, other] = three(subject);
+    await define(subject, 'store', ({ state = '', save }: AgentContext<string, unknown>) => ({
+      append: (length: number) => save(state + 'x'.repeat(length)),
+      length: () => state.length,
+    }));
+    const store = ({ agents }: AgentsNode) =>
+      agents.start<{ append(length: number): Promise<void>; length(): number }>('store', { id: 'ada' });
+    let total = 0;
+    for (const length of [10, 20_000, 300_000]) {
+      await (await store(one)).append(length);
+      total += length;
+      await one.agents.stop('ada');
+      await becomes(two, 'ada', 'ended');
+      assert.equal(await (await store(two)).length(), total);
+      await becomes(one, 'ada', 'running');
+    }
+    await becomes(other, 'ada', 'running');
+    const saved = async (prefix: string) => (await Array.fromAsync(other.agents.saved({ prefix }))).map(({ id }) => id);
+    assert.deepEqual([await saved('a'), await saved('b')], [['ada'], []]);
+    assert.equal(await other.agents.delete('ada'), true);
+    assert.deepEqual(await saved(''), []);
+    assert.equal(await other.agents.delete('ada'), false);
+    assert.equal(await other.agents.delete('nobody'), false);
+    assert.equal(await (await store(other)).length(), 0);
   },
 
   'errors name misspelt and invalid options': async (subject) => {

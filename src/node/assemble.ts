@@ -6,6 +6,8 @@
 import { LeftOutboxes } from '../agents/outbox/left-outboxes.ts';
 import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
+import type { OwnStore } from '../agents/states/own-store.ts';
+import type { StatePeers } from '../agents/states/peers.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
 import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -46,6 +48,8 @@ export interface Platform<Custom> {
   readonly former: readonly FormerFeed[];
   /** Tells when this node has the latest saved states of agents. Undefined if no other node can have later ones. */
   readonly resumption?: Resumption | undefined;
+  /** Where this node keeps the states of agents that are not in the feeds, and how it shares them. */
+  readonly states: { readonly store: OwnStore; readonly peers: StatePeers | undefined };
   /** Starts persisting the feeds. Called once, after all parts have restored their state from `former`. */
   keep(): void;
   /**
@@ -168,6 +172,9 @@ export async function assemble<Custom>(
           settled,
           former: () => platform.former,
           resumption: platform.resumption ?? noResumption,
+          ...platform.states,
+          client: coordination.tools.client,
+          status: () => coordination.coordination.status(),
         });
   const outboxParts: OutboxParts = {
     coordination: coordination.coordination,
@@ -211,6 +218,7 @@ export async function assemble<Custom>(
     coordination: coordination.coordination,
     lookAtStorage: coordination.lookAtStorage,
     agents: supervised,
+    agentsStuck: () => supervised.stuck(),
     agentsHeld: () => platform.resumption?.complaint,
     workflows,
     outbox,

@@ -1,3 +1,4 @@
+import type { OpenStates } from '../agents/states/own-store.ts';
 import type { Identity } from '../base/identity/identity.ts';
 import type { Network } from '../p2p/network.ts';
 import type { Room } from '../protocols/coordination/storage/quota-declaration.ts';
@@ -19,6 +20,8 @@ export interface Host {
   readonly meshFiles?: ValidatorFiles;
   /** Persists the feeds of all nodes. Undefined if the node persists nothing. */
   readonly journal?: FeedJournal | undefined;
+  /** Opens the store for the states of agents that the feeds name by reference. Default: one in memory. */
+  readonly openStates?: OpenStates | undefined;
   /** Checks the disk that holds the journal. */
   readonly lookAtDisk?: (() => Promise<DiskRoom>) | undefined;
   /** Measures the room of a validator here. Undefined in a simulation, where the first quota stays. */

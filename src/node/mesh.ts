@@ -400,6 +400,7 @@ class Node<Custom> implements Mesh<Custom> {
         mode: this.#options.mode,
         coordination: coordination.status(),
         isPinned: this.#options.coordination.group !== undefined,
+        agentsStuck: this.#running.agentsStuck(),
         agentsHeld: this.#running.agentsHeld(),
         failing: this.#faultBoundary.failing(),
         isolation: this.#options.bootstrap.length === 0 ? undefined : isolation(),

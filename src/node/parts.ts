@@ -1,6 +1,6 @@
 /** The parts of a mesh in every mode. `assemble` returns them, and `mesh.ts` wraps them. */
 
-import type { Agents, FailedAgent } from '../agents/agents.ts';
+import type { Agents, FailedAgent, StuckAgents } from '../agents/agents.ts';
 import type { Outbox, Undelivered } from '../agents/outbox/outbox.ts';
 import type { StoppedNode } from '../agents/supervision/last-run.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
@@ -108,6 +108,7 @@ export interface MeshParts<Custom> {
   readonly agents: Agents & { drain(): Promise<void> };
   /** Why agents cannot run here yet, and what to do. Undefined if they can, or if the mesh has no kinds. */
   readonly agentsHeld: () => string | undefined;
+  readonly agentsStuck: () => StuckAgents | undefined;
   readonly workflows: Workflows;
   readonly outbox: Outbox;
   readonly variables: Variables;

@@ -21,6 +21,7 @@ import type { GroupDefinition } from '../protocols/coordination/group/definition
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
+import { MemoryChunkStore } from '../storage/chunk-store.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { MemoryStores } from './memory-stores.ts';
 import { type Latency, type ResolvedSimulation, resolveSimulation, type SimulationOptions } from './options.ts';
@@ -257,6 +258,7 @@ class Simulation implements SimulatedMesh {
       files,
       meshFiles,
       journal,
+      openStates: async () => files.states,
       verifier: this.#verifier,
       defer: queueMicrotask,
     };
@@ -313,6 +315,7 @@ class SimulatedDisk implements ValidatorFiles {
   readonly #log: MemoryFiles;
   #stores = new MemoryStores();
   readonly feeds: MemoryFiles;
+  readonly states = new MemoryChunkStore();
   #group: Uint8Array | undefined;
   #beganAt: number | undefined;
   readonly memory: ValidatorFiles['memory'] = {
@@ -344,6 +347,8 @@ class SimulatedDisk implements ValidatorFiles {
   copy(): SimulatedDisk {
     const copy = new SimulatedDisk(this.#clock, this.#log.copy(), this.feeds.copy());
     copy.#stores = this.#stores.copy();
+    for (const name of this.states.names('', Number.POSITIVE_INFINITY))
+      copy.states.put(name, this.states.get(name) as Uint8Array);
     copy.#group = this.#group;
     copy.#beganAt = this.#beganAt;
     return copy;

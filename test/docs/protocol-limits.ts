@@ -18,6 +18,13 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['uploads of one client at once. A validator works on twice as many', 'maxUploads'],
     ['time for which a validator keeps a released value', 'graceMs', 'GroupValues'],
   ],
+  'docs/protocol/saved-states.md': [
+    ['conflicting saves of one agent in the archive', 'maxConflicts'],
+    ['time for which a deletion is kept', 'deletionMs'],
+    ['saves in one page', 'pageSaves'],
+    ['values that a node hands to one peer at once. The peer takes four times as many', 'maxHandedOver'],
+    ['archived endings in one feed', 'maxEndings'],
+  ],
   'docs/protocol/transport.md': [
     ['connected peers of a node', 'maxConnections', 'Libp2pNetwork'],
     ['silence after which a full node may drop a peer for a new one', 'silentMs', 'Sessions'],

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { createMesh, Mesh, MeshOptions } from '../../src/index.ts';
+import type { AgentContext, createMesh, Mesh, MeshOptions } from '../../src/index.ts';
 import { add, hostCounters } from '../mesh/counters.ts';
 import { addressOf, directory, meet, node, quiet } from '../mesh/mesh-nodes.ts';
 import { releasedPackage } from './releases.ts';
@@ -41,4 +41,46 @@ it('an agent moves between the versions, and the disks of the release show which
   await expect(add(first, 500)).rejects.toThrow('until it has heard from');
   last = hostCounters(await node({ ...late, bootstrap: [addressOf(first)] }));
   expect(await add(first)).toBe(5);
+});
+
+type Notes = { set(length: number): Promise<void>; length(): number };
+
+function hostNotes(mesh: Mesh): Mesh {
+  mesh.agents.define('notes', ({ state = '', save }: AgentContext<string>) => ({
+    set(length: number) {
+      state = 'x'.repeat(length);
+      return save(state);
+    },
+    length: () => state.length,
+  }));
+  return mesh;
+}
+
+it('states keep to the limit of the release until its last node has left', async () => {
+  const old = hostNotes(await released({}));
+  const present = hostNotes(await node({ bootstrap: [addressOf(old)] }));
+  const notes = await present.agents.start<Notes>('notes', { id: 'ada' });
+  await expect.poll(() => present.agents.plan('notes')[0]?.fitting).toBe(2);
+  await present.agents.move('ada', { to: present.id });
+  await expect(notes.set(20_000)).rejects.toThrow('earlier release');
+  await notes.set(16_000);
+  await present.agents.move('ada', { to: old.id });
+  expect(await notes.length()).toBe(16_000);
+  await old.stop();
+  await expect.poll(() => notes.set(20_000)).toBeUndefined();
+});
+
+it('a node of the release that joins later starts no agent whose state it cannot find', async () => {
+  const present = hostNotes(await node({}));
+  const keys = ['a', 'b', 'c', 'd', 'e', 'f'];
+  const notesOf = ({ agents }: Mesh, key: string) => agents.get<Notes>('notes', key);
+  for (const key of keys) await notesOf(present, key).set(100_000);
+  for (const key of keys.slice(1)) await present.agents.stop(`notes/${key}`);
+  const old = hostNotes(await released({ bootstrap: [addressOf(present)] }));
+  await expect.poll(() => old.agents.plan('notes')[0]?.refusals.map(({ node }) => node)).toEqual([old.id]);
+  for (const key of keys) expect(await notesOf(old, key).length()).toBe(100_000);
+  await notesOf(old, 'a').set(200_000);
+  expect(present.agents.list().map(({ node }) => node)).toEqual(keys.map(() => present.id));
+  await present.stop();
+  await expect(notesOf(old, 'a').length(undefined, { timeoutMs: 1_000 })).rejects.toThrow('was not ready');
 });

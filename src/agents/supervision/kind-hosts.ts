@@ -8,6 +8,10 @@ import { placementRules } from './kind-options.ts';
 import { parseOnce } from './parse-once.ts';
 
 const kindPrefix = 'kind ';
+/** Begins the kind and the id of a fence (`fences.ts`). Only nodes of earlier releases take it for an agent. */
+export const fencePrefix = 'quorate.fence\t';
+/** The key of a node's `Report` in the store `entries`. */
+export const reportKey = 'supervisor';
 
 export const isKindKey = (key: string): boolean => key.startsWith(kindPrefix);
 
@@ -30,15 +34,48 @@ export class KindHosts {
   readonly #hostsByKind = new Map<string, Map<NodeId, KindHost>>();
   readonly #readKind: (value: Value) => Omit<KindHost, 'node'> | undefined;
 
+  /** A cache of `earlier`. */
+  #earlier: ReadonlySet<NodeId> | undefined;
+
   constructor(entries: SharedEntries) {
     this.#entries = entries;
-    entries.onAnyKey((key) => this.#hostsByKind.delete(key.slice(kindPrefix.length)));
+    entries.onAnyKey((key) => {
+      this.#hostsByKind.delete(key.slice(kindPrefix.length));
+      if (key === reportKey || isKindKey(key)) this.#earlier = undefined;
+    });
+    entries.onNodes(() => {
+      this.#earlier = undefined;
+    });
     this.#readKind = parseOnce(readKind, () => entries.countMalformed());
   }
 
   /** Yields the kinds that live nodes host. */
   *kinds(): Iterable<string> {
-    for (const key of this.#entries.keys()) if (isKindKey(key)) yield key.slice(kindPrefix.length);
+    for (const key of this.#entries.keys()) {
+      if (isKindKey(key) && !key.startsWith(fencePrefix, kindPrefix.length)) yield key.slice(kindPrefix.length);
+    }
+  }
+
+  /** The nodes that supervise agents with a release that reads states only from specs. They may be cut off. */
+  get earlier(): ReadonlySet<NodeId> {
+    this.#earlier ??= this.#findEarlier();
+    return this.#earlier;
+  }
+
+  /** Returns the other live nodes that keep values which specs name by reference. */
+  storers(): NodeId[] {
+    const entries = this.#entries;
+    return [...entries.of(reportKey).keys()].filter((node) => node !== entries.self && !this.earlier.has(node));
+  }
+
+  #findEarlier(): ReadonlySet<NodeId> {
+    const entries = this.#entries;
+    const silent = [...entries.hiddenOf(reportKey)].filter(([node]) => entries.standing(node) === 'silent');
+    const reports = new Map([...entries.of(reportKey), ...silent]);
+    // The first release wrote no reports.
+    const hosts = [...this.kinds()].flatMap((kind) => [...this.#hosts(kind).keys()]);
+    const isEarlier = (node: NodeId): boolean => node !== entries.self && !v.is(readsStored, reports.get(node));
+    return new Set([...reports.keys(), ...hosts].filter(isEarlier));
   }
 
   of(kind: string): readonly KindHost[] {
@@ -76,6 +113,7 @@ export class KindHosts {
   }
 }
 
+const readsStored = v.object({ readsStored: v.literal(true) });
 const kindSchema = v.object({
   isLeaving: v.boolean(),
   isMeasured: v.boolean(),

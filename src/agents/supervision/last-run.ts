@@ -16,10 +16,8 @@ import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { accuseKey, parseSelf, selfKey } from '../../protocols/membership/entries.ts';
 import type { MemberInfo } from '../../protocols/membership/membership.ts';
-import { isKindKey } from './kind-hosts.ts';
+import { isKindKey, reportKey } from './kind-hosts.ts';
 
-/** The key of a node's `Report` in the store `entries`. */
-export const reportKey = 'supervisor';
 /** The most nodes that a report names. It keeps the entry small. */
 export const maxAwaited = 100;
 
@@ -49,6 +47,8 @@ const reportSchema = v.object({
   /** It has a disk, so it can come back. */
   isKept: v.boolean(),
   isHybrid: v.boolean(),
+  /** It reads the states that specs name by reference, and those of the archive. Earlier releases do not. */
+  readsStored: v.optional(v.boolean(), false),
 });
 
 /** A node that outlived another one. A new node with its name or its addresses has replaced it. */

@@ -7,6 +7,7 @@ import type { AgentId } from '../../base/value.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
 import type { HostNode, Placement, PlacementView, SupervisedAgent } from '../placement/placement.ts';
 import { plan } from '../placement/plan.ts';
+import type { Fences } from './fences.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
@@ -27,6 +28,7 @@ export class Placer {
   readonly #membership: Pick<Membership, 'get'>;
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #kinds: ReadonlyMap<string, HostedKind>;
+  readonly #fences: Pick<Fences, 'bars'>;
 
   /** `kinds` are those that this node hosts. Only their rules can have a function as strategy. */
   constructor(
@@ -34,7 +36,9 @@ export class Placer {
     membership: Pick<Membership, 'get'>,
     clock: Pick<Clock, 'wallNow'>,
     kinds: ReadonlyMap<string, HostedKind>,
+    fences: Pick<Fences, 'bars'>,
   ) {
+    this.#fences = fences;
     this.#kinds = kinds;
     this.#clock = clock;
     this.#specs = specs;
@@ -81,6 +85,7 @@ export class Placer {
     const nodes = new Map<NodeId, HostNode & { readonly kinds: string[] }>();
     for (const kind of kinds) {
       for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
+        if (this.#fences.bars(node, kind)) continue;
         const known = nodes.get(node);
         const member = this.#membership.get(node);
         if (known !== undefined) known.kinds.push(kind);

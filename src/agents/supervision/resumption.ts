@@ -8,7 +8,7 @@ import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { Member, Membership } from '../../protocols/membership/membership.ts';
 import { isLive } from '../../protocols/sharing/living-feeds.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { isKindKey } from './kind-hosts.ts';
+import { isKindKey, reportKey } from './kind-hosts.ts';
 import {
   joined,
   keptIn,
@@ -19,7 +19,6 @@ import {
   type Report,
   readReport,
   replaces,
-  reportKey,
   type StoppedNode,
   type Survivor,
   survivorOf,
@@ -109,7 +108,7 @@ export class MeshResumption implements Resumption {
     this.#lastRun = lastRunOf(entries.self, former);
     const { awaits, isNew } = this.#lastRun;
     const isSeeking = isNew && listed > 0 && !isHybrid;
-    this.#report = { phase: 'starting', awaits, isNew, isSeeking, isKept, isHybrid };
+    this.#report = { phase: 'starting', awaits, isNew, isSeeking, isKept, isHybrid, readsStored: true };
     this.#say({});
   }
 

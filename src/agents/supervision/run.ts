@@ -1,8 +1,6 @@
 /** One run of an agent in this process, from the call of its factory until it is unregistered. */
 
-import { encodeValue } from '../../base/encoding/codec.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { neverUnhandled } from '../../base/runtime/emitter.ts';
 import { Deadline, untilAborted } from '../../base/runtime/waiting.ts';
@@ -12,8 +10,8 @@ import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import type { Hosting } from '../../protocols/registry/local-registry.ts';
 import type { LostEvent, Registration, Registry } from '../../protocols/registry/registry.ts';
 import type { AgentContext, AgentFactory, Agents } from '../agents.ts';
+import type { Saved } from '../states/lineage.ts';
 import type { KindTerms } from './kind-options.ts';
-import { maxStateBytes, type Saved } from './lineage.ts';
 import { claimStamp, type Spec } from './spec.ts';
 
 export interface RunTools {
@@ -27,8 +25,8 @@ export interface RunTools {
 export interface RunPort {
   readonly factory: AgentFactory<AgentHandler, Value, Value>;
   readonly terms: KindTerms;
-  /** Returns the state to start from. It can change while this run waits for its grant. */
-  saved(): Saved;
+  /** Resolves with copies of the input and of the state to start from, and sets `saved`. */
+  open(signal: AbortSignal): Promise<readonly [input: Value, state: Value]>;
   /**
    * Writes the state for the agent's next start. Resolves when it is on disk, if this node has one, and has been sent
    * to other nodes. Throws if this run has been replaced.
@@ -70,6 +68,10 @@ export class Run {
   #token: number | undefined;
   #isMade = false;
   #ending: Promise<void> | undefined;
+  /** Settles when the last save that takes its turn has. */
+  #saving: Promise<void> | undefined;
+  /** The save that waits for its turn. */
+  #nextSave: { state: Uint8Array; readonly done: Promise<void> } | undefined;
 
   constructor(id: AgentId, spec: Spec, tools: RunTools, port: RunPort) {
     this.id = id;
@@ -128,6 +130,30 @@ export class Run {
     await this.#ending;
   }
 
+  get isSaving(): boolean {
+    return this.#saving !== undefined;
+  }
+
+  /** Writes a state after the one that is being written. Of the states that wait, only the latest is written. */
+  saveInTurn(state: Uint8Array, write: (state: Uint8Array) => Promise<void>): Promise<void> {
+    if (this.#nextSave !== undefined) {
+      this.#nextSave.state = state;
+      return this.#nextSave.done;
+    }
+    const begin = (): Promise<void> => {
+      this.#nextSave = undefined;
+      return write(next.state);
+    };
+    const next = { state, done: (this.#saving ?? Promise.resolve()).then(begin) };
+    const leave = (): void => {
+      if (this.#saving === saving) this.#saving = undefined;
+    };
+    const saving: Promise<void> = next.done.then(leave, leave);
+    this.#saving = saving;
+    this.#nextSave = next;
+    return next.done;
+  }
+
   /** How long it has been callable. Milliseconds. */
   get ranMs(): number {
     return this.#calledSince === undefined ? 0 : this.#tools.clock.now() - this.#calledSince;
@@ -148,12 +174,14 @@ export class Run {
   async #make(token: number | undefined): Promise<AgentHandler> {
     this.#token = token;
     this.#isMade = true;
+    // Only now, because the state can change while this run waits for its grant.
+    const [input, state] = await this.#port.open(this.#over.signal);
     const { clock } = this.#tools;
     const { startTimeoutMs } = this.#port.terms;
     const tooLate = () => new Error(`Its factory took longer than startTimeoutMs (${startTimeoutMs} ms).`);
     using late = new Deadline(clock, startTimeoutMs, tooLate);
     const signal = AbortSignal.any([late.signal, this.#over.signal]);
-    const made = (async () => this.#port.factory(this.#context()))();
+    const made = (async () => this.#port.factory(this.#context(input, state)))();
     try {
       this.#handler = await untilAborted(made, signal);
       return this.#handler;
@@ -170,11 +198,8 @@ export class Run {
     }
   }
 
-  #context(): AgentContext {
+  #context(input: Value, state: Value): AgentContext {
     const { kind } = this.#spec;
-    this.saved = this.#port.saved();
-    // Copies, so that the agent cannot modify the spec.
-    const [input, state] = [copyPayload(this.#spec.input), copyPayload(this.saved.state)] as [Value, Value];
     const { ended, startChild } = this.#port;
     const token = this.#token;
     return {
@@ -185,15 +210,10 @@ export class Run {
       token,
       startChild,
       signal: this.#over.signal,
-      save: neverUnhandled((value) => this.#save(value)),
+      save: neverUnhandled((value) => this.#port.save(value)),
       done: () => ended(undefined),
       fail: (error) => ended(error ?? new Error('It gave no reason.')),
     };
-  }
-
-  async #save(state: Value): Promise<void> {
-    checkStateSize(this.id, state);
-    await this.#port.save(state);
   }
 
   async #end(reason: Error): Promise<void> {
@@ -207,6 +227,8 @@ export class Run {
     this.#over.abort(reason);
     // Even when running calls have used up the time: the agent must close what it has opened.
     await waitFor(this.#dispose(this.#handler));
+    // A save counts even if the agent has not awaited it.
+    await this.#saving;
   }
 
   async #dispose(handler: AgentHandler | undefined): Promise<void> {
@@ -216,12 +238,4 @@ export class Run {
   #report(error: unknown): void {
     this.#tools.onError(error, `the end of agent ${this.id}`);
   }
-}
-
-/** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE` if the state cannot be saved. */
-export function checkStateSize(agent: AgentId, state: Value): void {
-  const { length } = encodeValue(state);
-  if (length <= maxStateBytes) return;
-  const text = `The state of agent '${agent}' takes ${length} bytes, and ${maxStateBytes} is the limit. Keep large state in a database, and save only a reference to it.`;
-  throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent, bytes: length, limit: maxStateBytes });
 }

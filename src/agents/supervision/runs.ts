@@ -1,22 +1,22 @@
 /** Starts and ends the agents that run in this process, and writes their specs. */
 
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import type { AgentId, Value } from '../../base/value.ts';
+import type { AgentId } from '../../base/value.ts';
 import { describeThrown } from '../../protocols/messaging/outcome.ts';
 import type { LostEvent } from '../../protocols/registry/registry.ts';
 import type { Agents, FailedAgent } from '../agents.ts';
+import { includes } from '../states/lineage.ts';
 import type { HostedKind } from './kind-options.ts';
-import { includes, isSameSave, isSavedAbove, ranked, type Saved, savedOf, supersede } from './lineage.ts';
 import type { Placed } from './placer.ts';
-import { checkStateSize, Run, type RunTools } from './run.ts';
+import { Run, type RunTools } from './run.ts';
+import { RunStates, type RunStatesParts } from './run-states.ts';
 import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface RunsParts extends RunTools {
+export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'archiver'> {
   readonly self: NodeId;
   readonly specs: WrittenSpecs;
   /** The kinds that this node hosts, by name. */
@@ -58,6 +58,7 @@ const finishesAtOnce =
 export class Runs {
   /** This node is shutting down, and starts no more agents. */
   isLeaving = false;
+  readonly states: RunStates;
   readonly #parts: RunsParts;
   readonly #self: NodeId;
   readonly #specs: WrittenSpecs;
@@ -75,6 +76,7 @@ export class Runs {
     this.#self = parts.self;
     this.#specs = parts.specs;
     this.#kinds = parts.kinds;
+    this.states = new RunStates({ ...parts, runOf: (id) => this.#runs.get(id) });
   }
 
   ids(): Iterable<AgentId> {
@@ -113,8 +115,12 @@ export class Runs {
     const moving = movable.map(async (run, index) => {
       const host = hosts[index];
       if (host === undefined && !mustEnd) return;
-      await this.#handOver(run, host);
-      if (host === undefined) await run.leave();
+      // Without a new spec, other nodes take the agent over as after a crash.
+      const isHanded = await this.#handOver(run, host).then(
+        () => true,
+        (error: unknown) => this.#parts.onError(error, `moving agent ${run.id}`),
+      );
+      if (host === undefined || isHanded !== true) await run.leave();
       await this.#gone(run);
     });
     await Promise.all([...moving, ...[...leaving, ...pinned].map((run) => this.#gone(run))]);
@@ -155,8 +161,8 @@ export class Runs {
     }
     const run: Run = new Run(id, spec, this.#parts, {
       ...kind,
-      saved: () => savedOf(this.#specs.newest(id)?.spec ?? spec),
-      save: (state) => this.#save(run, state),
+      open: (signal) => this.states.open(run, spec, signal, (error) => this.#onWait(run, error, true)),
+      save: (state) => this.states.save(run, state),
       delayed: (error) => this.#onDelayed(run, error),
       ended: (error) => this.#parts.go(id, this.#ended(run, error)),
       noteEnd: () => this.#noteEnd(id),
@@ -178,19 +184,31 @@ export class Runs {
       if (spec?.term === run.term && spec.host === this.#self) {
         const isTemporary = this.#kinds.get(run.kind)?.terms.restart === 'temporary';
         const error = spec.failures === 0 ? undefined : spec.error;
-        this.#specs.write(id, spec, { hasBegun: true, hasWorked: true, isPinned: spec.isPinned || isTemporary, error });
+        this.#specs.write(id, spec, {
+          hasBegun: true,
+          hasWorked: true,
+          isWaiting: false,
+          isPinned: spec.isPinned || isTemporary,
+          error,
+        });
       }
     } catch (error) {
       await this.#ended(run, error);
     }
   }
 
-  #onDelayed({ id, term }: Run, reason: unknown): void {
-    const spec = this.#specs.newest(id)?.spec;
+  #onDelayed(run: Run, reason: unknown): void {
     const error = isQuorateError(reason, 'ALREADY_REGISTERED')
       ? 'its id is still taken. It starts by itself when the holder releases the id, or about half a minute after the holder has crashed.'
       : textOf(reason).replace(/^QuorateError: /, '');
-    if (spec?.term === term && spec.host === this.#self && spec.error !== error) this.#specs.write(id, spec, { error });
+    this.#onWait(run, error, false);
+  }
+
+  #onWait({ id, term }: Run, reason: string, isWaiting: boolean): void {
+    const spec = this.#specs.newest(id)?.spec;
+    const error = reason.slice(0, 1_024).toWellFormed();
+    if (spec?.term !== term || spec.host !== this.#self || spec.error === error) return;
+    this.#specs.write(id, spec, { error, isWaiting });
   }
 
   /** Returns whether the agent is still in its backoff after a failure. */
@@ -207,21 +225,6 @@ export class Runs {
     if (clock.now() < rest.until) return true;
     this.#resting.delete(id);
     return false;
-  }
-
-  async #save(run: Run, state: Value): Promise<void> {
-    const spec = this.#specs.newest(run.id)?.spec;
-    // The node that stopped the agent may have seen only an earlier term.
-    const isEnding = spec?.ending !== undefined && spec.term <= nextRun(run.term);
-    if (spec === undefined || !(isEnding || (spec.term === run.term && spec.host === this.#self))) {
-      const text = `The state of agent '${run.id}' was not saved: it runs elsewhere now, or has ended.`;
-      throw new QuorateError('NOT_REGISTERED', text, { agent: run.id });
-    }
-    const saved = this.#specs.nextSave(run.id, spec, run.saved ?? spec, state);
-    this.#specs.write(run.id, spec, saved);
-    // The entry has a copy, which the agent cannot modify.
-    run.saved = savedOf(this.#specs.own(run.id) ?? saved);
-    await this.#parts.settled({ gathers: true });
   }
 
   #end(run: Run, reason: Error): Promise<void> {
@@ -253,7 +256,12 @@ export class Runs {
       this.#specs.write(id, spec, { term, failures: 0, avoid: [] });
       return;
     }
-    const failures = ranMs >= goodRunMs ? 1 : spec.failures + 1;
+    // An agent that has worked waits for a node with room, however long that takes.
+    const isCrowdedOut = spec.hasWorked && !spec.hasBegun && isQuorateError(thrown, 'LIMIT_EXCEEDED');
+    const failures = Math.min(
+      ranMs >= goodRunMs ? 1 : spec.failures + 1,
+      isCrowdedOut ? maxFailures : Number.POSITIVE_INFINITY,
+    );
     const error = thrown === undefined ? finishesAtOnce : textOf(thrown);
     if (restart === 'temporary' || failures > maxFailures) {
       this.#specs.write(id, spec, { ...over, term, failures, error, ending: 'failed' });
@@ -295,41 +303,6 @@ export class Runs {
     this.#parts.lookAt(id);
   }
 
-  /**
-   * Combines the states that this node has seen of an agent that it hosts. Restarts the agent if its state changes.
-   * Returns whether it wrote a spec.
-   */
-  reconcile(id: AgentId, spec: Spec, rivals: readonly Saved[]): boolean {
-    const run = this.#runs.get(id);
-    const current = run?.saved ?? spec;
-    let saved = current;
-    for (const other of [spec, ...rivals]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
-    if (saved === current && includes(spec, current)) return false;
-    const mustRestart = run?.saved !== undefined && !isSameSave(saved, current);
-    this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: nextRun(spec.term) }) });
-    if (run?.saved !== undefined && !mustRestart) run.saved = saved;
-    return true;
-  }
-
-  /** Returns the state with which the agent continues, given one that `own` does not include. */
-  #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
-    const merge = this.#kinds.get(spec.kind)?.terms.merge;
-    if (includes(other, own)) return supersede(other, own);
-    // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
-    if (spec.aside !== undefined && isSavedAbove(other, claimStamp(spec))) return own;
-    const [winner, loser] = ranked(own, other);
-    const kept = supersede(winner, loser);
-    if (merge === undefined || loser.state === undefined) return kept;
-    try {
-      const state = merge(copyPayload(winner.state) as Value, copyPayload(loser.state) as Value);
-      checkStateSize(id, state);
-      return this.#specs.nextSave(id, spec, kept, state);
-    } catch (error) {
-      this.#parts.onError(error, `merge of the kind '${spec.kind}'`);
-      return kept;
-    }
-  }
-
   async move(id: AgentId, host: NodeId | undefined): Promise<void> {
     const run = this.#runs.get(id);
     if (run !== undefined) await this.#handOver(run, host);
@@ -347,7 +320,8 @@ export class Runs {
   /** Persists the end of the run, so that this node does not resume the agent if all nodes crash now. */
   async #noteEnd(id: AgentId): Promise<void> {
     try {
-      await this.#parts.settled();
+      // Thousands of agents may end together.
+      await this.#parts.settled({ gathers: true });
     } catch (error) {
       this.#parts.onError(error, `the end of agent ${id}`);
     }

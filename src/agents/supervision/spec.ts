@@ -1,8 +1,8 @@
 /**
  * The spec: the replicated record of a supervised agent, and the order that selects the current one. Pure.
  *
- * Intuition: the node that runs an agent writes a spec to its own feed, with the state that the agent saved last.
- * Every node has a copy of every feed. When the host is lost, any other node can restart the agent with that state.
+ * Intuition: the node that runs an agent writes a spec to its own feed, with the state that the agent saved last, or a
+ * reference to it. Every node has a copy of every feed. When the host is lost, any other node can restart the agent.
  *
  * Invariants: nodes with the same entries select the same spec of an id, in whatever order the entries arrived.
  * `term` rises whenever a new run replaces the current one. This order selects the run only. The lineage selects the
@@ -10,9 +10,15 @@
  */
 import * as v from 'valibot';
 import { encodeValue } from '../../base/encoding/codec.ts';
+import {
+  encodeReference,
+  maxLargeValueBytes,
+  referenceIn,
+  type ValueReference,
+} from '../../base/encoding/value-reference.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
-import { includes, latestSave, lineageSchema, maxStateBytes, type Saved, stamp } from './lineage.ts';
+import { includes, latestSave, lineageSchema, maxStateBytes, type Saved, stamp } from '../states/lineage.ts';
 
 /** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
 export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
@@ -20,6 +26,12 @@ export type Ending = 'stopped' | 'done' | 'failed' | 'unwanted';
 export interface Spec extends Saved {
   readonly kind: string;
   readonly input: Value;
+  /** Names the input if it has had to make room. */
+  readonly storedInput?: ValueReference | undefined;
+  /** Equal to `savedAt` once the agent has ended and the validators keep its state. */
+  readonly archivedAt: number;
+  /** Takes the place of `born` in the claims of saves, if the state comes from before this node knew the agent. */
+  readonly origin?: number | undefined;
   /** Timestamp of the agent's first start. */
   readonly born: number;
   readonly term: number;
@@ -36,6 +48,8 @@ export interface Spec extends Saved {
   readonly host: NodeId | undefined;
   /** The run has begun. */
   readonly hasBegun: boolean;
+  /** The host cannot begin the run yet, for the reason in `error`. */
+  readonly isWaiting: boolean;
   /** At least one run has begun since the agent was started. */
   readonly hasWorked: boolean;
   readonly ending: Ending | undefined;
@@ -81,7 +95,7 @@ export const isFirstRunThere = ({ term }: Spec): boolean => term % termsPerPlace
 export const lifeOf = ({ term }: Spec): number => Math.floor(term / termsPerLife);
 
 /** Clears the fields that an ended agent does not need. */
-export const over = { host: undefined, next: undefined, input: undefined } as const;
+export const over = { host: undefined, next: undefined, input: undefined, storedInput: undefined } as const;
 
 /** Returns the first spec of a new life. It inherits the state of `former`, the last spec of the previous life. */
 export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: number): Spec {
@@ -91,7 +105,11 @@ export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: num
     at: now,
     from: former?.at ?? 0,
     state: former?.kind === wanted.kind ? former.state : undefined,
+    stored: former?.kind === wanted.kind ? former.stored : undefined,
     savedAt: former?.savedAt ?? 0,
+    archivedAt: 0,
+    origin: former?.origin,
+    isWaiting: false,
     lineage: former?.lineage,
     input: undefined,
     aside: undefined,
@@ -115,12 +133,28 @@ export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: num
 const spareTerms = 2 ** 48;
 const short = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
 const node = v.custom<NodeId>(isNodeId);
+const reference = v.pipe(
+  v.instance(Uint8Array),
+  v.transform((bytes) => referenceIn(bytes) as ValueReference),
+  v.check((found) => found !== undefined && found.bytes > 0 && found.bytes <= maxLargeValueBytes),
+);
+const storedInputSchema = v.strictObject({ 'quorate.stored': reference });
+/**
+ * An earlier release knows no references, and would start such an agent without its state. So its entry asks for a
+ * zone that no node has. That release also drops unknown fields when it copies a spec. So `stored` holds the lineage
+ * too: the copy then claims no save, and the real one remains a rival.
+ */
+const storedZone = 'of upgraded nodes\n';
 const schema = v.object({
   kind: short,
   input: v.optional(v.unknown()),
   state: v.optional(v.unknown()),
   savedAt: v.optional(stamp, 0),
   lineage: v.optional(lineageSchema),
+  stored: v.optional(v.object({ state: reference, savedAt: stamp, lineage: v.optional(lineageSchema) })),
+  archivedAt: v.optional(stamp, 0),
+  origin: v.optional(stamp),
+  isWaiting: v.optional(v.boolean(), false),
   born: v.optional(stamp, 0),
   term: v.optional(stamp, 0),
   aside: v.optional(stamp),
@@ -144,22 +178,47 @@ const schema = v.object({
 export function readSpec(value: Value, latest: number = Number.POSITIVE_INFINITY): Spec | undefined {
   const parsed = v.safeParse(schema, value);
   if (!parsed.success) return undefined;
-  const { input, state, lineage, host, ending, error, parent, next, zone, aside, ...rest } = parsed.output;
-  const optional = { input: input as Value, state: state as Value, lineage, host, ending, error, parent, next, zone };
-  const spec = { ...rest, ...optional, aside };
+  const { input, state, stored, host, ending, error, parent, next, zone, aside, ...rest } = parsed.output;
+  const hasReference = zone?.startsWith(storedZone) === true;
+  const named = hasReference ? v.safeParse(storedInputSchema, input) : undefined;
+  const spec: Spec = {
+    ...rest,
+    host,
+    ending,
+    error,
+    parent,
+    next,
+    aside,
+    zone: hasReference ? zone.slice(storedZone.length) || undefined : zone,
+    input: named?.success ? undefined : (input as Value),
+    state: state as Value,
+    ...(named?.success && { storedInput: named.output['quorate.stored'] }),
+    ...(stored && { state: undefined, stored: stored.state, savedAt: stored.savedAt, lineage: stored.lineage }),
+  };
   const isAhead = Math.max(spec.at, spec.born, spec.from, latestSave(spec)) > latest;
   return isAhead || spec.term > latest + spareTerms ? undefined : spec;
 }
 
 /** Fields in which 0 and false are not defaults, and must be written. */
-const oftenZero: readonly string[] = ['input', 'state', 'aside'];
+const oftenZero: readonly string[] = ['input', 'state', 'aside', 'origin'];
 
 /** Returns the entry of a spec, without the fields that have their default value. */
-export function specEntry(spec: Spec): Value {
+export function specEntry({ stored, storedInput, ...spec }: Spec): Value {
+  const { savedAt, lineage, zone = '' } = spec;
+  const entry = {
+    ...spec,
+    ...((stored ?? storedInput) && { zone: storedZone + zone }),
+    ...(storedInput && { input: { 'quorate.stored': encodeReference(storedInput) } }),
+    ...(stored && {
+      savedAt: 0,
+      lineage: undefined,
+      stored: { state: encodeReference(stored), savedAt, ...(lineage && { lineage }) },
+    }),
+  };
   const isSaid = ([name, value]: [string, unknown]): boolean =>
     value !== undefined &&
     (oftenZero.includes(name) || (value !== 0 && value !== false && !(Array.isArray(value) && value.length === 0)));
-  return Object.fromEntries(Object.entries(spec).filter(isSaid));
+  return Object.fromEntries(Object.entries(entry).filter(isSaid)) as Value;
 }
 
 /**
@@ -168,6 +227,15 @@ export function specEntry(spec: Spec): Value {
  */
 export const claimStamp = ({ born, term, aside }: Spec): number =>
   Math.max(0, aside === undefined ? born - 2 * term : born - 2 * aside + 1);
+
+/** Returns the claim that the saves of a run have in their lineage. */
+export const saveClaim = (spec: Spec): number => claimStamp({ ...spec, born: spec.origin ?? spec.born });
+
+/** Returns an `origin` with which the saves of this agent outrank those that were made before it was born. */
+export function originOf({ born, origin }: Spec, saves: readonly Saved[]): number | undefined {
+  const claims = saves.flatMap(({ savedAt, lineage }) => (savedAt < born && lineage ? [lineage.claim] : []));
+  return claims.some((claim) => claim < (origin ?? born)) ? Math.min(...claims) : origin;
+}
 
 /** Returns whether a host was ever chosen. Until then the spec is a request, which several callers may have made. */
 export const isPlaced = ({ spec: { term, host } }: WrittenSpec): boolean => term > 0 || host !== undefined;
@@ -222,7 +290,7 @@ function first(written: readonly WrittenSpec[]): WrittenSpec | undefined {
 
 /** Returns whether `other` has a state that the current spec must still take into account. */
 export function isRival(other: Spec, current: Spec): boolean {
-  const isDropped = other.ending !== undefined && other.state === undefined;
+  const isDropped = other.ending !== undefined && other.state === undefined && other.stored === undefined;
   if (other.kind !== current.kind || isDropped || includes(current, other)) return false;
   // A forged state might not fit into the host's entry.
   return encodeValue(other.state ?? null).length <= maxStateBytes;

@@ -5,15 +5,19 @@
  * So if a node dies during a step, another node repeats it.
  */
 
-import { QuorateError } from '../../base/errors.ts';
+import { messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, every, type Timer } from '../../base/runtime/clock.ts';
-import { type HybridClock, stampToMs } from '../../base/runtime/hlc.ts';
+import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { Archiver } from './archiver.ts';
 import { decide, keeperOf, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
+import { Endings } from './endings.ts';
+import type { Fences } from './fences.ts';
+import { Holdings } from './holdings.ts';
 import { isKindKey } from './kind-hosts.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { Resumption } from './resumption.ts';
@@ -21,7 +25,7 @@ import { Runs, type RunsParts } from './runs.ts';
 import { isPlaced, nextRun, type Spec, type WrittenSpec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go'> {
+export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go' | 'archiver'> {
   readonly clock: Clock;
   readonly hlc: HybridClock;
   readonly entries: SharedEntries;
@@ -36,6 +40,7 @@ export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'loo
   /** Returns the feeds that this node had on disk when it started. */
   readonly former: () => readonly FormerFeed[];
   readonly resumption: Resumption;
+  readonly fences: Fences;
 }
 
 /** Interval between checks of all agents, which catch changes without an event (freed resources). Milliseconds. */
@@ -46,8 +51,8 @@ const paceMs = 100;
 const maxTurns = 1_000;
 /** If a keeper finds no host within this time, the next keeper takes over. Milliseconds. */
 const turnMs = 15_000;
-/** An ended agent is remembered as long as a removed node, which must not restart it on its return. Milliseconds. */
-const keepEndedMs = 60 * 60_000;
+/** An agent that has waited this long counts as stuck. Longer than a failover or a restart takes. Milliseconds. */
+const stuckMs = 10_000;
 /**
  * After all nodes have crashed, each node that returns resumes its own agents. The agents of a node that takes longer
  * than this start elsewhere. A guess: machines that lost power together boot within this time. Milliseconds.
@@ -60,14 +65,19 @@ const publishWaitMs = 2_000;
 
 export class Supervisor {
   readonly specs: WrittenSpecs;
+  readonly archiver: Archiver;
   readonly #parts: SupervisorParts;
   readonly #self: NodeId;
   readonly #kinds: Map<string, HostedKind>;
   readonly #runs: Runs;
   /** When each agent without a host was last placed (`clock.now`). */
   readonly #placedAt = new Map<AgentId, number>();
-  /** When this node first saw each ending (`clock.now`). An agent can end many times; `at` identifies the ending. */
-  readonly #endedSince = new Map<AgentId, { readonly at: number; readonly seenAt: number }>();
+  readonly #endings: Endings;
+  readonly #holdings: Holdings;
+  /** Since when each agent has been without a host, or its host has waited for its state (`clock.now`). */
+  readonly #waitingSince = new Map<AgentId, number>();
+  /** Why this node could not write the next host of each agent. */
+  readonly #unplaced = new Map<AgentId, string>();
   /** Since when each agent has needed a keeper (`clock.now`). */
   readonly #homelessSince = new Map<AgentId, number>();
   /** Since when each stand-in on this node has been on the larger side (`clock.now`). */
@@ -91,15 +101,15 @@ export class Supervisor {
     this.#kinds = kinds;
     this.#self = entries.self;
     this.specs = specs;
-    this.#runs = new Runs({
-      ...parts,
-      self: this.#self,
-      lookAt: (id) => {
-        this.#dirty.add(id);
-        this.#look();
-      },
-      go: (id, work) => this.#go(id, work),
-    });
+    const lookAt = (id: AgentId): void => {
+      this.#dirty.add(id);
+      this.#look();
+    };
+    const archiver = new Archiver({ ...parts, lookAt });
+    this.archiver = archiver;
+    this.#endings = new Endings({ ...parts, archiver, letGo: (id) => this.#runs.forget(id) });
+    this.#holdings = new Holdings(parts);
+    this.#runs = new Runs({ ...parts, self: this.#self, archiver, lookAt, go: (id, work) => this.#go(id, work) });
     this.#declarations = new Declarations({
       ...parts,
       create: (id, former, wanted) => specs.create(id, former, wanted),
@@ -122,7 +132,10 @@ export class Supervisor {
       ...waits.map((wait) => () => wait.cancel()),
       entries.onAnyKey((key) => this.#onKey(key)),
       entries.onNodes(() => this.lookAtAll()),
-      every(clock, roundMs, () => this.lookAtAll()),
+      every(clock, roundMs, () => this.#nextRound()),
+      parts.states.archive.onChange(() => this.lookAtAll()),
+      () => archiver.stop(),
+      () => this.#holdings.stop(),
       resumption.onCurrent(() => this.lookAtAll()),
     ];
     resumption.begin(() => new Set(restored.flatMap((id) => this.#publish(id) ?? [])));
@@ -132,6 +145,31 @@ export class Supervisor {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
     this.#round?.cancel();
+  }
+
+  /** Returns the agents that have been unable to start for a while. */
+  stuck(): readonly AgentId[] {
+    const since = this.#parts.clock.now() - stuckMs;
+    return [...this.#waitingSince].flatMap(([id, at]) => (at <= since ? [id] : []));
+  }
+
+  /** Returns why this node could not give the agent a host, if it has tried. */
+  problemOf(id: AgentId): string | undefined {
+    return this.#unplaced.get(id);
+  }
+
+  /** Lets the agents whose states are out of reach go on without them. */
+  giveUpStates(): void {
+    for (const id of this.#waitingSince.keys()) {
+      if (this.specs.newest(id)?.spec.isWaiting === true) this.#go(id, this.archiver.giveUpState(id));
+    }
+  }
+
+  #nextRound(): void {
+    this.lookAtAll();
+    if (!this.#parts.resumption.isCurrent) return;
+    this.#endings.trim();
+    this.#holdings.sweep();
   }
 
   /** Publishes what only the disk of this node has of agents without a host. Their keepers may know an older state, or nothing. */
@@ -146,7 +184,7 @@ export class Supervisor {
   /** Publishes the current spec of an agent, unless a live node does. Returns its author if there is no room. */
   #publish(id: AgentId): NodeId | undefined {
     const { author, spec } = this.specs.newest(id) ?? {};
-    if (spec === undefined || (spec.ending !== undefined && this.#isOld(spec) && !isAskedFor(spec))) return undefined;
+    if (spec === undefined || this.#endings.isSpent(id, spec)) return undefined;
     // The copy would replace a state that this node saved during a partition.
     if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) return undefined;
     const isPublished = (): boolean => this.specs.publishersOf(id, spec).length > 0;
@@ -165,6 +203,7 @@ export class Supervisor {
     }
     this.#offer(kind, this.#runs.isLeaving);
     this.#kinds.set(name, kind);
+    void this.#parts.states.archive.follow();
     this.lookAtAll();
   }
 
@@ -207,28 +246,37 @@ export class Supervisor {
   #lookAtAll(): void {
     this.#round?.cancel();
     this.#round = undefined;
+    this.#upholdFences();
     if (!this.#parts.resumption.isCurrent) return;
     this.#lookedAt = this.#parts.clock.now();
     this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
     for (const id of this.specs.ids()) this.#dirty.add(id);
     for (const id of this.#runs.ids()) this.#dirty.add(id);
-    for (const times of [this.#placedAt, this.#endedSince, this.#homelessSince, this.#largerSince]) {
+    for (const times of [this.#placedAt, this.#waitingSince, this.#unplaced, this.#homelessSince, this.#largerSince]) {
       for (const id of times.keys()) if (!this.#dirty.has(id)) times.delete(id);
     }
     this.#look();
+  }
+
+  #upholdFences(): void {
+    this.#guard('of nodes of an earlier release', () => this.#parts.fences.uphold());
   }
 
   #onKey(key: string): void {
     const id = this.specs.agentOf(key);
     if (isKindKey(key)) {
       this.#homelessSince.clear(); // Restarts the turns of keepers on all nodes.
+      this.#upholdFences();
       this.lookAtAll();
     }
     if (id === undefined) return;
     this.#dirty.add(id);
-    // Its children end with it.
-    if (this.specs.newest(id)?.spec.ending !== undefined) {
+    const spec = this.specs.newest(id)?.spec;
+    if (spec?.ending !== undefined) {
+      // Its children end with it.
       for (const child of this.specs.childrenOf(id)) this.#dirty.add(child);
+      if (spec.archivedAt > 0 && (spec.state !== undefined || spec.stored !== undefined))
+        this.#parts.states.archive.note(id);
     }
     this.#look();
   }
@@ -286,6 +334,10 @@ export class Supervisor {
     const { spec } = newest;
     const run = this.#runs.get(id);
     const isHosted = this.#isHosted(id, newest);
+    this.archiver.look(id);
+    this.#holdings.look(id);
+    this.#parts.fences.note(spec);
+    this.#noteWaiting(id, spec, isHosted);
     if (!isHosted && this.specs.isAwaited(id, newest)) {
       // An earlier host is back, and would go on with an old state.
       const isBack = this.specs.of(id).some(({ author, spec: { host } }) => author === host && host !== this.#self);
@@ -328,7 +380,7 @@ export class Supervisor {
         this.specs.end(id, 'unwanted');
         break;
       case 'keep':
-        this.#keepEnded(id, spec);
+        this.#endings.keep(id, newest);
         break;
       case 'forget':
         this.specs.delete(id);
@@ -339,11 +391,18 @@ export class Supervisor {
           this.specs.write(id, spec, { term: nextRun(spec.term) });
         }
         if (isHosted && !isHere) this.specs.publishRival(id, newest);
-        this.#forgetEnded(id, spec);
+        if (spec.ending !== undefined) this.#endings.look(id, newest);
         break;
       default:
     }
     return step;
+  }
+
+  #noteWaiting(id: AgentId, { ending, isWaiting, failures, hasBegun }: Spec, isHosted: boolean): void {
+    if (isHosted || ending !== undefined) this.#unplaced.delete(id);
+    const waits = ending === undefined && (!isHosted || isWaiting || (failures > 0 && !hasBegun));
+    if (!waits) this.#waitingSince.delete(id);
+    else if (!this.#waitingSince.has(id)) this.#waitingSince.set(id, this.#parts.clock.now());
   }
 
   /** Updates the term or the state of an agent that this node hosts, if necessary. Returns whether it wrote a spec. */
@@ -354,7 +413,7 @@ export class Supervisor {
     } else if (this.#isSuccessor(id, spec)) {
       this.specs.write(id, spec, { term: this.specs.termAbove(id, spec), aside: undefined });
     } else
-      return this.#runs.reconcile(
+      return this.#runs.states.reconcile(
         id,
         spec,
         rivals.map((rival) => rival.spec),
@@ -412,32 +471,6 @@ export class Supervisor {
     return isBack && publishers.length > 0 ? host : publishers.filter(stays).sort()[0];
   }
 
-  /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
-  #keepEnded(id: AgentId, spec: Spec): void {
-    if (!this.#isOld(spec)) this.specs.adopt(id, spec);
-    // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.
-    else if (isAskedFor(spec) || this.specs.isPublishedWithoutEnding(id)) this.specs.write(id, spec);
-    else this.#forgetEnded(id, spec);
-  }
-
-  #forgetEnded(id: AgentId, spec: Spec): void {
-    if (spec.ending === undefined) return;
-    this.#runs.forget(id);
-    const { clock } = this.#parts;
-    const known = this.#endedSince.get(id);
-    const seenAt = known?.at === spec.at ? known.seenAt : clock.now();
-    this.#endedSince.set(id, { at: spec.at, seenAt });
-    // The timestamp may come from a clock that is ahead.
-    if (isAskedFor(spec) || (!this.#isOld(spec) && clock.now() - seenAt <= keepEndedMs)) return;
-    this.#endedSince.delete(id);
-    if (this.specs.own(id) !== undefined) this.specs.delete(id);
-    this.specs.forget(id);
-  }
-
-  #isOld({ at }: Spec): boolean {
-    return this.#parts.clock.wallNow() - stampToMs(at) > keepEndedMs;
-  }
-
   // Hosts.
 
   #place(ids: readonly AgentId[]): void {
@@ -458,27 +491,34 @@ export class Supervisor {
     });
     const hosts = this.#parts.place(wanted);
     const isAside = this.#parts.isSmallerSide();
+    let failure: unknown;
     for (const [index, { id, newest }] of wanted.entries()) {
-      const host = hosts[index];
-      const { spec } = newest;
-      if (host === undefined && !isPlaced(newest) && this.#isOld(spec)) {
-        this.specs.end(id, 'unwanted'); // Nobody waits for it any more.
-        continue;
+      try {
+        this.#assign(id, newest, hosts[index], isAside);
+      } catch (error) {
+        this.#unplaced.set(id, messageOf(error));
+        failure ??= error;
       }
-      const term = this.#runs.termElsewhere(id, spec);
-      // A live host that lost the spec will not resume the agent.
-      const isAway = spec.host !== undefined && this.#parts.entries.standing(spec.host) !== 'live';
-      if (host !== undefined) {
-        const aside = isAside ? (spec.aside ?? (isAway ? spec.term : undefined)) : undefined;
-        this.specs.write(id, spec, { term, aside, host, next: undefined });
-      } else if (!isAside && !this.specs.isWritten(id, newest)) {
-        // The next round tries again. Until then this node publishes the state, also for nodes that join later.
-        if (isAway || spec.host === undefined) this.specs.adopt(id, spec);
-        else this.specs.write(id, spec, { term, host: undefined, next: undefined });
-      }
+    }
+    if (failure !== undefined) throw failure;
+  }
+
+  #assign(id: AgentId, newest: WrittenSpec, host: NodeId | undefined, isAside: boolean): void {
+    const { spec } = newest;
+    if (host === undefined && !isPlaced(newest) && this.#endings.isOld(spec)) {
+      this.specs.end(id, 'unwanted'); // Nobody waits for it any more.
+      return;
+    }
+    const term = this.#runs.termElsewhere(id, spec);
+    // A live host that lost the spec will not resume the agent.
+    const isAway = spec.host !== undefined && this.#parts.entries.standing(spec.host) !== 'live';
+    if (host !== undefined) {
+      const aside = isAside ? (spec.aside ?? (isAway ? spec.term : undefined)) : undefined;
+      this.specs.write(id, spec, { term, aside, host, next: undefined });
+    } else if (!isAside && !this.specs.isWritten(id, newest)) {
+      // The next round tries again. Until then this node publishes the state, also for nodes that join later.
+      if (isAway || spec.host === undefined) this.specs.adopt(id, spec);
+      else this.specs.write(id, spec, { term, host: undefined, next: undefined });
     }
   }
 }
-
-/** Returns whether an ended agent is still declared, and so would start again if it were forgotten. */
-const isAskedFor = ({ isDeclared, ending }: Spec): boolean => isDeclared && ending !== 'unwanted';

@@ -2,18 +2,20 @@
 
 import { keepNewest } from '../../base/collections/newest.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
-import { isQuorateError } from '../../base/errors.ts';
+import type { ValueReference } from '../../base/encoding/value-reference.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { type HybridClock, msToStamp } from '../../base/runtime/hlc.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { KindHosts } from './kind-hosts.ts';
-import { descend, includes, isSameSave, type Saved, savedOf } from './lineage.ts';
+import { descend, includes, isSameSave, maxStateBytes, type Saved, savedOf } from '../states/lineage.ts';
+import { shortReference } from '../states/own-store.ts';
+import { FeedRoom, hasShrunk, type KeepValue, shrunk, tinyBytes } from './feed-room.ts';
+import { fencePrefix, KindHosts } from './kind-hosts.ts';
 import { parseOnce } from './parse-once.ts';
 import {
-  claimStamp,
   type Ending,
   freshSpec,
   isPlaced,
@@ -27,6 +29,7 @@ import {
   over,
   readSpec,
   type Spec,
+  saveClaim,
   specEntry,
   type WantedSpec,
   type WrittenSpec,
@@ -47,7 +50,7 @@ const maxRemembered = 50_000;
 const maxRememberedBytes = 64 << 20;
 /** Limit for tombstones of ended agents that are otherwise forgotten. */
 const maxEnded = 10_000;
-/** Limit for the specs of other nodes that this node republishes: a quarter of its feed. */
+/** Limit for the specs of other nodes that this node republishes, while specs cannot shrink: a quarter of its feed. */
 const maxAdoptedBytes = 1 << 20;
 /** The approximate size of a spec without input and state. */
 const specBytes = 400;
@@ -80,8 +83,14 @@ export class WrittenSpecs {
   readonly #lastSaves = new Map<AgentId, Saved>();
   /** Parent → agents that end with it. */
   readonly #children = new Map<AgentId, Set<AgentId>>();
+  readonly #keep: KeepValue;
+  readonly #room: FeedRoom;
 
-  constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>, hlc: HybridClock) {
+  constructor(entries: SharedEntries, clock: Pick<Clock, 'wallNow'>, hlc: HybridClock, keep: KeepValue) {
+    this.#keep = keep;
+    this.#room = new FeedRoom(entries, clock, (id) => {
+      this.#entries.set(agentPrefix + id, specEntry(shrunk(this.own(id) as Spec, keep)));
+    });
     this.#hlc = hlc;
     this.#clock = clock;
     this.#entries = entries;
@@ -100,13 +109,28 @@ export class WrittenSpecs {
     return this.#entries.self;
   }
 
+  /** Whether states may leave the feeds. Not while a node is there that would not find them. */
+  get mayStore(): boolean {
+    return this.hosts.earlier.size === 0;
+  }
+
+  now(): number {
+    return this.#hlc.now();
+  }
+
+  isLive(node: NodeId): boolean {
+    return this.#entries.standing(node) === 'live';
+  }
+
   keyOf(id: AgentId): string {
     return agentPrefix + id;
   }
 
   /** Returns the id of the agent whose spec has this key. */
   agentOf(key: string): AgentId | undefined {
-    return key.startsWith(agentPrefix) ? key.slice(agentPrefix.length) : undefined;
+    return key.startsWith(agentPrefix) && !key.startsWith(fencePrefix, agentPrefix.length)
+      ? key.slice(agentPrefix.length)
+      : undefined;
   }
 
   *ids(): Iterable<AgentId> {
@@ -145,20 +169,51 @@ export class WrittenSpecs {
     return newest;
   }
 
-  #findNewest(id: AgentId, fromDisk: readonly WrittenSpec[] = []): Remembered | undefined {
+  /** Adds saves of the archive to the rivals of an agent. */
+  offer(id: AgentId, saves: readonly Saved[]): void {
+    const { author, spec } = this.newest(id) ?? {};
+    if (author === undefined || spec === undefined) return;
+    // A save of this process reaches the archive before its spec.
+    const last = this.#lastSaves.get(id);
+    const news = saves.filter((saved) => last === undefined || !isSameSave(last, saved));
+    this.#counting.delete(id);
+    this.#findNewest(
+      id,
+      [],
+      news.map((saved) => ({ author, spec: { ...spec, ...saved, ending: undefined, archivedAt: saved.savedAt } })),
+    );
+  }
+
+  /** Returns the values that this node may need for an agent. */
+  referencesOf(id: AgentId): readonly ValueReference[] {
+    const { spec, rivals = [] } = this.newest(id) ?? {};
+    const specs = [spec, this.own(id), ...rivals.map((rival) => rival.spec)];
+    return specs.flatMap((each) => [each?.stored, each?.storedInput]).filter((value) => value !== undefined);
+  }
+
+  #findNewest(
+    id: AgentId,
+    fromDisk: readonly WrittenSpec[] = [],
+    archived: readonly WrittenSpec[] = [],
+  ): Remembered | undefined {
     const remembered = this.#remembered.get(id);
     const published = this.#published(id);
     const all = [...published, ...fromDisk];
-    if (remembered !== undefined) all.push(remembered);
+    // A spec keeps its timestamp when it shrinks.
+    const isReplaced = ({ author, spec }: WrittenSpec): boolean =>
+      author === remembered?.author && spec.at === remembered.spec.at && spec.term === remembered.spec.term;
+    if (remembered !== undefined && !published.some(isReplaced)) all.push(remembered);
     const ended = all.length === 0 ? undefined : this.#ended.get(id);
     if (ended !== undefined) all.push(ended);
     const newest = newestOf(all, (host) => this.#entries.standing(host) === 'live');
     if (newest === undefined) return undefined;
     const { author, spec } = newest;
-    const others = [...ofLatestAgent([...all, ...(remembered?.rivals ?? [])]), ...this.#ignored(id)];
+    const others = [...ofLatestAgent([...all, ...(remembered?.rivals ?? [])]), ...this.#ignored(id), ...archived];
     const rivals = others.filter((other) => isRival(other.spec, spec));
     const isOwnNeeded = rivals.some((rival) => rival.author === this.self && published.includes(rival));
     const found = { author, spec, rivals: latestOf(rivals), isOwnNeeded };
+    // The author of the reference may die before anybody has fetched the value.
+    if (remembered !== undefined && hasShrunk(remembered.spec, spec)) shrunk(remembered.spec, this.#keep);
     this.#remember(id, found);
     return found;
   }
@@ -279,7 +334,9 @@ export class WrittenSpecs {
   forget(id: AgentId): void {
     const former = this.#remembered.get(id);
     if (former?.spec.ending !== undefined) {
-      keepNewest(this.#ended, id, { author: former.author, spec: { ...former.spec, state: undefined } }, maxEnded);
+      const isArchived = former.spec.archivedAt === former.spec.savedAt;
+      const spec = isArchived ? shrunk(former.spec, shortReference) : { ...former.spec, state: undefined };
+      keepNewest(this.#ended, id, { author: former.author, spec }, maxEnded);
     }
     this.#drop(id);
     this.#counting.delete(id);
@@ -307,7 +364,7 @@ export class WrittenSpecs {
     // A branch must not fork, so only its last save can be continued. Node and time make a new branch unique.
     const continued = last !== undefined && isSameSave(last, parent) ? last.lineage?.branch : undefined;
     const branch = continued ?? (Number.parseInt(this.self.slice(-8), 36) + now) % 2 ** 32;
-    const saved = descend(parent, state, { branch, claim: claimStamp(spec) }, now);
+    const saved = descend(parent, state, { branch, claim: saveClaim(spec) }, now);
     this.#lastSaves.set(id, { ...saved, state: undefined });
     return saved;
   }
@@ -321,11 +378,11 @@ export class WrittenSpecs {
       this.adopt(id, { ...spec, ...savedOf(unpublished.spec) });
   }
 
-  /** Republishes another node's spec for nodes that join later, unless `maxAdoptedBytes` is reached. */
+  /** Republishes another node's spec for nodes that join later, if there is room. */
   adopt(id: AgentId, other: Spec): void {
     const spec = this.#keepingState(id, other);
     const bytes = specBytes + bytesOf({ author: this.self, spec });
-    if (this.#adoptedBytes + bytes > maxAdoptedBytes) return;
+    if (this.mayStore ? !this.#room.make() : this.#adoptedBytes + bytes > maxAdoptedBytes) return;
     this.#put(id, spec);
     this.#adopted.set(id, bytes);
     this.#adoptedBytes += bytes;
@@ -351,20 +408,31 @@ export class WrittenSpecs {
     const isNewRun = changes.term !== undefined && changes.term !== spec.term;
     const { host = spec.host, term = spec.term } = changes;
     const isElsewhere = host !== spec.host || nextPlace(term) !== nextPlace(spec.term);
-    const ofNewRun = isNewRun ? { from: isElsewhere ? spec.at : spec.from, hasBegun: false } : {};
+    const ofNewRun = isNewRun ? { from: isElsewhere ? spec.at : spec.from, hasBegun: false, isWaiting: false } : {};
     // The clock of the last writer may have been ahead.
     const at = Math.max(this.#hlc.now(), spec.at + 1);
     const written = { ...this.#keepingState(id, spec), ...ofNewRun, ...changes, at };
+    const isSave = changes.savedAt !== undefined;
     try {
-      this.#put(id, written);
+      this.#put(id, written, isSave);
     } catch (error) {
-      // The states of ended agents are kept only while there is room.
-      if (!isQuorateError(error, 'LIMIT_EXCEEDED') || !this.#dropStates()) throw error;
-      this.#put(id, written);
+      if (!isQuorateError(error, 'LIMIT_EXCEEDED') || (!this.mayStore && !this.#dropStates())) throw error;
+      this.#put(id, this.mayStore ? shrunk(written, this.#keep) : written, isSave);
     }
   }
 
-  /** Drops the older half of the states of ended agents. Returns false if there are none. */
+  /** Returns whether a new state of this size can be saved in its spec. */
+  hasRoomFor(stateBytes: number): boolean {
+    return stateBytes <= maxStateBytes && (stateBytes <= tinyBytes || !this.mayStore || this.#room.make());
+  }
+
+  /** Says in this node's spec of an ended agent that the archive has its state. */
+  markArchived(id: AgentId): void {
+    const own = this.own(id) as Spec;
+    this.#put(id, { ...own, archivedAt: own.savedAt });
+  }
+
+  /** Makes room as earlier releases do: drops the older half of the states of ended agents. False if there are none. */
   #dropStates(): boolean {
     const ended = [...this.ids()].flatMap((id) => {
       const own = this.own(id);
@@ -383,19 +451,27 @@ export class WrittenSpecs {
     return true;
   }
 
-  /** Writes the first spec of an agent. `former` is the last spec with that id, if any. */
+  /** Writes the first spec of an agent. `former` is the last spec with that id, if any. Throws `LIMIT_EXCEEDED`. */
   create(id: AgentId, former: Spec | undefined, wanted: WantedSpec): void {
+    if (this.mayStore && this.own(id) === undefined && this.#room.isExhausted) {
+      const text = `Agent '${id}' cannot start: this node lists too many agents that run, or that have ended while no validators could take their states. Start the validators or more nodes, or stop and delete agents.`;
+      throw new QuorateError('LIMIT_EXCEEDED', text, { id });
+    }
     this.write(id, freshSpec(former, wanted, this.#hlc.now()));
   }
 
-  #put(id: AgentId, spec: Spec): void {
+  #put(id: AgentId, spec: Spec, isSave = false): void {
+    if (this.mayStore) this.#room.make();
     this.#disown(id);
     this.#entries.set(agentPrefix + id, specEntry(spec));
+    const own = this.own(id);
+    this.#room.note(id, own === undefined ? 0 : bytesOf({ author: this.self, spec: own }), isSave);
   }
 
   delete(id: AgentId): void {
     this.#disown(id);
     this.#lastSaves.delete(id);
+    this.#room.note(id, 0);
     this.#entries.delete(agentPrefix + id);
   }
 

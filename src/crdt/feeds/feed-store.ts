@@ -168,6 +168,10 @@ export class FeedStore implements Feeds {
     this.#write(store, (feed) => feed.delete(key));
   }
 
+  roomBytes(store: StoreName): number {
+    return this.#ownFeed(store).roomBytes;
+  }
+
   #write(store: StoreName, change: (feed: OwnFeed) => EntryChange | undefined): void {
     const feed = this.#ownFeed(store);
     const wasDirty = feed.dirty;

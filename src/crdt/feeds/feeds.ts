@@ -43,6 +43,8 @@ export interface Feeds {
   delete(store: StoreName, key: string): void;
   /** Publishes this node's feed anew, without its history. A node that catches up then sees only the present entries. */
   refresh(store: StoreName): void;
+  /** Returns about how many more bytes this node's own feed takes. */
+  roomBytes(store: StoreName): number;
   get(author: NodeId, store: StoreName, key: string): Value;
   entries(author: NodeId, store: StoreName): ReadonlyMap<string, Value>;
   /** Returns the authors that have a feed in `store`, except quarantined ones. */

@@ -22,6 +22,9 @@ const entryOverheadBytes = 40;
 /** The header and trailer of an update. */
 const updateOverheadBytes = 64;
 
+/** The rest of a feed's memory is for keys that were deleted since the last snapshot. */
+const ownMemoryShare = 0.75;
+
 /** What each store holds, for messages. */
 const contents: Readonly<Record<StoreName, string>> = {
   members: 'membership records',
@@ -62,6 +65,13 @@ export class OwnFeed {
 
   get log(): FeedLog | undefined {
     return this.#log;
+  }
+
+  /** About how many more bytes of entries fit. Ordinary entries take up to 16 times their size in memory. */
+  get roomBytes(): number {
+    const { maxSnapshotBytes, maxFeedMemoryBytes } = this.#options.limits;
+    const memory = maxFeedMemoryBytes * ownMemoryShare - this.#memoryBytes - this.values.size * keyMemoryBytes;
+    return Math.min(maxSnapshotBytes - envelopeOverheadBytes - updateOverheadBytes - this.#stateBytes, memory / 16);
   }
 
   get dirty(): boolean {
@@ -209,8 +219,7 @@ export class OwnFeed {
     const { maxFeedMemoryBytes } = this.#options.limits;
     const before = this.#memory.get(key) ?? -keyMemoryBytes;
     const all = this.#memoryBytes + this.values.size * keyMemoryBytes - before + bytes;
-    // The rest is for keys that were deleted since the last snapshot.
-    const limit = maxFeedMemoryBytes * 0.75;
+    const limit = maxFeedMemoryBytes * ownMemoryShare;
     if (all <= limit) return;
     throw new QuorateError(
       'LIMIT_EXCEEDED',

@@ -5,9 +5,11 @@
  * checks have separate thresholds for starting and ending. Checks run only after the first call of `health()`.
  */
 
+import type { StuckAgents } from '../../agents/agents.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { type Finding, fail, type NodeHealth, needed, unready, warn } from '../../base/reporting/finding.ts';
+import { printable } from '../../base/reporting/printable.ts';
 import { type Clock, every } from '../../base/runtime/clock.ts';
 import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
@@ -28,6 +30,7 @@ export interface HealthFacts {
   readonly isPinned?: boolean;
   /** Why agents cannot run here yet. */
   readonly agentsHeld?: string | undefined;
+  readonly agentsStuck?: StuckAgents | undefined;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
   readonly isolation: string | undefined;
@@ -90,6 +93,10 @@ export function* symptoms(
   }
   if (facts.agentsHeld !== undefined) {
     yield unready('agents', 'agents wait for saved states that this node may lack', facts.agentsHeld);
+  } else if (facts.agentsStuck !== undefined) {
+    const { count, id, why } = facts.agentsStuck;
+    const found = count === 1 ? 'an agent cannot start' : `${count} agents cannot start`;
+    yield warn('agents', found, printable(`Agent '${id}' does not run: ${why}`));
   }
   for (const part of facts.failing) yield ofPart(part);
   if (isolation !== undefined && mode !== 'hybrid') {

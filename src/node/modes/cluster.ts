@@ -3,6 +3,8 @@
  * A stopping node first ends its calls, then announces that it is leaving, and then closes its connections.
  */
 
+import { OwnStore } from '../../agents/states/own-store.ts';
+import { StatePeers } from '../../agents/states/peers.ts';
 import type { MeshResumption } from '../../agents/supervision/resumption.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
@@ -27,6 +29,7 @@ import type { Registry } from '../../protocols/registry/registry.ts';
 import { HeldPart } from '../../protocols/replication/held-part.ts';
 import { Replication } from '../../protocols/replication/replication.ts';
 import { FeedEntries } from '../../protocols/sharing/feed-entries.ts';
+import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { Platform, PlatformReport, SharedStores } from '../assemble.ts';
 import { IsolationMonitor } from '../health/isolation-monitor.ts';
@@ -50,6 +53,7 @@ interface MemberStores extends SharedStores {
 export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly self: NodeId;
   readonly membership: MeshMembership;
+  readonly states: Platform<Custom>['states'];
   readonly #assembly: Assembly<Custom>;
   readonly #host: Host;
   readonly #refusals: RefusalCounts;
@@ -76,7 +80,12 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     this.self = host.identity.id;
     this.#reputation = new Reputation(clock);
     this.#refusals = new RefusalCounts(clock);
-    // Closed last, after the feeds have recorded that this node is leaving.
+    const store = new OwnStore(
+      partOf(assembly, 'agents').clock,
+      host.openStates ?? (async () => new MemoryChunkStore()),
+    );
+    lifecycle.add('saved states on disk', () => store.close());
+    // Closed late, after the feeds have recorded that this node is leaving.
     lifecycle.add('feeds on disk', () => host.journal?.close());
     lifecycle.add('network', () => network.stop());
     network.on('refused', ({ peer, reason, violation, from }) => {
@@ -114,11 +123,16 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       network,
       former: this.former,
       replication: this.#replication,
-      neededPeers: () => [...this.#replication.neededPeers(), ...this.#coordination.neededPeers()],
+      neededPeers: () => [
+        ...this.#replication.neededPeers(),
+        ...this.#coordination.neededPeers(),
+        ...(this.states.peers?.peers() ?? []),
+      ],
       busyPeers: () => this.#messaging.busyPeers(),
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
     });
     this.membership = membership;
+    this.states = { store, peers: options.replicate === 'zone' ? undefined : this.#shareStates(store) };
     if (options.listen.length > 0) answerCheckups({ network, clock, membership });
     lifecycle.add('membership', async () => {
       await membership.leave();
@@ -133,6 +147,21 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
       bootstrap: () => membership.diagnostics().bootstrap,
     });
     lifecycle.add('isolation', () => this.#isolation.stop());
+  }
+
+  #shareStates(store: OwnStore): StatePeers {
+    const { clock, lifecycle, onError } = partOf(this.#assembly, 'agents');
+    const { network, openStates } = this.#host;
+    const peers = new StatePeers({
+      network,
+      clock,
+      store,
+      maxStoreBytes: openStates === undefined ? maxStatesInMemory : maxStatesOnDisk,
+      ensureConnected: (peer, signal) => this.membership.ensureConnected(peer, signal),
+      onError,
+    });
+    lifecycle.add('saved states of peers', () => peers.stop());
+    return peers;
   }
 
   registry(parts: RegistryDependencies<Custom>): ClusterRegistry<Custom> {
@@ -271,7 +300,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
 
   keep(): void {
     this.#replication.flushNow();
-    this.#host.journal?.start(this.#store);
+    this.#host.journal?.start(this.#store, () => this.states.store.flush());
   }
 
   async settled({ gathers = false }: { readonly gathers?: boolean } = {}): Promise<void> {
@@ -369,6 +398,9 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   }
 }
 
+/** A node whose store has this many bytes takes no more states that peers hand over. */
+const maxStatesOnDisk = 8 * 2 ** 30;
+const maxStatesInMemory = 256 * 2 ** 20;
 /** The minimum interval between warnings that the mesh is full, in milliseconds. A rejected node keeps sending. */
 const warnFullEveryMs = 60_000;
 /** How long to wait for a reported node to become a known member. Short, because both come from the same source. */

@@ -1,10 +1,12 @@
 /** The platform of a single-process mesh: the same registry and messaging cores, without other nodes. */
+import { OwnStore } from '../../agents/states/own-store.ts';
 import { createIdentity } from '../../base/identity/identity.ts';
 import { defaultNodeName } from '../../base/identity/node-name.ts';
 import { LocalMembership } from '../../protocols/membership/local-membership.ts';
 import { LocalMessaging } from '../../protocols/messaging/local.ts';
 import { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { LocalEntries } from '../../protocols/sharing/local-entries.ts';
+import { MemoryChunkStore } from '../../storage/chunk-store.ts';
 import type { Platform } from '../assemble.ts';
 import type { Assembly } from '../parts.ts';
 import { localCoordination } from './local-coordination.ts';
@@ -34,6 +36,7 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     coordination: (locate) => localCoordination(assembly, identity, nameOf, locate),
     join: async () => undefined,
     former: [],
+    states: { store: new OwnStore(clock, async () => new MemoryChunkStore()), peers: undefined },
     keep: () => undefined,
     settled: async () => undefined,
     replicationLag: undefined,

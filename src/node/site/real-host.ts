@@ -1,9 +1,12 @@
 /** The real host of a member: its key and epoch in the data directory, the libp2p network, and its logs on disk. */
 import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type OpenStates, statesName } from '../../agents/states/own-store.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
 import { Libp2pNetwork, type Libp2pNetworkOptions } from '../../p2p/libp2p/network.ts';
 import type { Room } from '../../protocols/coordination/storage/quota-declaration.ts';
 import { FeedJournal, type FeedJournalParts } from '../../protocols/replication/feed-journal.ts';
+import { openChunkFile, removeChunkFile } from '../../storage/chunk-file.ts';
 import { checkLayout, lockDataDir } from '../../storage/data-dir.ts';
 import { lookAtDisk } from '../../storage/disk-room.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
@@ -42,6 +45,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host
     network,
     files: validatorFiles(dataDir, coordination.durable),
     journal: await openJournal(assembly),
+    openStates: statesIn(assembly),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
     room: () => roomIn(coordination.durable ? dataDir : undefined),
     ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable) }),
@@ -61,6 +65,19 @@ async function openJournal<Custom>({ options, clock }: Assembly<Custom>): Promis
   if (path === undefined) return undefined;
   const log: FeedJournalParts['log'] = (level, message, data) => logger[level](message, data);
   return FeedJournal.open({ files: await openLogFiles(path), path, mesh, clock, log });
+}
+
+function statesIn<Custom>({ options: { dataDir, logger } }: Assembly<Custom>): OpenStates | undefined {
+  if (dataDir === undefined) return undefined;
+  const path = join(dataDir, statesName);
+  return async (isDamaged) => {
+    if (isDamaged) {
+      const text = `${path} is damaged, and is replaced. This node gets the saved states of agents from the validators and from other nodes. Check the disk.`;
+      logger.error(text, { path });
+      await removeChunkFile(path);
+    }
+    return openChunkFile(path);
+  };
 }
 
 /** Locks the data directory and loads the key and next epoch. Without a data directory, creates a new identity. */

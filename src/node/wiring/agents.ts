@@ -1,6 +1,6 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
-import { MeshAgents } from '../../agents/mesh-agents.ts';
+import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
@@ -11,7 +11,7 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Assembly } from '../parts.ts';
 
-export interface AgentsParts {
+export interface AgentsParts extends Pick<MeshAgentsParts, 'client' | 'status' | 'store' | 'peers'> {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;

@@ -1,4 +1,5 @@
-/** The machine that orders a node's commands: the coordination primitives, and the journal of workflows. */
+/** The machine that orders a node's commands: the coordination primitives, the journal of workflows, and saved states. */
+import { ArchiveReducer } from '../../agents/states/reducer.ts';
 import { JournalReducer } from '../../agents/workflows/journal/reducer.ts';
 import type { Reducers } from '../../protocols/coordination/machine/machine.ts';
 import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
@@ -8,5 +9,9 @@ import { primitiveReducers } from '../../protocols/coordination/primitives.ts';
 
 /** Returns fresh reducers, the same at every validator, with the application's state machines. */
 export function createReducers(verify: VerifySignature, stateMachines: readonly AnyStateMachine[]): Reducers {
-  return [...primitiveReducers({ verify, stateMachines: withFormatMachine(stateMachines) }), new JournalReducer()];
+  return [
+    ...primitiveReducers({ verify, stateMachines: withFormatMachine(stateMachines) }),
+    new JournalReducer(),
+    new ArchiveReducer(),
+  ];
 }

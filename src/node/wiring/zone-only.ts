@@ -41,7 +41,7 @@ export function sourceChoice({ membership, isConnected, rng, liars }: ChoicePart
 }
 
 /** Returns an `agents` that rejects all operations. Placement needs the state of the whole mesh. */
-export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<void> } {
+export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<void>; stuck(): undefined } {
   const refuse = (name: keyof Agents) => (): never => {
     const message = `agents.${name} needs a node that knows the whole mesh, and this one holds only its zone (replicate: 'zone'). Call it on another node, or start this one with replicate: 'all'. Agents of registry.register work here too.`;
     throw new QuorateError('NOT_PERMITTED', message, { name });
@@ -50,13 +50,16 @@ export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<vo
     define: refuse('define'),
     start: async () => refuse('start')(),
     stop: async () => refuse('stop')(),
+    delete: async () => refuse('delete')(),
     move: async () => refuse('move')(),
+    saved: refuse('saved'),
     get: refuse('get'),
     team: async () => refuse('team')(),
     plan: refuse('plan'),
     rebalance: async () => refuse('rebalance')(),
     resume: refuse('resume'),
     list: () => [],
+    stuck: () => undefined,
     drain: async () => undefined,
     close: async () => undefined,
   };

@@ -49,6 +49,7 @@ export interface FeedJournalParts {
 export class FeedJournal {
   readonly #parts: FeedJournalParts;
   #store: FeedStore | undefined;
+  #flushNamed: (() => Promise<void>) | undefined;
   /** The position up to which each feed is on disk, keyed by store and author. */
   readonly #written = new Map<string, Position>();
   readonly #news = new Map<string, { readonly author: NodeId; readonly store: StoreName }>();
@@ -98,9 +99,13 @@ export class FeedJournal {
     }
   }
 
-  /** Starts persisting the store. The feeds of the previous run stay in the file for a while, as they may be needed. */
-  start(store: FeedStore): void {
+  /**
+   * Starts persisting the store. The feeds of the previous run stay in the file for a while, as they may be needed.
+   * `flushNamed` writes the values that entries refer to. They reach the disk before those entries.
+   */
+  start(store: FeedStore, flushNamed?: () => Promise<void>): void {
     const { clock } = this.#parts;
+    this.#flushNamed = flushNamed;
     this.#store = store;
     this.#unsubscribe = [
       store.on('head', ({ author, store: name }) => {
@@ -188,7 +193,7 @@ export class FeedJournal {
     const { path, log } = this.#parts;
     try {
       if (this.#file === undefined || this.#mustRewrite || this.#end > this.#longest) await this.#rewrite();
-      else this.#end = await append(this.#file, this.#end, this.#takeNews());
+      else this.#end = await append(this.#file, this.#end, await this.#takeNews());
     } catch (cause) {
       throw await this.#fail(cause);
     }
@@ -217,7 +222,7 @@ export class FeedJournal {
   }
 
   /** Returns the envelopes that are not in the file yet, and marks them as written. */
-  #takeNews(): readonly Uint8Array[] {
+  async #takeNews(): Promise<readonly Uint8Array[]> {
     const store = this.#store as FeedStore;
     const envelopes: Uint8Array[] = [];
     for (const [key, { author, store: name }] of this.#news) {
@@ -227,6 +232,7 @@ export class FeedJournal {
       this.#written.set(key, head);
     }
     this.#news.clear();
+    await this.#flushNamed?.();
     return envelopes;
   }
 
@@ -239,7 +245,7 @@ export class FeedJournal {
       for (const author of store.authors(name)) this.#news.set(`${name}/${author}`, { author, store: name });
     }
     const former = this.#former.flatMap(({ envelopes }) => envelopes);
-    const envelopes = [...former, new Uint8Array(0), ...this.#takeNews()];
+    const envelopes = [...former, new Uint8Array(0), ...(await this.#takeNews())];
     const file = await files.create(nextName);
     try {
       const end = await append(file, await write(file, 0, feedFileHead), envelopes);

@@ -83,6 +83,10 @@ export class FeedEntries extends ViewedEntries implements SharedEntries {
     this.#feeds.refresh(this.#store);
   }
 
+  override get roomBytes(): number {
+    return this.#feeds.roomBytes(this.#store);
+  }
+
   override holdAll(): void {
     this.#onHoldAll?.(this.#store);
   }

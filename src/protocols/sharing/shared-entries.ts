@@ -40,6 +40,8 @@ export interface SharedEntries {
    */
   dropHistory(): void;
   own(key: string): Value;
+  /** About how many more bytes of entries this node can write. */
+  readonly roomBytes: number;
   /** Returns the entries of this node and of all live nodes. The result is valid only until the next change. */
   of(key: string): ReadonlyMap<NodeId, Value>;
   /** Returns the keys under which this node or another live node has an entry. */
@@ -83,6 +85,10 @@ export abstract class ViewedEntries extends EntriesView {
     });
     this.#anyChange = new Emitter((error) => onError(error, 'shared entries'));
     this.#changes = new Emitter((error, key) => onError(error, `shared entry '${key}'`));
+  }
+
+  get roomBytes(): number {
+    return Number.POSITIVE_INFINITY;
   }
 
   get malformed(): number {

@@ -14,7 +14,9 @@ const given = fc.integer({ min: 1, max: 3 });
 const value = fc.constantFrom<Value>(undefined, null, 0, false, '', 5, { count: 0 });
 const name = fc.constantFrom('ada', 'eu');
 
-const spec: fc.Arbitrary<Spec> = fc.record({
+const reference = fc.record({ hash: fc.constantFrom('0'.repeat(64), 'ab'.repeat(32)), bytes: given });
+
+const inline: fc.Arbitrary<Spec> = fc.record({
   kind: name,
   input: value,
   state: value,
@@ -37,6 +39,9 @@ const spec: fc.Arbitrary<Spec> = fc.record({
     isPinned: fc.boolean(),
     aside: maybe(stamp),
     savedAt: stamp,
+    archivedAt: stamp,
+    origin: maybe(stamp),
+    isWaiting: fc.boolean(),
     lineage: maybe(
       fc.record({
         branch: stamp,
@@ -46,6 +51,31 @@ const spec: fc.Arbitrary<Spec> = fc.record({
       }),
     ),
   },
+});
+
+const spec: fc.Arbitrary<Spec> = fc
+  .tuple(inline, maybe(reference), maybe(reference))
+  .map(([fields, stored, storedInput]) => ({
+    ...fields,
+    ...(stored && { stored, state: undefined }),
+    ...(storedInput && { storedInput, input: undefined }),
+  }));
+
+it('a copy by a release that knows no references claims no save that it lacks, and keeps input and zone', () => {
+  fc.assert(
+    fc.property(spec, (written) => {
+      const { stored: _, ...copy } = specEntry(written) as Record<string, Value>;
+      const { input, storedInput, zone, savedAt, stored } = written;
+      const read = readSpec(copy);
+      expect([read?.input, read?.storedInput, read?.zone, read?.savedAt]).toEqual([
+        input,
+        storedInput,
+        zone,
+        stored ? 0 : savedAt,
+      ]);
+      expect(copy['zone'] === zone).toBe(stored === undefined && storedInput === undefined);
+    }),
+  );
 });
 
 it('a spec is read as it was written', () => {

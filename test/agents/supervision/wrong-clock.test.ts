@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { shortReference } from '../../../src/agents/states/own-store.ts';
 import type { Spec } from '../../../src/agents/supervision/spec.ts';
 import { WrittenSpecs } from '../../../src/agents/supervision/written-specs.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
@@ -12,7 +13,7 @@ const year = 365 * 86_400_000;
 function node(now: number, self = createIdentity().id) {
   const clock = { now, wallNow: () => clock.now };
   const entries = new LocalEntries({ self, zone: 'z', nameOf: String, onError: () => undefined });
-  const specs = new WrittenSpecs(entries, clock, new HybridClock(clock.wallNow));
+  const specs = new WrittenSpecs(entries, clock, new HybridClock(clock.wallNow), shortReference);
   return { self, clock, entries, specs };
 }
 type Node = ReturnType<typeof node>;

@@ -102,7 +102,7 @@ it('casts by key that follow a move are not lost when the agent finishes after t
   disposed.resolve();
   await moved;
   await mesh.advance(5_000);
-  expect(got).toEqual(numbers);
+  expect(got.sort()).toEqual(numbers);
 });
 
 it('an agent is disposed of even when a call outlasts stopTimeoutMs', async () => {
@@ -121,7 +121,7 @@ it('an agent is disposed of even when a call outlasts stopTimeoutMs', async () =
   expect(disposed).toBe(1);
 });
 
-it('keeps the state of an agent for an hour after its last end, not its first', async () => {
+it('lists an agent for an hour after its last end, not its first, and keeps its state beyond that', async () => {
   await using mesh = await simulateMesh({ nodes: 1 });
   const [{ agents }] = mesh.nodes as [Mesh];
   agents.define('counter', ({ state = 0, save }: AgentContext<number>) => ({
@@ -129,12 +129,15 @@ it('keeps the state of an agent for an hour after its last end, not its first', 
   }));
   const agent = agents.get<Counter>('counter', 'a');
   const counts: number[] = [];
+  const listed: number[] = [];
   for (const minutes of [31, 31, 61, 0]) {
     counts.push(await agent.add());
     await agents.stop(agent.id);
     await mesh.advance(minutes * 60_000);
+    listed.push(agents.list().length);
   }
-  expect(counts).toEqual([1, 2, 3, 1]);
+  expect(listed).toEqual([1, 1, 0, 1]);
+  expect(counts).toEqual([1, 2, 3, 4]);
 });
 
 it('all nodes forget an ended agent after an hour, whichever of them does so first', async () => {

@@ -3,15 +3,19 @@
  * then compares the final state of each agent with the history of its saves.
  *
  * A state is a list of numbers, and each save appends a new number. So a state shows which saves it descends from.
+ * With `isStored`, many states are padded beyond what a spec holds, and the specs of ended agents leave the feeds early.
  */
 import { expect, it, vi } from 'vitest';
+import { Endings } from '../../../src/agents/supervision/endings.ts';
 import { type Rng, seededRng } from '../../../src/base/runtime/clock.ts';
+import { msToStamp } from '../../../src/base/runtime/hlc.ts';
 import type { AgentContext, Mesh } from '../../../src/index.ts';
 import { FeedEntries } from '../../../src/protocols/sharing/feed-entries.ts';
 import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
 import { seeds, size } from '../seeds.ts';
 
 type List = readonly number[];
+type Padded = readonly (number | string)[];
 
 /** One process of a node. A restart creates a new one. */
 interface Process {
@@ -25,7 +29,7 @@ interface Process {
 interface Run {
   readonly agent: string;
   readonly process: Process;
-  readonly save: (state: List) => Promise<void>;
+  readonly save: (state: Padded) => Promise<void>;
   state: List;
 }
 
@@ -43,11 +47,12 @@ interface Save {
 const nodeCount = 5;
 /** Agents of the kind `set` have the option `merge`, and those of the kind `list` do not. */
 const agents = ['set-1', 'set-2', 'list-1', 'list-2'];
-const union = (own: List | undefined, other: List): List => [...new Set([...(own ?? []), ...other])];
+const union = (own: Padded | undefined, other: Padded): Padded => [...new Set([...(own ?? []), ...other])];
 /** Within this time after a fault, each side has settled on its run. Milliseconds. */
 const calmMs = 15_000;
 /** Within this time, all nodes notice a partition. Milliseconds. */
 const noticeMs = 5_000;
+const paddings = ['', 'a'.repeat(20_000), 'b'.repeat(50_000)];
 const pausesMs = [0, 2, 20, 100, 400, 1_500, 4_000, 8_000, calmMs];
 
 class Scenario {
@@ -55,6 +60,9 @@ class Scenario {
   readonly saves: Save[] = [];
   readonly runs = new Set<Run>();
   readonly processes: Process[];
+  /** The agents that have started without a state after their first save. */
+  readonly emptied = new Set<string>();
+  readonly #isStored: boolean;
   readonly #faultsAt: number[] = [];
   readonly #mesh: SimulatedMesh;
   readonly #rng: Rng;
@@ -64,7 +72,8 @@ class Scenario {
   /** This partition began too close to another change. A node may then place an agent as if it were on the larger side. */
   #isUnclear = false;
 
-  constructor(mesh: SimulatedMesh, seed: number) {
+  constructor(mesh: SimulatedMesh, seed: number, isStored: boolean) {
+    this.#isStored = isStored;
     this.#mesh = mesh;
     this.#rng = seededRng(seed);
     this.processes = mesh.nodes.map((node) => this.#boot(node));
@@ -83,9 +92,9 @@ class Scenario {
       this.#noteReceived();
     }
     this.#partition([]);
-    // Some of the crashed nodes never return.
+    // Some of the crashed nodes never return, unless they may be the only ones with a state.
     for (const process of this.processes) {
-      if (process.status === 'paused' || this.#rng.below(2) === 0) await this.#recover(process);
+      if (process.status === 'paused' || this.#isStored || this.#rng.below(2) === 0) await this.#recover(process);
     }
     await this.#mesh.advance(40_000);
     await this.#having('up')[0]?.node.agents.start('set', { id: 'set-2' }); // A fault may have prevented its last start.
@@ -103,7 +112,9 @@ class Scenario {
   }
 
   #boot(node: Mesh): Process {
-    const factory = ({ id, state = [], save, signal }: AgentContext<List>) => {
+    const factory = ({ id, state: padded = [], save, signal }: AgentContext<Padded>) => {
+      const state = padded.filter((item) => typeof item === 'number');
+      if (state.length === 0 && this.#faultsAt.length > 0 && process.status !== 'crashed') this.emptied.add(id);
       const run = { agent: id, process, state, save };
       if (process.status !== 'crashed') this.runs.add(run);
       this.#note(`${id} starts on ${this.#name(node)} with ${state}`);
@@ -157,6 +168,7 @@ class Scenario {
     this.#note(`${this.#name(caller)} stops and starts set-2`);
     caller.agents
       .stop('set-2')
+      .then(() => (this.#isStored ? this.#mesh.advance(this.#pick([0, 30_000])) : undefined))
       .then(() => caller.agents.start('set', { id: 'set-2' }))
       .catch(() => undefined);
   }
@@ -207,7 +219,7 @@ class Scenario {
     const save = { agent, number, state: run.state, node: process.node.id, at, isOnLargerSide, isAcknowledged: false };
     this.saves.push(save);
     this.#note(`${agent} saves ${run.state} on ${this.#name(process.node)}`);
-    run.save(run.state).then(
+    run.save(this.#isStored ? [...run.state, this.#pick(paddings)] : run.state).then(
       () => {
         save.isAcknowledged = process.status !== 'crashed';
       },
@@ -249,6 +261,7 @@ class Scenario {
 
 /** Returns the guarantees that the agent has broken. */
 function violations(scenario: Scenario, agent: string): readonly string[] {
+  if (scenario.emptied.has(agent)) return ['started without its state'];
   const [run, ...others] = [...scenario.runs].filter((each) => each.agent === agent);
   if (run === undefined || others.length > 0) return [`has ${run === undefined ? 'no run' : 'several runs'}`];
   const live = scenario.processes.filter(({ status }) => status === 'up');
@@ -262,13 +275,31 @@ function violations(scenario: Scenario, agent: string): readonly string[] {
   });
 }
 
-it.each(seeds(2))('seed %i: each agent ends with one run, and with the state that the rules promise', async (seed) => {
+async function check(seed: number, isStored: boolean): Promise<void> {
   const latency = seed % 2 === 0 ? { minMs: 0.2, maxMs: 2 } : { minMs: 5, maxMs: 60 };
-  await using mesh: SimulatedMesh = await simulateMesh({ nodes: nodeCount, validators: 1, seed, latency });
-  const scenario = new Scenario(mesh, seed);
+  await using mesh: SimulatedMesh = await simulateMesh({
+    nodes: nodeCount,
+    validators: isStored && seed % 3 > 0 ? 3 : 1,
+    seed,
+    latency,
+  });
+  const scenario = new Scenario(mesh, seed, isStored);
   await scenario.play(size(20, 30));
   for (const agent of agents) {
     const history = scenario.log.filter((line) => line.includes(agent) || !/(set|list)-/.test(line));
     expect(violations(scenario, agent), `${agent}\n${history.join('\n')}\n`).toEqual([]);
   }
+}
+
+it.each(seeds(2))('seed %i: each agent ends with one run, and with the state that the rules promise', (seed) =>
+  check(seed, false),
+);
+
+it.each(seeds(3))('seed %i: so it does with large states, and with endings that leave the feeds', async (seed) => {
+  // The hour for which an ending is kept passes in two seconds.
+  const { isOld } = Endings.prototype;
+  using _ = vi.spyOn(Endings.prototype, 'isOld').mockImplementation(function (this: Endings, spec) {
+    return isOld.call(this, { ...spec, at: spec.at - (spec.ending === undefined ? 0 : msToStamp(3_598_000)) });
+  });
+  await check(seed, true);
 });

@@ -28,6 +28,7 @@ interface Feed {
 }
 
 export class MemoryFeeds implements Feeds {
+  readonly roomBytes = () => Number.POSITIVE_INFINITY;
   readonly self: NodeId;
   readonly #feeds = new Map<NodeId, Feed>();
   readonly #listeners = new Set<(changes: readonly FeedChange[]) => void>();

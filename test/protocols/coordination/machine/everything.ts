@@ -312,6 +312,14 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   make('counter.add', { name, amount: fc.constantFrom(1, -3, -0, Number.MAX_SAFE_INTEGER) }),
   make('map.set', { name, key: name, value: stored }, maybe('ifVersion', fc.nat(5))),
   make('map.delete', { name, key: name }, maybe('ifVersion', fc.nat(5))),
+  make('states.save', {
+    id: name,
+    need: fc.constantFrom('new', 'open'),
+    save: fc.record(
+      { kind: name, savedAt: fc.integer({ min: 1, max: 5 }), state: stored },
+      { requiredKeys: ['kind', 'savedAt'] },
+    ),
+  }),
   make('names.open', { nonce: name, leaseMs: ms }),
   make('names.renew', { session: token }),
   make('names.claim', { session: token, id: name, attempt: fc.nat(3) }),

@@ -7,9 +7,10 @@
  *
  * Invariants: a state is later than its ancestors, and outranks them. So the winner of all conflicts is never the
  * ancestor of a loser. A lineage includes everything that its ancestors included. Its size is bounded, at the price
- * that a full one includes all older saves.
+ * that a full one includes all older saves. The validators use `includes` too, so a change to it is a change of format.
  */
 import * as v from 'valibot';
+import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { Value } from '../../base/value.ts';
 
 /** A branch, and the timestamp of a save on it. */
@@ -25,16 +26,21 @@ export interface Lineage {
   readonly seen: readonly Save[];
 }
 
-export interface Saved {
-  /** The state that the agent saved. */
-  readonly state: Value;
+export interface SaveName {
   /** Timestamp of that save; 0 if the agent has saved nothing. */
   readonly savedAt: number;
   /** Undefined if the agent has saved nothing, or if a build without lineages wrote the state. */
-  readonly lineage: Lineage | undefined;
+  readonly lineage?: Lineage | undefined;
 }
 
-/** Encoded bytes. Half an entry, which also holds the input. */
+export interface Saved extends SaveName {
+  /** The state that the agent saved, unless it is `stored`. */
+  readonly state: Value;
+  /** Names the state if it is too large for the spec, or has had to make room. */
+  readonly stored?: ValueReference | undefined;
+}
+
+/** The largest state in a spec, in encoded bytes. Half an entry, which also holds the input. */
 export const maxStateBytes = 16_384;
 /** The longest `seen`. An agent opens a branch when it first saves in another process. */
 const maxSeen = 16;
@@ -49,20 +55,23 @@ export const lineageSchema = v.object({
 
 /** States without a lineage share one branch, so their timestamps order them. They lose every conflict. */
 const noLineage: Lineage = { branch: 0, claim: Number.MAX_SAFE_INTEGER, claimedAt: 0, seen: [] };
-const lineageOf = ({ lineage }: Saved): Lineage => lineage ?? noLineage;
-const savesOf = (saved: Saved): readonly Save[] => [[lineageOf(saved).branch, saved.savedAt], ...lineageOf(saved).seen];
+const lineageOf = ({ lineage }: SaveName): Lineage => lineage ?? noLineage;
+const savesOf = (saved: SaveName): readonly Save[] => [
+  [lineageOf(saved).branch, saved.savedAt],
+  ...lineageOf(saved).seen,
+];
 
 /** Returns only the fields that describe the state. */
-export const savedOf = ({ state, savedAt, lineage }: Saved): Saved => ({ state, savedAt, lineage });
+export const savedOf = ({ state, stored, savedAt, lineage }: Saved): Saved => ({ state, stored, savedAt, lineage });
 
 /** Returns the latest timestamp in a state's lineage. */
 export const latestSave = (saved: Saved): number => Math.max(...savesOf(saved).map(([, at]) => at));
 
-export const isSameSave = (a: Saved, b: Saved): boolean =>
+export const isSameSave = (a: SaveName, b: SaveName): boolean =>
   a.savedAt === b.savedAt && lineageOf(a).branch === lineageOf(b).branch;
 
 /** Returns whether `a` accounts for `b`, so that `b` can be dropped. If neither includes the other, they conflict. */
-export function includes(a: Saved, b: Saved): boolean {
+export function includes(a: SaveName, b: SaveName): boolean {
   if (b.savedAt === 0 || isSameSave(a, b)) return true;
   const { seen } = lineageOf(a);
   // `b` may have been pruned. Treating it as a conflict would merge it again and again.
@@ -89,7 +98,7 @@ export function descend(parent: Saved, state: Value, by: Pick<Lineage, 'branch' 
   const savedAt = Math.max(now, latestSave(parent) + 1);
   const seen = by.branch === former.branch ? former.seen : pruned(savesOf(parent));
   const { claim, claimedAt } = by.claim <= former.claim ? { claim: by.claim, claimedAt: savedAt } : former;
-  return { state, savedAt, lineage: { branch: by.branch, claim, claimedAt, seen } };
+  return { state, stored: undefined, savedAt, lineage: { branch: by.branch, claim, claimedAt, seen } };
 }
 
 /** Returns whether a run with a lower claim than this one saved the state. */

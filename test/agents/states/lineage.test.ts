@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { descend, includes, ranked, type Saved, supersede } from '../../../src/agents/supervision/lineage.ts';
+import { descend, includes, ranked, type Saved, supersede } from '../../../src/agents/states/lineage.ts';
 import { isRival, readSpec, type Spec } from '../../../src/agents/supervision/spec.ts';
 import type { Value } from '../../../src/base/value.ts';
 

@@ -1,0 +1,268 @@
+/** A node's client of the archive (`reducer.ts`), and what it knows of the archive while no quorum is reachable. */
+import { keepNewest } from '../../base/collections/newest.ts';
+import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { encodeReference, type ValueReference } from '../../base/encoding/value-reference.ts';
+import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
+import { type Clock, every } from '../../base/runtime/clock.ts';
+import { Emitter } from '../../base/runtime/emitter.ts';
+import type { AgentId } from '../../base/value.ts';
+import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
+import { type CommandClient, isExpected } from '../../protocols/coordination/client/client.ts';
+import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { SavedAgent } from '../agents.ts';
+import { IdFilter } from './id-filter.ts';
+import { includes, maxStateBytes, type SaveName } from './lineage.ts';
+import type { OwnStore } from './own-store.ts';
+import { type ArchivedSave, filterSchema, kindMark, pageSchema, savesSchema, sizeOf } from './reducer.ts';
+
+export interface ArchiveParts {
+  readonly clock: Clock;
+  readonly client: CommandClient;
+  readonly status: () => Pick<OrderingStatus, 'group' | 'present' | 'quorum'>;
+  readonly entries: SharedEntries;
+  readonly store: OwnStore;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+/** The entry in which a node tells the version of its filter. */
+const versionKey = 'archive';
+const noteName = 'filter';
+const tickMs = 1_000;
+const refreshMs = 30_000;
+/** After this time a start goes on as if there were no quorum. Longer than a change of the primary. Milliseconds. */
+const readMs = 3_000;
+/** The most agents whose archived saves are remembered: more than one node runs. */
+const maxKnown = 20_000;
+
+type Known = SaveName & { readonly bytes: number };
+
+export class Archive {
+  readonly #parts: ArchiveParts;
+  readonly #events: Emitter<{ change: undefined }>;
+  readonly #filter = new IdFilter();
+  /** The saves that the archive is known to have, or to have replaced, since the quorum last came back. */
+  readonly #known = new Map<AgentId, readonly Known[]>();
+  /** Aborts when the quorum is lost. */
+  #reach = new AbortController();
+  #group: string | undefined;
+  /** A quorum seems to be there, but has not answered. */
+  #isStalled = false;
+  #version = 0;
+  #refreshAt = 0;
+  #hasRefreshed = false;
+  #isUnwritten = false;
+  #isBusy = false;
+  #restored: Promise<void> | undefined;
+  #stopTicking: (() => void) | undefined;
+  #hasStopped = false;
+
+  constructor(parts: ArchiveParts) {
+    this.#parts = parts;
+    this.#events = new Emitter((error) => parts.onError(error, 'saved states of agents'));
+  }
+
+  /** Whether a quorum is likely to answer now. */
+  get isReachable(): boolean {
+    return this.#hasQuorum() && !this.#isStalled;
+  }
+
+  /** False in a mesh without validators. */
+  get exists(): boolean {
+    return this.#parts.status().group !== undefined;
+  }
+
+  /** Calls `listener` when the quorum is back, or the archive has more ids. */
+  onChange(listener: () => void): () => void {
+    return this.#events.on('change', listener);
+  }
+
+  /** Starts following the archive. Resolves when `mayHave` knows what this node's disk knows. Idempotent. */
+  follow(): Promise<void> {
+    if (this.#hasStopped) return Promise.resolve();
+    if (this.#restored !== undefined) return this.#restored;
+    this.#restored = this.#restore().catch((error: unknown) => this.#report(error));
+    this.#stopTicking = every(this.#parts.clock, tickMs, () => this.#tick());
+    this.#tick();
+    return this.#restored;
+  }
+
+  async stop(): Promise<void> {
+    this.#hasStopped = true;
+    this.#stopTicking?.();
+    this.#reach.abort(stopped());
+    await this.#write().catch((error: unknown) => this.#report(error));
+  }
+
+  /** Returns false if the archive had no state of this agent when this node last heard of it. */
+  mayHave(id: AgentId): boolean {
+    if (this.#filter.has(id)) return true;
+    if (this.#hasRefreshed) return false;
+    // This node is new or was away, and others know more.
+    const { entries } = this.#parts;
+    const versions = [...entries.of(versionKey), ...entries.hiddenOf(versionKey)];
+    return versions.some(([, version]) => typeof version === 'number' && version > this.#version);
+  }
+
+  /** Returns whether the archive is known to have states of this kind. */
+  hasKind(kind: string): boolean {
+    return this.#filter.has(kindMark(kind));
+  }
+
+  /** Notes that the archive has a state of this agent. */
+  note(id: AgentId): void {
+    if (this.#filter.add(id)) this.#isUnwritten = true;
+  }
+
+  /** Returns whether the archive was read for this agent since the quorum last came back, and since `forget`. */
+  isKnown(id: AgentId): boolean {
+    return this.#known.has(id);
+  }
+
+  forget(id: AgentId): void {
+    this.#known.delete(id);
+  }
+
+  /** Returns whether the archive is known to have this save, or one that includes it. */
+  has(id: AgentId, save: SaveName): boolean {
+    return save.savedAt === 0 || (this.#known.get(id)?.some((known) => includes(known, save)) ?? false);
+  }
+
+  /** Returns whether the archive is known to hold a large state that this save has replaced. */
+  hasLargeBefore(id: AgentId, save: SaveName): boolean {
+    const isReplaced = (known: Known): boolean => includes(save, known) && !includes(known, save);
+    return this.#known.get(id)?.some((known) => known.bytes > maxStateBytes && isReplaced(known)) ?? false;
+  }
+
+  /** Returns the saves of an agent, or undefined if the validators do not answer. */
+  read(id: AgentId): Promise<readonly ArchivedSave[] | undefined> {
+    const { client } = this.#parts;
+    return this.#ask(async (signal) => {
+      const options = { signal, timeoutMs: readMs };
+      const answer = (await client.isUpgraded(options)) && (await client.query({ kind: 'states.get', id }, options));
+      const saves = answer === false ? [] : understood(savesSchema, accepted(answer));
+      keepNewest(this.#known, id, saves.map(knownOf), maxKnown);
+      return saves;
+    });
+  }
+
+  /** Unlike the other methods, it throws if the validators do not answer. */
+  async *list(prefix: string, signal: AbortSignal | undefined): AsyncGenerator<SavedAgent, void> {
+    const query = { kind: 'states.page', prefix };
+    for await (const { saves } of this.#parts.client.pages(query, pageSchema, ({ next }) => next, { signal })) {
+      for (const [id, kind, bytes] of saves) yield { id, kind, bytes };
+    }
+  }
+
+  /** Returns a large state, or undefined if the validators do not have it or do not answer. */
+  load(reference: ValueReference): Promise<Uint8Array | undefined> {
+    return this.#ask((signal) =>
+      this.#parts.client.load(encodeReference(reference), { signal }).catch((error: unknown) => {
+        if (!isQuorateError(error, 'NOT_FOUND')) throw error;
+        return undefined;
+      }),
+    );
+  }
+
+  /**
+   * Resolves with true when a quorum has the save on disk, and with false if the validators do not answer, or hold too
+   * many saves that conflict with it. Throws `LIMIT_EXCEEDED` at the quota, and `WRONG_VERSION`.
+   */
+  async save(id: AgentId, save: ArchivedSave, need: 'new' | 'open'): Promise<boolean> {
+    const command = { kind: 'states.save', id, save, need };
+    const answer = await this.#ask((signal) => this.#parts.client.repeat(command, { signal, need, isPatient: true }));
+    if (answer === undefined || (!answer.ok && answer.code === 'CONFLICT')) return false;
+    accepted(answer);
+    if (save.state !== undefined) this.note(id);
+    const others = this.#known.get(id)?.filter((known) => !includes(save, known)) ?? [];
+    keepNewest(this.#known, id, [...others, knownOf(save)], maxKnown);
+    return true;
+  }
+
+  async #ask<T>(ask: (signal: AbortSignal) => Promise<T>): Promise<T | undefined> {
+    void this.follow();
+    if (!this.isReachable) return undefined;
+    const { signal } = this.#reach;
+    try {
+      return await ask(signal);
+    } catch (error) {
+      if (!isExpected(error) && !isQuorateError(error, 'TIMED_OUT')) throw error;
+      // Without a filter, this node cannot go on without an answer.
+      if (!signal.aborted && this.#hasRefreshed) this.#isStalled = true;
+      return undefined;
+    }
+  }
+
+  #hasQuorum(): boolean {
+    const { group, present, quorum } = this.#parts.status();
+    const reached = !this.#hasStopped && quorum > 0 && present.length >= quorum ? group : undefined;
+    if (reached !== this.#group) {
+      // Saves of the other side of a partition are unknown here, and another group has another archive.
+      this.#group = reached;
+      this.#known.clear();
+      this.#refreshAt = 0;
+      this.#isStalled = false;
+      this.#reach.abort(new QuorateError('NO_QUORUM', 'Too few validators are reachable.'));
+      this.#reach = new AbortController();
+    }
+    return reached !== undefined;
+  }
+
+  #tick(): void {
+    const isDue = this.#hasQuorum() && (this.#isStalled || this.#parts.clock.now() >= this.#refreshAt);
+    if (this.#isBusy || !isDue) return;
+    this.#isBusy = true;
+    this.#refresh()
+      .catch((error: unknown) => this.#report(error))
+      .finally(() => {
+        this.#isBusy = false;
+      });
+  }
+
+  async #refresh(): Promise<void> {
+    const { client, clock, entries } = this.#parts;
+    const options = { signal: this.#reach.signal, timeoutMs: readMs };
+    const isBack = this.#refreshAt === 0 || this.#isStalled;
+    await this.#restored;
+    // Another group counts its versions anew.
+    const query = { kind: 'states.filter', version: isBack ? 0 : this.#version };
+    const answer = (await client.isUpgraded(options)) && (await client.query(query, options));
+    const { version, bytes } = understood(filterSchema, answer === false ? { version: 0 } : accepted(answer));
+    this.#refreshAt = clock.now() + refreshMs;
+    this.#isStalled = false;
+    this.#hasRefreshed = true;
+    this.#version = version;
+    if (bytes !== undefined) {
+      this.#filter.addAll(bytes);
+      this.#isUnwritten = true;
+    }
+    if (isBack || bytes !== undefined) this.#events.emit('change', undefined);
+    await this.#write();
+    if (version > 0 && !this.#hasStopped) entries.set(versionKey, version);
+  }
+
+  async #restore(): Promise<void> {
+    const note = await this.#parts.store.note(noteName);
+    if (note === undefined) return;
+    const decoded = decodeValue(note);
+    const { version, bytes } = understood(filterSchema, decoded.ok && decoded.value);
+    this.#version = version;
+    if (bytes !== undefined) this.#filter.addAll(bytes);
+    if (version > 0 && !this.#hasStopped) this.#parts.entries.set(versionKey, version);
+  }
+
+  async #write(): Promise<void> {
+    if (!this.#isUnwritten || this.#restored === undefined) return;
+    await this.#restored;
+    this.#isUnwritten = false;
+    await this.#parts.store.setNote(noteName, encodeValue({ version: this.#version, bytes: this.#filter.bytes }));
+  }
+
+  #report(error: unknown): void {
+    if (!isExpected(error)) this.#parts.onError(error, 'following the saved states of agents');
+  }
+}
+
+function knownOf(save: ArchivedSave): Known {
+  return { savedAt: save.savedAt, lineage: save.lineage, bytes: sizeOf(save) };
+}

@@ -1,0 +1,53 @@
+/**
+ * A Bloom filter of the ids whose states the validators keep. Pure.
+ *
+ * Intuition: a node that is cut off cannot ask whether an unknown id has a saved state. The filter answers "certainly
+ * not" for most new ids, so that they can start. Its size is fixed: the fuller it is, the more new ids have to wait.
+ *
+ * The numbers here are part of the agreed state.
+ */
+import { hash } from 'node:crypto';
+
+/** All bits of an id lie in one block, so that a new id changes one row. */
+export const blockBytes = 256;
+/** With 50,000 ids, about 1.5 % of other ids seem to be there. */
+export const filterBytes = 256 * blockBytes;
+
+/** Returns the block of an id, and its bits in that block. */
+export function placeOf(id: string): { readonly block: number; readonly bits: readonly number[] } {
+  const digest = Buffer.from(hash('sha256', id, 'hex'), 'hex');
+  return { block: digest[0] as number, bits: [1, 3, 5].map((at) => digest.readUInt16BE(at) % (8 * blockBytes)) };
+}
+
+export const hasBits = (block: Uint8Array, bits: readonly number[]): boolean =>
+  bits.every((bit) => ((block[bit >> 3] as number) & (1 << (bit & 7))) !== 0);
+
+/** Returns false if all of them were set already. */
+export function setBits(block: Uint8Array, bits: readonly number[]): boolean {
+  if (hasBits(block, bits)) return false;
+  for (const bit of bits) block[bit >> 3] = (block[bit >> 3] as number) | (1 << (bit & 7));
+  return true;
+}
+
+export class IdFilter {
+  /** Undefined while it is empty. */
+  bytes: Uint8Array | undefined;
+
+  has(id: string): boolean {
+    if (this.bytes === undefined) return false;
+    const { block, bits } = placeOf(id);
+    return hasBits(this.bytes.subarray(block * blockBytes), bits);
+  }
+
+  /** Returns whether the filter has changed. */
+  add(id: string): boolean {
+    const { block, bits } = placeOf(id);
+    this.bytes ??= new Uint8Array(filterBytes);
+    return setBits(this.bytes.subarray(block * blockBytes), bits);
+  }
+
+  /** Adds the ids of another filter. */
+  addAll(other: Uint8Array): void {
+    this.bytes = (this.bytes ?? new Uint8Array(filterBytes)).map((byte, at) => byte | (other[at] ?? 0));
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * Keeps and finds the states that are not in a spec. A state goes to this node's disk, and then to the validators, or
+ * to a few peers while there is no quorum. Only then may a spec name it: a reference must not outlive the bytes.
+ */
+import { decodeLarge } from '../../base/encoding/codec.ts';
+import { referenceIn, type ValueReference } from '../../base/encoding/value-reference.ts';
+import { isQuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { decodeStored } from '../../protocols/coordination/client/answers.ts';
+import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { Slots } from '../workflows/slots.ts';
+import type { Archive } from './archive.ts';
+import { maxStateBytes, type Saved, type SaveName } from './lineage.ts';
+import { isShort, type OwnStore } from './own-store.ts';
+import { maxHandedOver, type StatePeers } from './peers.ts';
+import type { ArchivedSave } from './reducer.ts';
+
+export interface SavedStatesParts {
+  readonly store: OwnStore;
+  readonly archive: Archive;
+  /** Undefined in a mesh of one process. */
+  readonly peers: StatePeers | undefined;
+  /** As in `KindHosts`. */
+  readonly hosts: {
+    of(kind: string): readonly { readonly node: NodeId; readonly isLeaving: boolean }[];
+    storers(): NodeId[];
+  };
+  /** Returns the nodes that have written a spec of the agent. */
+  readonly authorsOf: (id: AgentId) => readonly NodeId[];
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+export interface AgentName {
+  readonly id: AgentId;
+  readonly kind: string;
+}
+
+/** The peers that get a state which the validators cannot take. */
+const copies = 2;
+/** The most peers that are asked for a state, besides the authors of its specs. */
+const maxAsked = 8;
+
+export class SavedStates {
+  readonly store: OwnStore;
+  readonly archive: Archive;
+  readonly #parts: SavedStatesParts;
+  readonly #spreading = new Slots(maxHandedOver);
+  readonly #stopping = new AbortController();
+
+  constructor(parts: SavedStatesParts) {
+    this.#parts = parts;
+    this.store = parts.store;
+    this.archive = parts.archive;
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(stopped());
+    await this.archive.stop();
+  }
+
+  /**
+   * Stores an encoded state, and calls `publish` with its reference once it can outlive this node. With `accepted`, the
+   * quota cannot refuse it. Throws `LIMIT_EXCEEDED`, `WRONG_VERSION` and `DATA_DIR_UNUSABLE`.
+   */
+  async keep(
+    agent: AgentName,
+    { savedAt, lineage }: SaveName,
+    state: Uint8Array,
+    need: 'new' | 'open' | 'accepted',
+    publish: (stored: ValueReference) => void,
+  ): Promise<void> {
+    const stored = await this.store.put(state);
+    using _ = this.store.pin(stored);
+    const isArchived = await this.archive
+      .save(agent.id, { kind: agent.kind, savedAt, lineage, state }, need === 'new' ? need : 'open')
+      .catch((error: unknown) => {
+        if (need !== 'accepted' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
+        return false;
+      });
+    if (!isArchived) await this.spread(agent, stored);
+    publish(stored);
+  }
+
+  /** Hands a value of this node to a few peers. Resolves when the first has it, or none can take it; then with false. */
+  async spread(agent: AgentName, stored: ValueReference): Promise<boolean> {
+    const { peers } = this.#parts;
+    if (peers === undefined) return false;
+    await this.#spreading.enter(this.#stopping.signal);
+    const pin = this.store.pin(stored);
+    const first = Promise.withResolvers<boolean>();
+    const candidates = this.#likelyHolders(agent);
+    const copy = async (): Promise<void> => {
+      for (let peer = candidates.shift(); peer !== undefined; peer = candidates.shift()) {
+        if (this.#stopping.signal.aborted) return;
+        if (await peers.handOver(stored, peer)) return first.resolve(true);
+      }
+    };
+    Promise.all(Array.from({ length: copies }, copy))
+      .then(() => first.resolve(false), first.reject)
+      .finally(() => {
+        pin[Symbol.dispose]();
+        this.#spreading.leave();
+      });
+    return first.promise;
+  }
+
+  /** Returns a value from this node's disk, the validators or peers, or undefined if none of them supplies it. */
+  async load(agent: AgentName, reference: ValueReference): Promise<Uint8Array | undefined> {
+    const { store, archive, peers, authorsOf, onError } = this.#parts;
+    const own = await store.read(reference);
+    if (own !== undefined) return own;
+    // A short state is in its row.
+    if (isShort(reference)) for (const save of (await archive.read(agent.id)) ?? []) this.#keepShort(save.state);
+    const archived = isShort(reference) ? undefined : await archive.load(reference);
+    const fetch = peers?.from([...authorsOf(agent.id), ...this.#likelyHolders(agent)], this.#stopping.signal);
+    const bytes = archived ?? (await store.read(reference, fetch));
+    if (bytes === undefined || !decodeLarge(bytes).ok) return undefined;
+    // The agent can run without this copy.
+    await store.put(bytes).catch((error: unknown) => onError(error, `keeping the state of agent ${agent.id}`));
+    return bytes;
+  }
+
+  /** Fetches short values from these peers, and keeps them. */
+  async pull(references: readonly ValueReference[], from: readonly NodeId[]): Promise<void> {
+    const { store, peers } = this.#parts;
+    const hashes = references.map(({ hash }) => hash);
+    await peers?.from(from, this.#stopping.signal)(hashes, (_, bytes) => this.#keepShort(bytes));
+    await store.flush();
+  }
+
+  /** Returns a save of the archive in the form that a spec holds. */
+  savedOf({ state, savedAt, lineage }: ArchivedSave): Saved {
+    const reference = state && referenceIn(state);
+    const stored = reference ?? (state && state.length > maxStateBytes ? this.store.putShort(state) : undefined);
+    return { savedAt, lineage, stored, state: state && !stored ? decodeStored<Value>(state) : undefined };
+  }
+
+  #keepShort(bytes: Uint8Array | undefined): void {
+    if (bytes !== undefined && isShort({ hash: '', bytes: bytes.length })) this.store.putShort(bytes);
+  }
+
+  /** Returns some live peers, in an order on which all nodes agree. Those that can run the agent come first. */
+  #likelyHolders({ id, kind }: AgentName): NodeId[] {
+    const { hosts } = this.#parts;
+    const others = hosts.storers();
+    const staying = new Set(hosts.of(kind).flatMap(({ node, isLeaving }) => (isLeaving ? [] : [node])));
+    const inTurn = (nodes: readonly NodeId[]): NodeId[] =>
+      nodes.slice(0, maxAsked).map((_, turn) => ownerOf(id, nodes, turn) as NodeId);
+    const [able, rest] = [others.filter((node) => staying.has(node)), others.filter((node) => !staying.has(node))];
+    return [...inTurn(able), ...inTurn(rest)].slice(0, maxAsked);
+  }
+}

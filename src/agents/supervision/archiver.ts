@@ -1,0 +1,244 @@
+/**
+ * Brings to the archive the states that the feeds will not keep: those of ended agents, and those that a spec names by
+ * reference. It also shows the hosts of agents what the archive has beyond their specs.
+ */
+
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Archive } from '../states/archive.ts';
+import { isSameSave, maxStateBytes, type Saved, supersede } from '../states/lineage.ts';
+import type { SavedStates } from '../states/saved-states.ts';
+import { freshSpec, nextRun, type Spec } from './spec.ts';
+import type { WrittenSpecs } from './written-specs.ts';
+
+export interface ArchiverParts {
+  readonly clock: Clock;
+  readonly entries: SharedEntries;
+  readonly specs: WrittenSpecs;
+  readonly states: SavedStates;
+  readonly lookAt: (id: AgentId) => void;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+/** The most agents that are worked on at a time. Few, so that a backlog delays no other command. */
+const maxWorking = 8;
+/** How long a refusal by the validators holds, before they are asked again. Milliseconds. */
+const refusedMs = 5_000;
+
+export class Archiver {
+  readonly #parts: ArchiverParts;
+  readonly #specs: WrittenSpecs;
+  readonly #archive: Archive;
+  readonly #due = new Set<AgentId>();
+  readonly #working = new Set<AgentId>();
+  /** The large state of each agent that peers have got since the live nodes last changed. */
+  readonly #spread = new Map<AgentId, string>();
+  readonly #unsubscribe: () => void;
+  #refused: { readonly error: QuorateError; readonly at: number } | undefined;
+  #hasStopped = false;
+
+  constructor(parts: ArchiverParts) {
+    this.#parts = parts;
+    this.#specs = parts.specs;
+    this.#archive = parts.states.archive;
+    this.#unsubscribe = parts.entries.onNodes(() => this.#spread.clear());
+  }
+
+  stop(): void {
+    this.#hasStopped = true;
+    this.#due.clear();
+    this.#unsubscribe();
+  }
+
+  /** Why the archive takes no states that were already accepted. States must not grow then. */
+  get refusal(): QuorateError | undefined {
+    const { error, at = 0 } = this.#refused ?? {};
+    // Longer than until the next try, which renews it.
+    return error?.code === 'LIMIT_EXCEEDED' && this.#parts.clock.now() - at < 3 * refusedMs ? error : undefined;
+  }
+
+  /** Returns whether the state of an ended agent no longer depends on its specs. */
+  isSafe(id: AgentId): boolean {
+    const newest = this.#specs.newest(id);
+    if (newest === undefined) return true;
+    const own = newest.isOwnNeeded ? this.#specs.own(id) : undefined;
+    const isOwnSafe = own === undefined || this.#archive.has(id, own) || this.#isLeftOut(id, own);
+    return isOwnSafe && (newest.spec.archivedAt === newest.spec.savedAt || this.#isLeftOut(id, newest.spec));
+  }
+
+  /** A node of an earlier release would start an archived agent empty, so nothing enters the archive beside one. */
+  #isLeftOut(id: AgentId, { stored }: Saved): boolean {
+    return !this.#specs.mayStore && stored === undefined && !this.#archive.mayHave(id);
+  }
+
+  /** Does in the background what the agent needs. */
+  look(id: AgentId): void {
+    if (this.#hasStopped || this.#working.has(id) || !this.#isDue(id)) return;
+    this.#due.add(id);
+    this.#work();
+  }
+
+  /** Makes the saves of the archive rivals of the agent's spec. Returns false if the validators do not answer. */
+  async consult(id: AgentId): Promise<boolean> {
+    const saves = await this.#archive.read(id);
+    const kind = this.#specs.newest(id)?.spec.kind;
+    const { states, lookAt } = this.#parts;
+    const ofKind = saves?.flatMap((save) => (save.kind === kind ? [states.savedOf(save)] : [])) ?? [];
+    if (ofKind.length > 0) {
+      this.#specs.offer(id, ofKind);
+      lookAt(id);
+    }
+    return saves !== undefined;
+  }
+
+  /** Deletes the state of an agent that has ended. Returns false if it had none. Throws `NO_QUORUM` and `CONFLICT`. */
+  async erase(id: AgentId): Promise<boolean> {
+    await this.#archive.follow();
+    const archived = await this.#archive.read(id);
+    if (archived === undefined && this.#archive.mayHave(id)) throw noQuorum(id, 'Try again when they are back.');
+    const { spec: former, rivals = [] } = this.#specs.newest(id) ?? {};
+    if (former !== undefined && former.ending === undefined) {
+      throw new QuorateError('CONFLICT', `Agent '${id}' was started again before its state was deleted.`, { id });
+    }
+    const all = [
+      ...(archived ?? []).map((save) => ({ ...this.#parts.states.savedOf(save), kind: save.kind })),
+      ...rivals.map((rival) => rival.spec),
+      ...(former === undefined ? [] : [former]),
+    ];
+    const kind = all.findLast(({ state, stored }) => state !== undefined || stored !== undefined)?.kind;
+    if (kind === undefined) return false;
+    const spec = former ?? freshSpec(undefined, { kind, ending: 'stopped' }, this.#specs.now());
+    const deletion = this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined);
+    this.#specs.write(id, spec, deletion);
+    const isDone = archived === undefined || (await this.#file(id, { ...spec, ...deletion }));
+    if (!isDone) throw noQuorum(id, 'It is deleted there as soon as they are back.');
+    return true;
+  }
+
+  /** Lets an agent whose state is out of reach go on from the one in the archive, or from none. */
+  async giveUpState(id: AgentId): Promise<void> {
+    const { states } = this.#parts;
+    const lost = this.#specs.newest(id)?.spec;
+    if (lost?.stored === undefined || (await states.load({ id, kind: lost.kind }, lost.stored)) !== undefined) return;
+    const archived = await this.#archive.read(id);
+    const spec = this.#specs.newest(id)?.spec;
+    if (spec === undefined || !isSameSave(spec, lost) || (archived === undefined && this.#archive.mayHave(id))) return;
+    // The state is in the archive after all, and the validators that have it are down.
+    if (this.#archive.has(id, spec)) return;
+    const last = archived?.findLast(({ kind }) => kind === spec.kind);
+    const { state, stored } = last === undefined ? { state: undefined, stored: undefined } : states.savedOf(last);
+    this.#specs.write(id, spec, { ...this.#specs.nextSave(id, spec, spec, state), stored, term: nextRun(spec.term) });
+  }
+
+  #isDue(id: AgentId): boolean {
+    const own = this.#specs.own(id);
+    if (own === undefined) return false;
+    const isRefused = this.#refused !== undefined && this.#parts.clock.now() - this.#refused.at < refusedMs;
+    if (this.#mustConsult(id, own) || this.#mayMark(id)) return true;
+    if (this.#unarchived(id).length === 0) return false;
+    return (!isRefused && this.#archive.isReachable) || this.#mustSpread(id, own);
+  }
+
+  /** A run that began without asking, or was cut off, may have missed a save that has left the feeds. */
+  #mustConsult(id: AgentId, { host, hasBegun }: Spec): boolean {
+    const archive = this.#archive;
+    return host === this.#specs.self && hasBegun && !archive.isKnown(id) && archive.mayHave(id) && archive.isReachable;
+  }
+
+  #mustSpread(id: AgentId, { stored }: Spec): boolean {
+    if (stored === undefined || stored.bytes <= maxStateBytes || this.#spread.get(id) === stored.hash) return false;
+    return this.#parts.states.store.has(stored) && this.#specs.hosts.storers().length > 0;
+  }
+
+  /** Returns whether this node's spec is that of an ended agent, and can now say that the archive has its state. */
+  #mayMark(id: AgentId): boolean {
+    const { author, spec } = this.#specs.newest(id) ?? {};
+    if (author !== this.#specs.self || spec?.ending === undefined || spec.archivedAt === spec.savedAt) return false;
+    return !this.#isLeftOut(id, spec) && this.#unarchived(id).length === 0;
+  }
+
+  /** Returns the saves that this node must bring to the archive. */
+  #unarchived(id: AgentId): readonly Spec[] {
+    const [own, newest] = [this.#specs.own(id), this.#specs.newest(id)];
+    if (own === undefined || newest === undefined) return [];
+    const { author, spec, rivals, isOwnNeeded } = newest;
+    const isAuthor = author === this.#specs.self;
+    if (!isAuthor && !isOwnNeeded) return [];
+    if (spec.ending === undefined) {
+      // A keeper leaves it to the host.
+      const isInCharge = isOwnNeeded || spec.host === this.#specs.self || spec.host === undefined;
+      const isWanted = own.stored !== undefined || this.#archive.hasLargeBefore(id, own);
+      return isInCharge && isWanted && !this.#archive.has(id, own) ? [own] : [];
+    }
+    return [own, ...(isAuthor ? rivals.map((rival) => rival.spec) : [])].filter((each) => {
+      const isMoot = each.state === undefined && each.stored === undefined && !this.#archive.exists;
+      return !(isMoot || each.archivedAt === each.savedAt || this.#archive.has(id, each) || this.#isLeftOut(id, each));
+    });
+  }
+
+  #work(): void {
+    for (const id of this.#due) {
+      if (this.#working.size >= maxWorking) return;
+      this.#due.delete(id);
+      if (!this.#isDue(id)) continue;
+      this.#working.add(id);
+      this.#workOn(id)
+        .catch((error: unknown) => {
+          if (!this.#hasStopped) this.#parts.onError(error, `archiving the state of agent ${id}`);
+          return false;
+        })
+        .then((isDone) => {
+          this.#working.delete(id);
+          // It may have changed meanwhile. What has failed waits for the next round.
+          if (isDone) this.look(id);
+          this.#work();
+        });
+    }
+  }
+
+  /** Returns whether all has succeeded. */
+  async #workOn(id: AgentId): Promise<boolean> {
+    // Not within the check that has asked for this.
+    await Promise.resolve();
+    const own = this.#specs.own(id);
+    if (own === undefined) return false;
+    if (this.#mustConsult(id, own) && !(await this.consult(id))) return false;
+    let isDone = true;
+    for (const spec of this.#unarchived(id)) {
+      const isFiled = await this.#file(id, spec).catch((error: unknown) => {
+        if (!isQuorateError(error, 'LIMIT_EXCEEDED') && !isQuorateError(error, 'WRONG_VERSION')) throw error;
+        this.#refused = { error, at: this.#parts.clock.now() };
+        return false;
+      });
+      isDone &&= isFiled;
+    }
+    if (isDone) this.#spread.delete(id);
+    else if (own.stored !== undefined && this.#mustSpread(id, own)) {
+      if (await this.#parts.states.spread({ id, kind: own.kind }, own.stored)) this.#spread.set(id, own.stored.hash);
+    }
+    if (!this.#hasStopped && this.#mayMark(id)) this.#specs.markArchived(id);
+    return isDone;
+  }
+
+  async #file(id: AgentId, spec: Spec): Promise<boolean> {
+    const { kind, savedAt, lineage, stored } = spec;
+    if (!this.#archive.isReachable) return false;
+    if (stored !== undefined && (await this.#archive.read(id)) && this.#archive.has(id, spec)) return true;
+    const inline = spec.state === undefined ? undefined : encodeValue(spec.state);
+    const state = stored === undefined ? inline : await this.#parts.states.load({ id, kind }, stored);
+    if (stored !== undefined && state === undefined) return false;
+    const isFiled = await this.#archive.save(id, { kind, savedAt, lineage, state }, 'open');
+    if (isFiled) this.#refused = undefined;
+    return isFiled;
+  }
+}
+
+const noQuorum = (id: AgentId, next: string): QuorateError =>
+  new QuorateError(
+    'NO_QUORUM',
+    `Agent '${id}' has stopped, but too few validators answer to delete its saved state. ${next}`,
+    { id },
+  );

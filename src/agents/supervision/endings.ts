@@ -1,0 +1,113 @@
+/**
+ * Decides how long the specs of ended agents stay. One stays for an hour, so that a node that was away does not restart
+ * the agent, or until its author has too many. It never goes before the archive has its state.
+ */
+import type { Clock } from '../../base/runtime/clock.ts';
+import { stampToMs } from '../../base/runtime/hlc.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { Archiver } from './archiver.ts';
+import type { Resumption } from './resumption.ts';
+import type { Spec, WrittenSpec } from './spec.ts';
+import type { WrittenSpecs } from './written-specs.ts';
+
+export interface EndingsParts {
+  readonly clock: Clock;
+  readonly specs: WrittenSpecs;
+  readonly archiver: Archiver;
+  readonly resumption: Resumption;
+  /** Drops what else this node holds of an ended agent. */
+  readonly letGo: (id: AgentId) => void;
+}
+
+/** As long as a removed node is remembered. Milliseconds. */
+const keepEndedMs = 60 * 60_000;
+/** The most endings that one node keeps in its feed. */
+export const maxEndings = 1_000;
+/** An ending stays at least this long after it was archived, so that all live nodes see that. Milliseconds. */
+const spreadMs = 10_000;
+
+interface Seen extends Pick<Spec, 'at' | 'archivedAt'> {
+  /** When this node first saw the ending, and its present `archivedAt` (`clock.now`). */
+  readonly seenAt: number;
+  readonly changedAt: number;
+}
+
+export class Endings {
+  readonly #parts: EndingsParts;
+  readonly #specs: WrittenSpecs;
+  /** An agent can end many times; `at` identifies the ending. */
+  readonly #since = new Map<AgentId, Seen>();
+
+  constructor(parts: EndingsParts) {
+    this.#parts = parts;
+    this.#specs = parts.specs;
+  }
+
+  isOld({ at }: Spec): boolean {
+    return this.#parts.clock.wallNow() - stampToMs(at) > keepEndedMs;
+  }
+
+  /** Returns whether no node needs to publish this spec any more. */
+  isSpent(id: AgentId, spec: Spec): boolean {
+    return spec.ending !== undefined && this.isOld(spec) && !isAskedFor(spec) && this.#parts.archiver.isSafe(id);
+  }
+
+  /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
+  keep(id: AgentId, newest: WrittenSpec): void {
+    const { spec } = newest;
+    const hasExpired = this.isOld(spec) || this.#isWithdrawn(id, newest);
+    // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.
+    if (hasExpired && (isAskedFor(spec) || this.#specs.isPublishedWithoutEnding(id))) this.#specs.write(id, spec);
+    else if (hasExpired && this.#parts.archiver.isSafe(id)) this.look(id, newest);
+    else this.#specs.adopt(id, spec);
+  }
+
+  /** Forgets an ending that has expired. */
+  look(id: AgentId, newest: WrittenSpec): void {
+    const { spec } = newest;
+    this.#parts.letGo(id);
+    const now = this.#parts.clock.now();
+    const known = this.#since.get(id);
+    const seenAt = known?.at === spec.at ? known.seenAt : now;
+    const changedAt = known?.at === spec.at && known.archivedAt === spec.archivedAt ? known.changedAt : now;
+    this.#since.set(id, { at: spec.at, archivedAt: spec.archivedAt, seenAt, changedAt });
+    if (newest.author === this.#specs.self && spec.archivedAt > 0 && now - changedAt < spreadMs) return;
+    // The timestamp may come from a clock that is ahead.
+    const hasExpired = this.isOld(spec) || now - seenAt > keepEndedMs;
+    if (hasExpired || (this.#isWithdrawn(id, newest) && !this.#specs.isPublishedWithoutEnding(id)))
+      this.#forget(id, spec);
+  }
+
+  /** Forgets the oldest of this node's endings, if it has too many. */
+  trim(): void {
+    const now = this.#parts.clock.now();
+    const own: (readonly [AgentId, Spec, isSpread: boolean])[] = [];
+    for (const [id, { at, archivedAt, changedAt }] of this.#since) {
+      const newest = this.#specs.newest(id);
+      if (newest?.spec.at !== at) this.#since.delete(id);
+      else if (newest.author === this.#specs.self)
+        own.push([id, newest.spec, archivedAt === newest.spec.archivedAt && now - changedAt >= spreadMs]);
+    }
+    if (own.length <= maxEndings || !this.#specs.mayStore) return;
+    for (const [id, spec, isSpread] of own.sort((a, b) => a[1].at - b[1].at).slice(0, -maxEndings)) {
+      if (isSpread && !this.#specs.isPublishedWithoutEnding(id)) this.#forget(id, spec);
+    }
+  }
+
+  /** Returns whether the author has deleted the spec on purpose. */
+  #isWithdrawn(id: AgentId, newest: WrittenSpec): boolean {
+    const { author, spec } = newest;
+    if (spec.archivedAt !== spec.savedAt || this.#specs.isWritten(id, newest)) return false;
+    return this.#specs.mayStore && this.#parts.resumption.phaseOf(author) === 'current' && this.#specs.isLive(author);
+  }
+
+  #forget(id: AgentId, spec: Spec): void {
+    if (isAskedFor(spec) || !this.#parts.archiver.isSafe(id)) return;
+    this.#since.delete(id);
+    if (this.#specs.own(id) !== undefined) this.#specs.delete(id);
+    this.#specs.forget(id);
+  }
+}
+
+/** Returns whether an ended agent is still declared, and so would start again if it were forgotten. */
+const isAskedFor = ({ isDeclared, ending }: Spec): boolean => isDeclared && ending !== 'unwanted';

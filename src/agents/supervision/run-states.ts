@@ -1,0 +1,268 @@
+/** The states of the agents that run here: the one that a run starts from, its saves, and conflicts with other saves. */
+
+import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import type { ValueReference } from '../../base/encoding/value-reference.ts';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { decodeStored } from '../../protocols/coordination/client/answers.ts';
+import {
+  includes,
+  isSameSave,
+  isSavedAbove,
+  maxStateBytes,
+  ranked,
+  type Saved,
+  savedOf,
+  supersede,
+} from '../states/lineage.ts';
+import type { AgentName, SavedStates } from '../states/saved-states.ts';
+import type { Archiver } from './archiver.ts';
+import type { HostedKind } from './kind-options.ts';
+import type { Run } from './run.ts';
+import { nextRun, originOf, type Spec, saveClaim } from './spec.ts';
+import type { WrittenSpecs } from './written-specs.ts';
+
+export interface RunStatesParts {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly specs: WrittenSpecs;
+  readonly states: SavedStates;
+  readonly archiver: Archiver;
+  readonly kinds: ReadonlyMap<string, HostedKind>;
+  readonly runOf: (id: AgentId) => Run | undefined;
+  readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
+  readonly lookAt: (id: AgentId) => void;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+type Merge = NonNullable<HostedKind['terms']['merge']>;
+
+/** The pause between two searches for a state. Milliseconds. */
+const searchPauseMs = 1_000;
+const noArchive =
+  'it may have a saved state with the validators, and too few of them answer. It starts by itself when they are back.';
+const noState =
+  "its saved state is on no node that can be reached now. It starts by itself when one of them is back. To go on from the last state that the validators have, call agents.resume() or run 'quorate agents resume'.";
+const noInput =
+  'its input is on no node that can be reached now. It starts by itself when one of them is back, or when you stop it and start it again.';
+
+export class RunStates {
+  readonly #parts: RunStatesParts;
+  readonly #specs: WrittenSpecs;
+  /** The merges that must read or store a state. They never reject. */
+  readonly #merging = new Map<AgentId, Promise<void>>();
+
+  constructor(parts: RunStatesParts) {
+    this.#parts = parts;
+    this.#specs = parts.specs;
+  }
+
+  /** Returns the input and the state of a run, and sets `run.saved`. Until they are found, it tells `onWait` why not. */
+  async open(run: Run, first: Spec, signal: AbortSignal, onWait: (why: string) => void): Promise<[Value, Value]> {
+    this.#parts.states.archive.forget(run.id);
+    for (let searches = 0; ; searches++) {
+      const searching = this.#search(run, first, searches > 0).catch((error: unknown) => {
+        if (isQuorateError(error, 'STOPPED')) throw error;
+        return messageOf(error);
+      });
+      const found = await untilAborted(searching, signal);
+      if (typeof found === 'object') return found;
+      if (found !== undefined) onWait(found);
+      if (found !== undefined || searches > 0) await pause(this.#parts.clock, searchPauseMs, signal);
+    }
+  }
+
+  /** Returns the reason if something is out of reach, and undefined if the state has changed meanwhile. */
+  async #search(run: Run, first: Spec, isAgain: boolean): Promise<[Value, Value] | string | undefined> {
+    const { states, archiver } = this.#parts;
+    const { id } = run;
+    const current = (): Spec => this.#specs.newest(id)?.spec ?? first;
+    await states.archive.follow();
+    const isUnknown = (): boolean => current().savedAt === 0 && states.archive.mayHave(id);
+    // The archive may be ahead of an ended agent's spec, and of one whose host died during a save.
+    if (isAgain || !first.hasWorked || (current().stored?.bytes ?? 0) > maxStateBytes || isUnknown()) {
+      const isAnswered = await archiver.consult(id);
+      if (!this.#reconcileNow(run)) return undefined;
+      if (!isAnswered && (isUnknown() || (current().savedAt === 0 && states.archive.isReachable))) return noArchive;
+    }
+    await this.#merging.get(id);
+    const saved = savedOf(current());
+    const state = await this.#valueOf(run, saved.state, saved.stored);
+    const input = await this.#valueOf(run, first.input, first.storedInput);
+    if (!isSameSave(saved, current())) return undefined;
+    if (state === undefined || input === undefined) return state === undefined ? noState : noInput;
+    run.saved = savedOf(current());
+    return [input.value, state.value];
+  }
+
+  /** Returns a copy of a value, or undefined if it cannot be reached. */
+  async #valueOf(agent: AgentName, inline: Value, stored: ValueReference | undefined) {
+    if (stored === undefined) return { value: copyPayload(inline) as Value };
+    const bytes = await this.#parts.states.load(agent, stored);
+    return bytes && { value: decodeStored<Value>(bytes) };
+  }
+
+  /** Returns false if the run has been replaced. */
+  #reconcileNow({ id, term }: Run): boolean {
+    const { spec, rivals = [] } = this.#specs.newest(id) ?? {};
+    if (spec?.term !== term || spec.host !== this.#parts.self) return false;
+    this.reconcile(
+      id,
+      spec,
+      rivals.map((rival) => rival.spec),
+    );
+    return true;
+  }
+
+  /** As `AgentContext.save`. */
+  async save(run: Run, state: Value): Promise<void> {
+    const bytes = this.#encode(run, run.saved, state);
+    if (!run.isSaving && this.#specs.hasRoomFor(bytes.length)) this.#saveInline(run, state, bytes.length);
+    else await run.saveInTurn(bytes, (latest) => this.#saveEncoded(run, latest));
+    await this.#parts.settled({ gathers: true });
+  }
+
+  #saveInline(run: Run, state: Value, bytes: number): void {
+    const spec = this.#specOf(run);
+    const parent = run.saved ?? spec;
+    const { refusal } = this.#parts.archiver;
+    if (refusal !== undefined && bytes > sizeOf(parent)) throw refusal;
+    this.#write(run, this.#specs.nextSave(run.id, spec, parent, state));
+  }
+
+  async #saveEncoded(run: Run, bytes: Uint8Array): Promise<void> {
+    if (this.#specs.hasRoomFor(bytes.length)) return this.#saveInline(run, decodeStored(bytes), bytes.length);
+    const spec = this.#specOf(run);
+    const parent = run.saved ?? spec;
+    const saved = this.#specs.nextSave(run.id, spec, parent, undefined);
+    const need = bytes.length > sizeOf(parent) ? 'new' : 'open';
+    await this.#parts.states.keep(run, saved, bytes, need, (stored) => this.#write(run, { ...saved, stored }));
+  }
+
+  #write(run: Run, saved: Saved): void {
+    this.#specs.write(run.id, this.#specOf(run), saved);
+    // The entry has a copy, which the agent cannot modify.
+    run.saved = savedOf(this.#specs.own(run.id) ?? saved);
+  }
+
+  /** Returns the spec under which the run may save. Throws `NOT_REGISTERED`. */
+  #specOf({ id, term }: Run): Spec {
+    const spec = this.#specs.newest(id)?.spec;
+    // The node that stopped the agent may have seen only an earlier term.
+    const isEnding = spec?.ending !== undefined && spec.term <= nextRun(term);
+    if (spec !== undefined && (isEnding || (spec.term === term && spec.host === this.#parts.self))) return spec;
+    const text = `The state of agent '${id}' was not saved: it runs elsewhere now, or has ended.`;
+    throw new QuorateError('NOT_REGISTERED', text, { agent: id });
+  }
+
+  /** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`. */
+  #encode({ id }: AgentName, parent: Saved | undefined, state: Value): Uint8Array {
+    const bytes = encodeLarge(`The state of agent '${id}'`, state);
+    if (bytes.length <= maxStateBytes || parent?.stored !== undefined || this.#specs.mayStore) return bytes;
+    const text = `The state of agent '${id}' takes ${bytes.length} bytes, and ${maxStateBytes} is the limit while nodes of an earlier release are in the mesh. Upgrade them; 'quorate members' shows their versions.`;
+    throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent: id, bytes: bytes.length, limit: maxStateBytes });
+  }
+
+  /**
+   * Combines the states that this node has seen of an agent that it hosts. Restarts the agent if its state changes.
+   * Returns whether it wrote a spec.
+   */
+  reconcile(id: AgentId, written: Spec, rivals: readonly Saved[]): boolean {
+    const run = this.#parts.runOf(id);
+    const spec = { ...written, origin: originOf(written, rivals) };
+    const current = run?.saved ?? spec;
+    let saved = current;
+    for (const other of [spec, ...rivals]) if (!includes(saved, other)) saved = this.#combine(id, spec, saved, other);
+    if (saved === current && includes(spec, current) && spec.origin === written.origin) return false;
+    this.#continueWith(id, spec, saved);
+    return true;
+  }
+
+  #continueWith(id: AgentId, spec: Spec, saved: Saved): void {
+    const run = this.#parts.runOf(id);
+    const mustRestart = run?.saved !== undefined && !isSameSave(saved, run.saved);
+    this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: nextRun(spec.term) }) });
+    if (run?.saved !== undefined && !mustRestart) run.saved = saved;
+  }
+
+  /** Returns the state with which the agent continues, given one that `own` does not include. */
+  #combine(id: AgentId, spec: Spec, own: Saved, other: Saved): Saved {
+    const merge = this.#parts.kinds.get(spec.kind)?.terms.merge;
+    if (includes(other, own)) return supersede(other, own);
+    // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
+    if (spec.aside !== undefined && isSavedAbove(other, saveClaim(spec))) return own;
+    const [winner, loser] = ranked(own, other);
+    const kept = supersede(winner, loser);
+    if (merge === undefined || (loser.state === undefined && loser.stored === undefined)) return kept;
+    if (this.#merging.has(id)) return own;
+    const agent = { id, kind: spec.kind };
+    if (own.stored === undefined && other.stored === undefined) {
+      const merged = this.#merge(
+        agent,
+        merge,
+        kept,
+        copyPayload(winner.state) as Value,
+        copyPayload(loser.state) as Value,
+      );
+      if (merged === undefined) return kept;
+      if (merged.bytes.length <= maxStateBytes) return this.#specs.nextSave(id, spec, kept, merged.state);
+    }
+    // It begins after this check has written its spec.
+    const merging = Promise.resolve()
+      .then(() => this.#mergeStored(agent, merge, other))
+      .catch((error: unknown) => {
+        if (!isQuorateError(error, 'STOPPED')) this.#parts.onError(error, `merging the states of agent ${id}`);
+      })
+      .finally(() => this.#merging.delete(id));
+    this.#merging.set(id, merging);
+    return own;
+  }
+
+  /** Returns undefined if `merge` throws, or its result cannot be saved. */
+  #merge(agent: AgentName, merge: Merge, kept: Saved, winner: Value, loser: Value) {
+    try {
+      const state = merge(winner, loser);
+      return { state, bytes: this.#encode(agent, kept, state) };
+    } catch (error) {
+      this.#parts.onError(error, `merge of the kind '${agent.kind}'`);
+      return undefined;
+    }
+  }
+
+  /** Merges between two runs, since the saves of a busy agent would outdate every result. The next round tries again. */
+  async #mergeStored(agent: AgentName, merge: Merge, other: Saved): Promise<void> {
+    const { id } = agent;
+    const { self, states, runOf, lookAt } = this.#parts;
+    const hosted = (): Spec | undefined => {
+      const spec = this.#specs.newest(id)?.spec;
+      return spec?.host === self && spec.ending === undefined && !includes(spec, other) ? spec : undefined;
+    };
+    const otherState = await this.#valueOf(agent, other.state, other.stored);
+    const spec = hosted();
+    if (otherState === undefined || spec === undefined) return;
+    const run = runOf(id);
+    if (run?.saved !== undefined && run.term === spec.term) this.#specs.write(id, spec, { term: nextRun(spec.term) });
+    const ownState = await this.#valueOf(agent, spec.state, spec.stored);
+    if (ownState === undefined) return;
+    const [winner, loser] = ranked(spec, other);
+    const kept = supersede(winner, loser);
+    const [first, second] = winner === spec ? [ownState, otherState] : [otherState, ownState];
+    const publish = (saved: Saved): void => {
+      const now = hosted();
+      if (now !== undefined && isSameSave(now, spec)) this.#continueWith(id, now, saved);
+      lookAt(id);
+    };
+    const merged = this.#merge(agent, merge, kept, first.value, second.value);
+    if (merged === undefined) return publish(kept);
+    const saved = this.#specs.nextSave(id, spec, kept, undefined);
+    if (merged.bytes.length <= maxStateBytes) publish({ ...saved, state: merged.state });
+    else await states.keep(agent, saved, merged.bytes, 'accepted', (stored) => publish({ ...saved, stored }));
+  }
+}
+
+const sizeOf = ({ state, stored }: Saved): number =>
+  stored?.bytes ?? (state === undefined ? 0 : encodeValue(state).length);
