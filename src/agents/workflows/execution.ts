@@ -135,8 +135,9 @@ export class Execution {
     return this.#parts.token;
   }
 
-  /** Reads the journal and runs the code. */
-  async start(): Promise<void> {
+  /** Reads the journal, unless `entries` are all of it, and runs the code. */
+  async start(entries: readonly Entry[] | undefined): Promise<void> {
+    if (entries !== undefined) this.#journal.learn(0, entries);
     await this.#journal.read(1);
     // Write the outcomes left from an earlier ownership first. Otherwise a step that blocks the event loop for longer
     // than the lease would be repeated forever.

@@ -222,7 +222,10 @@ export class MeshWorkflows implements Workflows {
           if (!signal.aborted) void this.#serve();
         },
       });
-      this.#owned = new OwnedRuns(this.#tools, (assignment) => this.#execute(assignment));
+      this.#owned = new OwnedRuns(this.#tools, {
+        execute: (assignment) => this.#execute(assignment),
+        isUpgraded: () => this.#isUpgraded,
+      });
     } catch (error) {
       if (signal.aborted || isQuorateError(error, 'STOPPED')) return;
       this.#tools.onError(error, 'taking runs of workflows');

@@ -127,7 +127,7 @@ export class OwnJournal {
       // Format 5 has no outlines, but its runs are small.
       const isOutline = this.#heldBytes > maxHeldBytes && (await this.#parts.tools.client.isUpgraded(within));
       const page = await this.#readPage(isOutline ? 'journal.outline' : 'journal.read', from, within);
-      this.#learn(from, page.entries);
+      this.learn(from, page.entries);
       from = page.next;
     }
   }
@@ -227,11 +227,12 @@ export class OwnJournal {
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
     // immediately, and may answer a refusal by assigning the run anew.
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
-    if (isCertain && length === from + entries.length) this.#learn(from, asStored);
+    if (isCertain && length === from + entries.length) this.learn(from, asStored);
     await this.read(length);
   }
 
-  #learn(from: number, entries: readonly Entry[]): void {
+  /** Adds the entries from this index on, except those that the copy has. */
+  learn(from: number, entries: readonly Entry[]): void {
     if (from > this.entries.length) return; // Earlier entries are missing; a read will fetch them.
     for (const entry of entries.slice(this.entries.length - from)) {
       this.entries.push(entry);

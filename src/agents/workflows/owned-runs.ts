@@ -9,7 +9,7 @@ import type { Following } from '../../protocols/coordination/client/client.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Execution } from './execution.ts';
 import { notOwner } from './failures.ts';
-import { nodeTopic, ownedSchema } from './journal/commands.ts';
+import { type Entry, nodeTopic, type OwnedPage, ownedSchema } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 
 export interface Assignment {
@@ -17,6 +17,12 @@ export interface Assignment {
   readonly workflow: string;
   readonly version: number;
   readonly token: number;
+}
+
+export interface OwnedRunsParts {
+  /** Returns an execution that has not started, or undefined if this node does not want the run. */
+  readonly execute: (assignment: Assignment) => Execution | undefined;
+  readonly isUpgraded: () => boolean;
 }
 
 /** The least time between two checks of all runs, in milliseconds. Below the interval at which `follow` polls. */
@@ -27,7 +33,7 @@ const checkMsPerPage = 200;
 export class OwnedRuns {
   readonly executions = new Map<string, Execution>();
   readonly #tools: CoordinationTools;
-  readonly #execute: (assignment: Assignment) => Execution | undefined;
+  readonly #parts: OwnedRunsParts;
   readonly #following: Following;
   /** The executions that events have named since the last read. */
   readonly #named = new Set<Execution>();
@@ -35,10 +41,9 @@ export class OwnedRuns {
   #highest = 0;
   #checkAt = Number.NEGATIVE_INFINITY;
 
-  /** `execute` returns an execution that has not started, or undefined if this node does not want the run. */
-  constructor(tools: CoordinationTools, execute: (assignment: Assignment) => Execution | undefined) {
+  constructor(tools: CoordinationTools, parts: OwnedRunsParts) {
     this.#tools = tools;
-    this.#execute = execute;
+    this.#parts = parts;
     this.#following = tools.client.follow({
       topics: [nodeTopic(tools.self)],
       read: (signal) => this.#read(signal),
@@ -100,16 +105,14 @@ export class OwnedRuns {
         while ((tokens.at(-1) ?? Number.POSITIVE_INFINITY) <= after) tokens.pop();
         after = Math.max(after, Math.min((tokens.at(-1) ?? Number.POSITIVE_INFINITY) - 1, highest));
       }
-      const answer = await client.query({ kind: 'journal.owned', node, after }, { signal });
+      const query = { kind: 'journal.owned', node, after, ...(this.#parts.isUpgraded() && { known: highest }) };
+      const answer = await client.query(query, { signal });
       signal.throwIfAborted();
-      const page: { runs: readonly [string, string, number, number, number][]; next?: number | undefined } = understood(
-        ownedSchema,
-        accepted(answer),
-      );
-      for (const [id, workflow, version, token, length] of page.runs) {
+      const page: OwnedPage = understood(ownedSchema, accepted(answer));
+      for (const [id, workflow, version, token, length, entries] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
-        if (known?.token !== token) this.#begin({ id, workflow, version, token });
+        if (known?.token !== token) this.#begin({ id, workflow, version, token }, entries);
         else {
           doubted.delete(known);
           known.readUpTo(length);
@@ -120,11 +123,11 @@ export class OwnedRuns {
     return pages;
   }
 
-  #begin(assignment: Assignment): void {
+  #begin(assignment: Assignment, entries: readonly Entry[] | undefined): void {
     this.executions.get(assignment.id)?.stop(notOwner());
-    const execution = this.#execute(assignment);
+    const execution = this.#parts.execute(assignment);
     if (execution === undefined) return;
     this.executions.set(assignment.id, execution);
-    void execution.start();
+    void execution.start(entries);
   }
 }

@@ -190,11 +190,13 @@ it('a run begins though a validator refused at first to tell of it', async () =>
   );
   const workflows = new MeshWorkflows(tools);
   let isBegun = false;
-  await workflows
-    .define('work', () => {
-      isBegun = true;
-    })
-    .start();
+  // The journal of a run that has only just begun would come with its assignment.
+  const run = await workflows.start('work');
+  await run.pause();
+  await run.resume();
+  workflows.define('work', () => {
+    isBegun = true;
+  });
   await until(shared, () => isBegun);
   expect(errors).toMatchObject([{ code: 'VALIDATOR_FAILED' }]);
   await workflows.stop();

@@ -98,7 +98,8 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.outline'), id: name, after: v.optional(whole()) }),
   /** The question of one of the waits in a head, counted from 0, if that is still the wait with this name. */
   v.strictObject({ kind: v.literal('journal.question'), id: name, wait: whole(0, maxWaitsShown - 1), name: label }),
-  v.strictObject({ kind: v.literal('journal.owned'), node, after: v.optional(whole()) }),
+  /** A run with a token above `known` comes with its entries if it has only just begun. That saves a round trip. */
+  v.strictObject({ kind: v.literal('journal.owned'), node, after: v.optional(whole()), known: v.optional(whole()) }),
   v.strictObject({
     kind: v.literal('journal.list'),
     workflow: v.optional(name),
@@ -188,10 +189,11 @@ export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
 export const ownedSchema = v.strictObject({
-  /** [id, workflow, version, token, entries]. */
-  runs: v.array(v.tuple([v.string(), v.string(), integer, integer, integer])),
+  /** [id, workflow, version, token, number of entries, entries]. */
+  runs: v.array(v.tuple([v.string(), v.string(), integer, integer, integer, v.optional(v.array(entryRow.schema))])),
   next: v.optional(integer),
 });
+export type OwnedPage = v.InferOutput<typeof ownedSchema>;
 /** [index of the first appended entry, new length of the journal, agreed time]. */
 export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 

@@ -85,7 +85,7 @@ function pageOfEntries(rows: RowReader, run: Run, after: number, isOutline: bool
     room -= Buffer.byteLength(name ?? '') + (typeof value === 'object' ? value.length : 0);
     if (typeof value === 'object' && isOutline && !isShort(value)) value = valueBytes(value);
     page.push([kind, at, node, name, call, value, tries]);
-    if (room <= 0 || page.length === maxPageEntries) break;
+    if (room <= 0 || page.length === maxPageEntries || index === length - 1) break;
   }
   const end = after + page.length;
   return { entries: page, next: end < length ? end : undefined };
@@ -136,15 +136,23 @@ function* candidates(rows: RowReader, query: Listing): Generator<readonly [numbe
   }
 }
 
-function pageOfOwned(rows: RowReader, { node, after = 0 }: JournalQuery & { kind: 'journal.owned' }): Value {
+function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.owned' }): Value {
+  const { node, after = 0, known = Number.POSITIVE_INFINITY } = query;
   const floor = readWorker(rows, node)?.floor;
   if (floor === undefined) return { runs: [], next: undefined };
   const runs: Value[] = [];
   let room = maxPageBytes;
   for (const [[, token], number] of rows.range(owned, [node], { after: [node, Math.max(after, floor)] })) {
     const { id, workflow, version, length } = readRun(rows, number) as Run;
-    runs.push([id, workflow, version, token, length]);
+    const listed: Value[] = [id, workflow, version, token, length];
     room -= Buffer.byteLength(id) + Buffer.byteLength(workflow);
+    // It is started and taken.
+    if (token > known && length === 2) {
+      const first = [0, 1].map((index) => rows.get(entries, [number, part.entry, index]));
+      listed.push(first);
+      room -= encodeValue(first).length;
+    }
+    runs.push(listed);
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }
   return { runs, next: undefined };

@@ -59,14 +59,6 @@ export interface Run {
   isForgotten: boolean;
 }
 
-/** The stored order of the fields. Only append to it. */
-const fields = [
-  ...(['id', 'workflow', 'starter', 'parent', 'startedAt', 'version', 'token', 'owner', 'length', 'lastAt'] as const),
-  ...(['runningSince', 'taken', 'settled', 'inOrder', 'waiting', 'signalled', 'isPaused', 'isLarge'] as const),
-  ...(['refusal', 'holder', 'undoing', 'undoneBy', 'cancelledUpTo', 'ended', 'keepMs', 'expiresAt'] as const),
-  ...(['isOverdue', 'isForgotten'] as const),
-];
-
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
   number: given.number,
   id: given.id,
@@ -99,15 +91,26 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   isForgotten: false,
 });
 
-export const packRun = (run: Run): readonly Value[] => fields.map((field) => run[field]);
+// Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
 
-const blank = newRun({ number: 0, id: '', workflow: '', starter: '' as NodeId, parent: undefined, startedAt: 0 });
+// biome-ignore format: a table
+export const packRun = (run: Run): readonly Value[] => [
+  run.id, run.workflow, run.starter, run.parent, run.startedAt, run.version, run.token,
+  run.owner, run.length, run.lastAt, run.runningSince, run.taken, run.settled, run.inOrder,
+  run.waiting, run.signalled, run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing,
+  run.undoneBy, run.cancelledUpTo, run.ended, run.keepMs, run.expiresAt, run.isOverdue, run.isForgotten,
+];
 
-export function unpackRun(number: number, stored: readonly Value[]): Run {
-  const run: Record<string, Value> = { ...blank, number };
-  for (let at = 0; at < fields.length; at++) run[fields[at] as string] = stored[at];
-  return run as unknown as Run;
-}
+// biome-ignore format: a table
+export const unpackRun = (number: number, at: readonly Value[]): Run => ({
+  number,
+  id: at[0], workflow: at[1], starter: at[2], parent: at[3], startedAt: at[4],
+  version: at[5], token: at[6], owner: at[7], length: at[8], lastAt: at[9],
+  runningSince: at[10], taken: at[11], settled: at[12], inOrder: at[13], waiting: at[14],
+  signalled: at[15], isPaused: at[16], isLarge: at[17], refusal: at[18], holder: at[19],
+  undoing: at[20], undoneBy: at[21], cancelledUpTo: at[22], ended: at[23], keepMs: at[24],
+  expiresAt: at[25], isOverdue: at[26], isForgotten: at[27],
+}) as Run;
 
 export function readRun(rows: RowReader, number: number): Run | undefined {
   const stored = rows.get(heads, [number, part.head]);
