@@ -35,8 +35,8 @@ export class OwnedRuns {
   readonly #tools: CoordinationTools;
   readonly #parts: OwnedRunsParts;
   readonly #following: Following;
-  /** The executions that events have named since the last read. */
-  readonly #named = new Set<Execution>();
+  /** The runs that events have named since the last read began. That read may bring one, as it was before. */
+  readonly #named = new Set<string>();
   /** All assignments up to this token have been read. */
   #highest = 0;
   #checkAt = Number.NEGATIVE_INFINITY;
@@ -65,15 +65,15 @@ export class OwnedRuns {
   }
 
   #onEvent(id: Value): void {
-    const known = this.executions.get(id as string);
-    if (known !== undefined) this.#named.add(known);
+    this.#named.add(id as string);
     this.#following.read();
   }
 
   async #read(signal: AbortSignal): Promise<void> {
     const began = this.#tools.clock.now();
     const isCheck = began >= this.#checkAt;
-    const doubted = new Set(isCheck ? this.executions.values() : this.#named);
+    const named = [...this.#named].flatMap((id) => this.executions.get(id) ?? []);
+    const doubted = new Set(isCheck ? this.executions.values() : named);
     this.#named.clear();
     // A gap during the read resets it again.
     if (isCheck) this.#checkAt = Number.POSITIVE_INFINITY;

@@ -202,6 +202,24 @@ it('a run begins though a validator refused at first to tell of it', async () =>
   await workflows.stop();
 });
 
+it('a cancellation that overtakes the news of its run is heard at once', async () => {
+  const shared = new SharedOrder([new JournalReducer()]);
+  const tools = shared.node();
+  const workflows = new MeshWorkflows(tools);
+  const { start } = workflows.define('work', (flow) => flow.sleep(60_000));
+  await settle();
+  const query = tools.client.query.bind(tools.client);
+  vi.spyOn(tools.client, 'query').mockImplementationOnce(async (asked, options) => {
+    const answer = await query(asked, options);
+    await workflows.get('late').cancel();
+    return answer;
+  });
+  // No time passes, so there is no poll.
+  const run = await start(undefined, { id: 'late' });
+  await expect(run.result()).rejects.toMatchObject({ data: { state: 'cancelled' } });
+  await workflows.stop();
+});
+
 it('a run goes on after a validator has refused what it did, and does nothing twice', async () => {
   const shared = new SharedOrder([new JournalReducer()]);
   const errors: unknown[] = [];
