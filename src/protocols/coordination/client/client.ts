@@ -34,6 +34,9 @@ const longestPauseMs = 1_000;
 /** The polling interval in milliseconds. It is long, because polling only makes up for lost events. */
 const rereadMs = 2_000;
 
+/** One reason for all: creating an error for each wait that ends would be a noticeable part of its cost. */
+const unfollowed = new DOMException('Nobody waits for this read any more.', 'AbortError');
+
 export interface Follow {
   readonly topics: readonly string[];
   /** Reads the state. A failed read is retried soon. An error that is not retryable also goes to `onError`. */
@@ -302,7 +305,7 @@ export class CommandClient {
       read: look,
       stop: () => {
         this.#followers.delete(onStop);
-        over.abort();
+        over.abort(unfollowed);
         alarm.cancel();
         for (const remove of unsubscribe) remove();
       },
