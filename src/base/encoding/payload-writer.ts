@@ -48,9 +48,9 @@ export class PayloadWriter {
   }
 
   /** Returns a copy of the frame. */
-  finish(): Uint8Array {
-    // Sorted frames are long-lived, so they get their own memory instead of a slice that retains a pool.
-    const frame = this.#sorted ? new Uint8Array(this.#at) : Buffer.allocUnsafe(this.#at);
+  finish(isLongLived = this.#sorted): Uint8Array {
+    // A long-lived frame gets its own memory instead of a slice that retains a pool.
+    const frame = isLongLived ? new Uint8Array(this.#at) : Buffer.allocUnsafe(this.#at);
     frame.set(this.#bytes.subarray(0, this.#at));
     if (this.#bytes.length > keptBytes) this.#bytes = Buffer.allocUnsafeSlow(16 * 1024);
     return frame;

@@ -89,10 +89,21 @@ export function pause(clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSig
   });
 }
 
+/** Random bytes that were not given out yet. Asking the system costs as much for 16 bytes as for 2,000. */
+let pool = new Uint8Array(0);
+const poolBytes = 2_048;
+
+function pooledBytes(length: number): Uint8Array {
+  if (pool.length < length) pool = new Uint8Array(randomBytes(Math.max(length, poolBytes)));
+  const bytes = pool.slice(0, length);
+  pool = pool.fill(0, 0, length).subarray(length);
+  return bytes;
+}
+
 export const realRng: Rng = {
   float: () => Math.random(),
   below: (bound) => Math.floor(Math.random() * bound),
-  bytes: (length) => new Uint8Array(randomBytes(length)),
+  bytes: pooledBytes,
 };
 
 /** Returns a seeded generator (sfc32) for simulations and property tests. The same seed gives the same sequence. */

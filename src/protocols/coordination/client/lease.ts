@@ -91,6 +91,9 @@ export interface KeptLeaseParts {
   onLost(reason: LossReason): void;
 }
 
+/** Nobody sees it. Without a reason, each abort would capture a stack. */
+const ended = new Error('The lease is not renewed any more.');
+
 export class KeptLease {
   readonly #parts: KeptLeaseParts;
   readonly #ended = new AbortController();
@@ -122,7 +125,7 @@ export class KeptLease {
   end(): void {
     this.#ending.cancel();
     this.#renewing.cancel();
-    this.#ended.abort();
+    this.#ended.abort(ended);
   }
 
   #lose(reason: LossReason): void {

@@ -1,5 +1,6 @@
 /** Typed tables in a tree of rows, with writes that can be taken back. A stored row is the list `[mark, value]`. */
-import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { decodeValue } from '../../../base/encoding/codec.ts';
+import { PayloadWriter } from '../../../base/encoding/payload-writer.ts';
 import { messageOf } from '../../../base/errors.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
 import { FatalApplicationError } from '../../pbft/application.ts';
@@ -99,7 +100,14 @@ export class Tables implements RowReader {
 /** The other replicas can read their disks. If this one reported a failed command instead, it would diverge. */
 const fatal = (cause: unknown): FatalApplicationError => new FatalApplicationError(messageOf(cause), { cause });
 
-export const rowOf = (mark: number, value: unknown): Uint8Array => encodeValue([mark, value]);
+const writer = new PayloadWriter();
+
+/** Like `encodeValue`, but in pooled memory, which is faster. The tree copies the row. */
+export function rowOf(mark: number, value: unknown): Uint8Array {
+  writer.begin(Number.POSITIVE_INFINITY, true);
+  writer.value([mark, value]);
+  return writer.finish(false);
+}
 
 export function valueIn<V>(row: Uint8Array): V {
   const decoded = decodeValue(row);
