@@ -16,6 +16,7 @@ import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts
 import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
+import { maxValueBytes } from '../../machine/limits.ts';
 import { bytes } from '../../machine/shapes.ts';
 import { changesOf, maxNoteBytes, maxPauseMs, maxTextLength, type TaskRecord } from './commands.ts';
 import { askAgainMs, decodeIfSmall, isAbout, sentences } from './reading.ts';
@@ -72,6 +73,9 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   /** Resolves with a function that builds the command that ends the task. The first decision wins. */
   readonly #decision = Promise.withResolvers<() => Sent>();
   #ending: Promise<void> | undefined;
+  readonly #sent = Promise.withResolvers<void>();
+  /** Resolves when the command that ends the task has been sent, unless a large result must go first. */
+  readonly sent = this.#sent.promise;
   /** Why the result could not be stored, so that the attempt failed instead. */
   #unfit: unknown;
   /** Serializes questions: settles when the previous one has been answered. */
@@ -225,6 +229,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
       const command = (await this.#decision.promise)();
       // The lease is renewed until the answer is here, so also while a large result is uploaded.
       const options = { withinMs: this.#parts.leaseMs, isPatient: true, need: 'open' } as const;
+      const { result } = command;
+      if (!(result instanceof Uint8Array && result.length > maxValueBytes)) this.#sent.resolve();
       try {
         await this.#submit(command, options);
       } catch (error) {

@@ -186,7 +186,9 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
           (value) => task.finish(value),
           (error: unknown) => task.fail(error),
         );
-        return this.#ended(task, finished);
+        const ended = this.#ended(task, finished);
+        const whenSent = (): Promise<void> => task.sent;
+        return { ended, reported: Promise.race([ended, result.then(whenSent, whenSent)]) };
       };
     };
     await runWorkerPool(concurrency, take, { clock: this.#tools.clock, signal });

@@ -1,5 +1,8 @@
 import { expect, it } from 'vitest';
-import { runWorkerPool } from '../../../../../src/protocols/coordination/primitives/tasks/worker-pool.ts';
+import {
+  runWorkerPool,
+  type TakeWork,
+} from '../../../../../src/protocols/coordination/primitives/tasks/worker-pool.ts';
 import { ManualClock, settle } from '../../local-tools.ts';
 
 /** A queue of which the test sees who waits in line, and what is worked on. */
@@ -10,7 +13,7 @@ class Queue {
   tasks = 0;
   taken = 0;
 
-  readonly take = async (waits: boolean, signal: AbortSignal): Promise<(() => Promise<void>) | undefined> => {
+  readonly take = async (waits: boolean, signal: AbortSignal): ReturnType<TakeWork> => {
     signal.throwIfAborted();
     this.taken += 1;
     if (this.tasks === 0) {
@@ -21,7 +24,10 @@ class Queue {
       await turn.promise;
     }
     this.tasks -= 1;
-    return () => new Promise((resolve) => this.open.add(resolve));
+    return () => {
+      const ended = new Promise<void>((resolve) => this.open.add(resolve));
+      return { reported: ended, ended };
+    };
   };
 
   add(count: number): void {
@@ -72,4 +78,26 @@ it('what ends one hand ends all, once their tasks have ended', async () => {
   expect(isOver).toBe(false);
   queue.finish();
   await ended;
+});
+
+it('a hand takes its next task while the last is reported, and neither starts it nor returns before the answer', async () => {
+  const over = new AbortController();
+  const answers: (() => void)[] = [];
+  let [taken, hasReturned] = [0, false];
+  const take: TakeWork = async (_, signal) => {
+    signal.throwIfAborted();
+    taken += 1;
+    return () => ({ reported: Promise.resolve(), ended: new Promise((resolve) => answers.push(resolve)) });
+  };
+  const working = runWorkerPool(1, take, { clock: new ManualClock(), signal: over.signal }).then(() => {
+    hasReturned = true;
+  });
+  await settle();
+  expect([taken, answers.length]).toEqual([2, 1]);
+  over.abort();
+  answers[0]?.();
+  await settle();
+  expect([taken, answers.length, hasReturned]).toEqual([2, 2, false]);
+  answers[1]?.();
+  await working;
 });
