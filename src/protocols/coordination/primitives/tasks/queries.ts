@@ -30,7 +30,10 @@ export function answerTo(query: TaskQuery, rows: RowReader): Value {
   }
 }
 
-const listsOf = (state: TaskState): number[] => (state === 'done' ? [lists.done, lists.needed] : [lists[state]]);
+function listsOf(state: TaskState): number[] {
+  if (state === 'ready') return [lists.ready, lists.plain];
+  return state === 'done' ? [lists.done, lists.needed] : [lists[state]];
+}
 
 function page(rows: RowReader, queue: string, after: number, state: TaskState | undefined): Value {
   const tasks: TaskRecord[] = [];

@@ -9,7 +9,7 @@ import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
 import { type Payer, table } from '../../machine/rows.ts';
 import { defaultKeepDoneMs, defaultKeepFailedMs, type Keep, keepOpenMs } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
-import { lists } from './task.ts';
+import { isReadyList, lists } from './task.ts';
 
 /** Even when space is short, an ended task stays this long, so that whoever waits for its result can read it. */
 const graceMs = 60_000;
@@ -73,7 +73,7 @@ export class Queue {
 
   /** Returns when a task that entered this list at `changedAt` must leave it. `isShort`: space is needed. */
   dueAt(list: number, changedAt: number, isShort = false): number {
-    if (list === lists.ready) return changedAt + keepOpenMs;
+    if (isReadyList(list)) return changedAt + keepOpenMs;
     if (!endedLists.includes(list)) return Number.POSITIVE_INFINITY;
     const usualMs = list === lists.failed ? defaultKeepFailedMs : defaultKeepDoneMs;
     return changedAt + (this.#chosenMs(list) ?? (isShort ? graceMs : usualMs));
@@ -94,7 +94,7 @@ export class Queue {
     this.#counts[list] = this.count(list) - 1;
     this.#hasChanged = true;
     // The ready list of a busy queue is empty again and again, and its deadline is a month away.
-    if (this.count(list) === 0 && list !== lists.ready) this.cancelSweep(list);
+    if (this.count(list) === 0 && !isReadyList(list)) this.cancelSweep(list);
   }
 
   /** Counts a waiting worker, and returns its place in the wait list. */
@@ -140,7 +140,7 @@ export class Queue {
   }
 
   #deadline(list: number, [changedAt, isGrace]: Sweep): RowDeadline {
-    const isSpare = list !== lists.ready && this.#chosenMs(list) === undefined && !isGrace;
+    const isSpare = !isReadyList(list) && this.#chosenMs(list) === undefined && !isGrace;
     const key = deadlineKey('sweep', list, this.name);
     return { at: this.dueAt(list, changedAt, isGrace), key, kind: isSpare ? 'spare' : 'retention' };
   }
@@ -149,7 +149,7 @@ export class Queue {
     if (!this.#hasChanged) return;
     const { rows } = this.#context;
     if (this.#waiters === 0 && this.#counts.every((count) => count === 0)) {
-      this.cancelSweep(lists.ready);
+      for (const list of allLists) this.cancelSweep(list);
       if (this.#isStored) rows.delete(queues, [this.name]);
       return;
     }

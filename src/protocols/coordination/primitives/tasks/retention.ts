@@ -5,7 +5,7 @@ import type { CommandOf, Keep } from './commands.ts';
 import { cancel, giveUp } from './dependencies.ts';
 import { endedLists } from './queue.ts';
 import type { TaskStore } from './store.ts';
-import { listOf, lists, type Task } from './task.ts';
+import { isReadyList, listOf, lists, type Task } from './task.ts';
 
 export function setRetention(store: TaskStore, name: string, keep: Keep): void {
   const queue = store.queue(name);
@@ -26,7 +26,7 @@ export function sweep(store: TaskStore, name: string, list: number, { at }: RowD
     }
     isShort = false;
     store.steps -= 1;
-    if (list === lists.ready) giveUp(store, task, { code: 'abandoned' });
+    if (isReadyList(list)) giveUp(store, task, { code: 'abandoned' });
     else forget(store, task);
   }
 }

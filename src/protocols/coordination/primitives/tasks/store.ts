@@ -14,6 +14,7 @@ import {
   inputs,
   listed,
   listOf,
+  lists,
   numbers,
   pack,
   type RemarkKind,
@@ -153,12 +154,9 @@ export class TaskStore {
     rows.put(records, [number], pack(task), payer);
     if (before.version !== task.version || listOf(before) !== listOf(task)) {
       if (before.version !== 0) this.#unlist(before);
-      rows.put(listed, [queue, listOf(task), task.version], number, payer);
-      this.queue(queue, task.addedBy).enter(listOf(task), task.changedAt);
+      this.#list(task);
     }
-    if (before.state !== task.state || before.turn !== task.turn) {
-      if (before.state === 'ready') this.#setReady(before, false);
-      if (task.state === 'ready') this.#setReady(task, true);
+    if (before.state !== task.state) {
       if (before.state === 'asking') rows.delete(asking, [number]);
       if (task.state === 'asking') rows.put(asking, [number], true, payer);
     }
@@ -173,9 +171,18 @@ export class TaskStore {
     }
   }
 
+  #list(task: Task): void {
+    const list = listOf(task);
+    this.rows.put(listed, [task.queue, list, task.version], task.number, payerOf(task));
+    this.queue(task.queue, task.addedBy).enter(list, task.changedAt);
+    if (list === lists.ready) this.#setReady(task, true);
+  }
+
   #unlist(task: Task): void {
-    this.rows.delete(listed, [task.queue, listOf(task), task.version]);
-    this.queue(task.queue).leave(listOf(task));
+    const list = listOf(task);
+    this.rows.delete(listed, [task.queue, list, task.version]);
+    this.queue(task.queue).leave(list);
+    if (list === lists.ready) this.#setReady(task, false);
   }
 
   #setReady(task: Task, isReady: boolean): void {

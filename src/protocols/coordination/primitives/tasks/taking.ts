@@ -4,6 +4,7 @@ import { type Answer, done } from '../../machine/context.ts';
 import type { CommandOf, Holder } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
 import { giveUp } from './dependencies.ts';
+import type { Queue } from './queue.ts';
 import { maxSteps, type TaskStore } from './store.ts';
 import { criteriaKey, lists, ready, recordOf, type Task } from './task.ts';
 import { confirmMs, hold, regain, requeue } from './transitions.ts';
@@ -18,13 +19,14 @@ export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId)
   loseProcesses(store, node, epoch - 1);
   const holder = { node, id, leaseMs, epoch, knows: true, ...(agent !== undefined && { agent }) };
   const queue = store.queue(command.queue, node);
-  const held = heldBy(rows, queue.name, holder);
+  const held =
+    queue.count(lists.running) + queue.count(lists.asking) === 0 ? undefined : heldBy(rows, queue.name, holder);
   if (held !== undefined) {
     const task = store.task(held) as Task;
     store.change(task, { holder, dueAt: context.time + leaseMs });
     return done(recordOf(rows, task));
   }
-  const task = queue.count(lists.ready) === 0 ? undefined : taskFor(store, command, holder);
+  const task = taskFor(store, queue, ['', ...command.fits.map(criteriaKey)], holder);
   const waiter = findWaiter(rows, queue, holder);
   if (task !== undefined) {
     if (waiter !== undefined) leaveLine(context, queue, waiter);
@@ -36,12 +38,20 @@ export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId)
   return done();
 }
 
-function taskFor(store: TaskStore, { queue, fits }: CommandOf<'take'>, holder: Holder): Task | undefined {
-  const groups = ['', ...fits.map(criteriaKey)];
+/** Returns the first ready task among those with these criteria. */
+function firstReady(store: TaskStore, queue: Queue, groups: readonly string[]): Task | undefined {
+  const plain = store.oldest(queue, lists.plain);
+  if (queue.count(lists.ready) === 0) return plain;
+  const firsts = groups.map((group) => store.rows.first(ready, [queue.name, group])).filter((row) => row !== undefined);
+  const [first] = firsts.sort(([a], [b]) => a[2] - b[2] || a[3] - b[3]);
+  if (first === undefined) return plain;
+  const [[, , rank, turn], number] = first;
+  return plain === undefined || (rank || turn - plain.turn) < 0 ? store.task(number) : plain;
+}
+
+function taskFor(store: TaskStore, queue: Queue, groups: readonly string[], holder: Holder): Task | undefined {
   for (;;) {
-    const firsts = groups.map((group) => store.rows.first(ready, [queue, group])).filter((row) => row !== undefined);
-    const [first] = firsts.sort(([a], [b]) => a[2] - b[2] || a[3] - b[3]);
-    const task = first && store.task(first[1]);
+    const task = firstReady(store, queue, groups);
     // Return a task to its former holder if that is another worker of this process. The process was only paused, and
     // that worker may be about to report its result.
     if (task === undefined || !isBeside(holder, task.former) || store.steps <= 0) return task;

@@ -70,10 +70,32 @@ export const ready = table<[queue: string, criteria: string, rank: number, turn:
 export const heads = table<[queue: string, rank: number, turn: number], Uint8Array>('tasks.head');
 export const asking = table<[number: number]>('tasks.asking');
 
-/** A queue has a list for each state, and one more for the done tasks that others need. Retention skips that one. */
-export const lists = { waiting: 0, ready: 1, running: 2, asking: 3, done: 4, failed: 5, cancelled: 6, needed: 7 };
-export const listOf = ({ state, dependents }: Task): number =>
-  state === 'done' && dependents > 0 ? lists.needed : lists[state];
+/**
+ * A queue has a list for each state, and two more:
+ * - `needed`: the done tasks whose results others need. Retention skips it.
+ * - `plain`: the tasks that have been ready since they got their turn, with neither priority nor criteria. Their order of
+ *   change is the order in which workers get them, so they need no row in `ready`. Most backlogs consist of them.
+ */
+export const lists = {
+  waiting: 0,
+  ready: 1,
+  running: 2,
+  asking: 3,
+  done: 4,
+  failed: 5,
+  cancelled: 6,
+  needed: 7,
+  plain: 8,
+};
+
+export function listOf(task: Task): number {
+  const { state } = task;
+  if (state === 'done' && task.dependents > 0) return lists.needed;
+  const isPlain = state === 'ready' && task.version === task.turn + 1 && task.priority === 0 && task.for === undefined;
+  return isPlain ? lists.plain : lists[state];
+}
+
+export const isReadyList = (list: number): boolean => list === lists.ready || list === lists.plain;
 
 /** Turns a priority into a part of a key, and back. Never returns -0. */
 export const rankOf = (priority: number): number => 0 - priority;
