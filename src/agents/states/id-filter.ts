@@ -19,7 +19,7 @@ export function placeOf(id: string): { readonly block: number; readonly bits: re
   return { block: digest[0] as number, bits: [1, 3, 5].map((at) => digest.readUInt16BE(at) % (8 * blockBytes)) };
 }
 
-export const hasBits = (block: Uint8Array, bits: readonly number[]): boolean =>
+const hasBits = (block: Uint8Array, bits: readonly number[]): boolean =>
   bits.every((bit) => ((block[bit >> 3] as number) & (1 << (bit & 7))) !== 0);
 
 /** Returns false if all of them were set already. */

@@ -52,7 +52,7 @@ const maxTurns = 1_000;
 /** If a keeper finds no host within this time, the next keeper takes over. Milliseconds. */
 const turnMs = 15_000;
 /** An agent that has waited this long counts as stuck. Longer than a failover or a restart takes. Milliseconds. */
-const stuckMs = 10_000;
+const longWaitMs = 10_000;
 /**
  * After all nodes have crashed, each node that returns resumes its own agents. The agents of a node that takes longer
  * than this start elsewhere. A guess: machines that lost power together boot within this time. Milliseconds.
@@ -149,7 +149,7 @@ export class Supervisor {
 
   /** Returns the agents that have been unable to start for a while. */
   stuck(): readonly AgentId[] {
-    const since = this.#parts.clock.now() - stuckMs;
+    const since = this.#parts.clock.now() - longWaitMs;
     return [...this.#waitingSince].flatMap(([id, at]) => (at <= since ? [id] : []));
   }
 
