@@ -7,7 +7,6 @@
 import { isQuorateError, type QuorateError, stopped } from '../../../base/errors.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../../base/runtime/waiting.ts';
-import { ChunkExchange } from '../../../p2p/chunks/chunk-exchange.ts';
 import type { Network } from '../../../p2p/network.ts';
 import { SignatureVerifier } from '../../pbft/driver/verifier.ts';
 import { type Group, isValidator } from '../../pbft/group.ts';
@@ -22,8 +21,8 @@ import { noValidators, switched, twoGroups } from './group-errors.ts';
 import type { Rivalry } from './rivals.ts';
 import { type Recipients, routeFrame, routeMessage } from './routing.ts';
 import { GroupSession, type Health } from './session.ts';
-import { Preparation } from './state/preparation.ts';
-import { type Readiness, ReadinessExchange } from './state/readiness.ts';
+import type { Preparation } from './state/preparation.ts';
+import { StateLinks } from './state/state-links.ts';
 import { absentAfterMs, Switching, type SwitchReason } from './switching.ts';
 import { type GroupTools, GroupTraffic } from './traffic.ts';
 import type { Validator } from './validator.ts';
@@ -81,8 +80,7 @@ export class GroupOrdering implements Ordering {
   readonly #parts: GroupOrderingParts;
   readonly #tools: GroupTools;
   readonly #traffic: GroupTraffic;
-  readonly #pages: ChunkExchange;
-  readonly #readiness: ReadinessExchange;
+  readonly #state: StateLinks;
   readonly #finder: GroupFinder;
   readonly #founding: FoundingDriver | undefined;
   readonly #switching: Switching;
@@ -135,18 +133,29 @@ export class GroupOrdering implements Ordering {
       keepValues: (kept) => this.values.keeperOf(kept),
       onError: parts.onListenerError,
     };
-    const links = { network, clock, ensureConnected, protocolSuffix, onError: parts.onListenerError };
-    const source = `rows${protocolSuffix}`;
-    this.#pages = new ChunkExchange({ ...links, source, read: (hash) => this.#seat.stores.page(hash) });
-    this.#readiness = new ReadinessExchange({ ...links, look: (...asked) => this.#readinessFor(...asked) });
+    const links = {
+      network,
+      clock,
+      ensureConnected,
+      protocolSuffix,
+      onError: parts.onListenerError,
+      group: (epoch?: number) => (epoch === undefined ? this.group : this.groupAt(epoch)),
+    };
+    this.#state = new StateLinks({
+      ...links,
+      tools: this.#tools,
+      timeoutMs: parts.options.timeoutMs,
+      signal: this.#stopping.signal,
+      seat: () => this.#seat,
+      definition: () => this.definition,
+    });
     this.values = new GroupValues({
       ...links,
-      group: (epoch) => (epoch === undefined ? this.group : this.groupAt(epoch)),
       keeper: () => (this.validator ?? this.#seat.learner)?.values,
       query: (query, signal) => this.query(query, { signal }),
       onMalformed: (peer) => this.#traffic.refuse(peer, 'malformed'),
     });
-    this.preparation = this.#makePreparation();
+    this.preparation = this.#state.preparation;
     this.#finder = this.#makeFinder();
     this.#seat = this.#makeSeat();
     this.#switching = this.#makeSwitching();
@@ -291,7 +300,7 @@ export class GroupOrdering implements Ordering {
   }
 
   neededPeers(): NodeId[] {
-    return [...this.#traffic.neededPeers(), ...this.#pages.peers(), ...this.values.peers()];
+    return [...this.#traffic.neededPeers(), ...this.#state.pages.peers(), ...this.values.peers()];
   }
 
   get pending(): number {
@@ -321,9 +330,8 @@ export class GroupOrdering implements Ordering {
     this.#session?.stop();
     await Promise.all([this.#seat.stop(), this.#vacated]);
     this.#traffic.stop();
-    this.#pages.stop();
+    this.#state.stop();
     this.values.stop();
-    this.#readiness.stop();
     await found;
   }
 
@@ -369,7 +377,7 @@ export class GroupOrdering implements Ordering {
         openStore: (definition, name) => vacated.then(() => stores.openStore(definition, name)),
         removeStore: (definition, name) => stores.removeStore(definition, name),
       },
-      pages: this.#pages,
+      pages: this.#state.pages,
       isGuarded: options.pinned !== undefined || (options.founders?.f ?? 0) > 0,
       makeMigratingMachine: this.#parts.makeMigratingMachine,
       trustChanges: options.trustChanges,
@@ -378,28 +386,6 @@ export class GroupOrdering implements Ordering {
       reconfigure: (validators, f) => this.reconfigure(validators, f),
       onSuccession: (succession) => this.#session?.client.receive(this.self, succession),
     });
-  }
-
-  #makePreparation(): Preparation {
-    return new Preparation({
-      tools: this.#tools,
-      exchange: this.#readiness,
-      timeoutMs: this.#parts.options.timeoutMs,
-      signal: this.#stopping.signal,
-      own: () => {
-        const { validator, group } = this;
-        const isCurrent = validator !== undefined && group !== undefined && validator.group.epoch >= group.epoch;
-        return isCurrent ? { validator, group: this.#group ?? '' } : undefined;
-      },
-    });
-  }
-
-  /** Only validators may make this node copy. One that has just handed over asks too. */
-  #readinessFor(from: NodeId, groupId: string, seq: number): Readiness {
-    const { definition, group } = this;
-    const mayAsk = group && [group, this.groupAt(group.epoch - 1)].some((one) => one && isValidator(one, from));
-    if (definition === undefined || groupId !== this.#group || !mayAsk) return { isReady: false, bytes: 0 };
-    return this.#seat.readiness(definition, seq);
   }
 
   #makeSwitching(): Switching {

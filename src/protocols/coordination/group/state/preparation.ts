@@ -17,7 +17,7 @@ import { quorum } from '../../../pbft/quorum.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { GroupTools } from '../traffic.ts';
 import type { Validator } from '../validator.ts';
-import type { Question, Readiness, ReadinessExchange } from './readiness.ts';
+import type { Answer, Question, ReadinessExchange } from './readiness.ts';
 
 export interface PreparationParts {
   readonly tools: GroupTools;
@@ -30,9 +30,8 @@ export interface PreparationParts {
 }
 
 type Choice = Pick<Group, 'validators' | 'f'>;
-type Answer = Readiness | 'old' | 'absent';
 /** The nodes that are not ready, with their last answers. */
-export type Unready = ReadonlyMap<NodeId, Answer>;
+type Unready = ReadonlyMap<NodeId, Answer>;
 
 /** A new validator copies this much faster than a candidate could start. */
 const smallBytes = 2 << 20;
@@ -120,18 +119,17 @@ export class Preparation {
     const { tools, exchange } = this.#parts;
     using over = new Deadline(tools.clock, attemptMs);
     const signal = firstOf(over.signal, outer, this.#parts.signal);
-    const answers = new Map<NodeId, Answer>(nodes.map((id) => [id, 'absent']));
+    const answers = new Map<NodeId, Answer>(nodes.map((id) => [id, 'silent']));
     // With a small state, a node that is down may become a validator, and catch up when it starts.
     const counts = (answer: Answer | undefined): boolean =>
       isReady(answer) || (question.seq === undefined && answer === 'absent');
     const follow = async (node: NodeId): Promise<void> => {
       while (!signal.aborted) {
         const answer = await exchange.ask(node, question, signal);
-        if (signal.aborted) return;
-        answers.set(node, answer);
+        if (!signal.aborted || answers.get(node) === 'silent') answers.set(node, answer);
         if (isEnough(nodes.filter((id) => isReady(answers.get(id))))) over.abort();
         if (counts(answer) || isHopeless(answer)) return;
-        if (answer === 'absent') await pause(tools.clock, askAgainMs);
+        if (typeof answer === 'string' && !signal.aborted) await pause(tools.clock, askAgainMs);
       }
     };
     await Promise.all(nodes.map(follow));

@@ -28,6 +28,9 @@ const answer = v.object({
 export type Question = v.InferOutput<typeof question>;
 export type Readiness = v.InferOutput<typeof answer>;
 
+/** `old`: it is connected, and lacks this protocol. `silent`: it is connected, and has not answered in time. */
+export type Answer = Readiness | 'old' | 'silent' | 'absent';
+
 export interface ReadinessParts {
   readonly network: Network;
   readonly clock: Clock;
@@ -50,8 +53,8 @@ export class ReadinessExchange {
     parts.network.handle(this.#protocol, { maxFrameBytes, maxInboundPerPeer: 8 }, (channel) => this.#accept(channel));
   }
 
-  /** Resolves with 'old' for a node that is connected and lacks this protocol, and 'absent' if no answer comes. */
-  async ask(peer: NodeId, asked: Question, signal: AbortSignal): Promise<Readiness | 'old' | 'absent'> {
+  /** Waits for the answer until `signal` aborts. Never rejects. */
+  async ask(peer: NodeId, asked: Question, signal: AbortSignal): Promise<Answer> {
     const { network, ensureConnected } = this.#parts;
     let channel: Channel | undefined;
     try {
@@ -65,7 +68,8 @@ export class ReadinessExchange {
       channel.send(encodePayload(asked, maxFrameBytes));
       return (await untilAborted(arrived.promise, signal)) ?? 'absent';
     } catch {
-      return channel === undefined && !signal.aborted && network.isConnected(peer) ? 'old' : 'absent';
+      if (!network.isConnected(peer)) return 'absent';
+      return channel === undefined && !signal.aborted ? 'old' : 'silent';
     } finally {
       channel?.abort(new Error('The question is over.'));
     }
