@@ -34,7 +34,7 @@ export function isBusy(state: ReplicaState): boolean {
 }
 
 /** Returns true while this replica gets its state from peers. */
-export function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
+function isCopying({ transfer, fetching, isDamaged }: ReplicaState): boolean {
   return transfer !== undefined || fetching !== undefined || isDamaged;
 }
 

@@ -8,7 +8,7 @@ import { reach } from '../../../../p2p/channels/outbound-channel.ts';
 import type { Channel, Network } from '../../../../p2p/network.ts';
 import { decodedAs, whole } from '../../machine/shapes.ts';
 
-export const readinessProtocol = '/quorate/readiness/1';
+const readinessProtocol = '/quorate/readiness/1';
 const maxFrameBytes = 8_192;
 const maxFailureLength = 1_024;
 /** A node that is not ready answers after this many looks, unless it becomes ready before. */
