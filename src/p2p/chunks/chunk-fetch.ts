@@ -8,7 +8,7 @@ import type { ChunkLink } from './chunk-link.ts';
 import type { Hash } from './frames.ts';
 
 /** A peer is slow if it sends fewer than `leastAnswers` in `slowMs` milliseconds, while it owes more. */
-export const slowMs = 500;
+const slowMs = 500;
 const leastAnswers = 8;
 
 export interface FetchParts {

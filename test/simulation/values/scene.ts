@@ -157,7 +157,11 @@ export class Scene implements Disposable {
       const id = down();
       if (id === undefined) continue;
       await this.world.run(this.rng.below(3_000));
+      // A restart connects to all who run, and fails if one crashes meanwhile.
+      const { crashesAt } = this;
+      this.crashesAt = () => false;
       await this.group.restart(this.node(id));
+      this.crashesAt = crashesAt;
     }
     await work;
   }
