@@ -17,11 +17,20 @@ export interface Totals {
   refusedAt: number;
   /** The share of the quota that was in use at the last announcement, in thousandths. */
   announced: number;
+  /** The accounts that were charged last, the latest at the end. Their rows may lag, which spares most commands them. */
+  recent: readonly Balance[];
 }
 
 type Owner = readonly [node: NodeId, reducer: string, name: string];
 
-const accounts = table<[account: number], readonly [...Owner, bytes: number]>('storage.account');
+type Sized = readonly [...Owner, bytes: number];
+/** `written` is what the account's row says. */
+type Balance = readonly [account: number, ...Owner, bytes: number, written: number];
+
+const maxRecent = 32;
+const maxLagBytes = 64 * 1024;
+
+const accounts = table<[account: number], Sized>('storage.account');
 const numbers = table<Owner, number>('storage.number');
 const nodes = table<[node: NodeId], number>('storage.node');
 /** Accounts by the number of bits in their size, so that few changes move one. */
@@ -47,7 +56,8 @@ export class Accounts {
     const last = this.#last;
     if (last?.owner[0] === node && last.owner[1] === reducer && last.owner[2] === name) return last.account;
     const owner = [node, reducer, name] as const;
-    const account = this.#tables.get(numbers, owner) ?? this.#open(owner);
+    const recent = this.#totals.recent.findLast((one) => one[3] === name && one[2] === reducer && one[1] === node);
+    const account = recent?.[0] ?? this.#tables.get(numbers, owner) ?? this.#open(owner);
     this.#last = { owner, account };
     return account;
   }
@@ -75,35 +85,57 @@ export class Accounts {
     return account;
   }
 
-  #settle(account: number, bytes: number): void {
-    const tables = this.#tables;
-    const found = tables.get(accounts, [account]);
+  #settle(account: number, charged: number): void {
+    const totals = this.#totals;
+    const [, node, reducer, name, before, written] =
+      totals.recent.findLast(([one]) => one === account) ?? this.#read(account);
+    const bytes = before + charged;
+    const isDue = written === 0 || bytes === 0 || Math.abs(bytes - written) > maxLagBytes;
+    if (isDue) this.#write([account, node, reducer, name, bytes, written]);
+    const recent = totals.recent.filter(([one]) => one !== account);
+    if (bytes > 0) recent.push([account, node, reducer, name, bytes, isDue ? bytes : written]);
+    if (recent.length > maxRecent) this.#write(recent.shift() as Balance);
+    totals.recent = recent;
+    totals.bytes += charged;
+  }
+
+  #read(account: number): Balance {
+    const found = this.#tables.get(accounts, [account]);
     if (found === undefined) throw new Error(`A row is charged to account ${account}, which does not exist.`);
-    const [node, reducer, name, before] = found;
-    const now = before + bytes;
-    if (bytes === 0 && now > 0) return;
-    tables.set(accounts, [account], now === 0 ? undefined : [node, reducer, name, now]);
-    if (now === 0) {
+    return [account, ...found, found[3]];
+  }
+
+  #write([account, node, reducer, name, bytes, written]: Balance): void {
+    const tables = this.#tables;
+    tables.set(accounts, [account], bytes === 0 ? undefined : [node, reducer, name, bytes]);
+    if (bytes === 0) {
       tables.set(numbers, [node, reducer, name], undefined);
       this.#last = undefined;
     }
-    if (bitsOf(before) !== bitsOf(now)) {
-      tables.set(bySize, [bitsOf(before), account], undefined);
-      if (now > 0) tables.set(bySize, [bitsOf(now), account], true);
+    if (bitsOf(written) !== bitsOf(bytes)) {
+      tables.set(bySize, [bitsOf(written), account], undefined);
+      if (bytes > 0) tables.set(bySize, [bitsOf(bytes), account], true);
     }
-    const ofNode = bytesOfNode(tables, node);
-    tables.set(nodes, [node], ofNode + bytes || undefined);
-    this.#totals.nodes += Math.sign(ofNode + bytes) - Math.sign(ofNode);
-    this.#totals.bytes += bytes;
+    const before = tables.get(nodes, [node]) ?? 0;
+    const now = before + bytes - written;
+    tables.set(nodes, [node], now === 0 ? undefined : now);
+    this.#totals.nodes += Math.sign(now) - Math.sign(before);
   }
 }
 
-export const bytesOfNode = (rows: RowReader, node: NodeId): number => rows.get(nodes, [node]) ?? 0;
+export function bytesOfNode(rows: RowReader, { recent }: Totals, node: NodeId): number {
+  const lag = recent.reduce((sum, [, of, , , bytes, written]) => (of === node ? sum + bytes - written : sum), 0);
+  return (rows.get(nodes, [node]) ?? 0) + lag;
+}
 
-/** Returns the largest accounts. Those whose sizes are within a factor of two come in any order. */
-export const largestAccounts = (rows: RowReader, count: number): (readonly [...Owner, bytes: number])[] =>
-  rows
-    .range(bySize, [], { reverse: true })
-    .take(count)
-    .toArray()
-    .flatMap(([[, account]]) => [rows.get(accounts, [account])].filter((found) => found !== undefined));
+/** Returns the recent accounts, and `count` of the largest. Among sizes within a factor of two, any may be left out. */
+export function largestAccounts(rows: RowReader, { recent }: Totals, count: number): Sized[] {
+  const found = new Map(
+    recent.map(([account, node, reducer, name, bytes]): [number, Sized] => [account, [node, reducer, name, bytes]]),
+  );
+  for (const [[, account]] of rows.range(bySize, [], { reverse: true }).take(count)) {
+    const sized = found.get(account) ?? rows.get(accounts, [account]);
+    if (sized !== undefined) found.set(account, sized);
+  }
+  return [...found.values()];
+}

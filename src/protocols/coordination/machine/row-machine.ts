@@ -94,7 +94,9 @@ export class RowMachine {
         this.#values.release(client, value, this.#entry(this.#values.name)[1]);
       if (!store.settle()) return refused('NOT_FOUND', { reason: 'value-expired' });
       if (store.totals.bytes <= used) return answer;
-      const limit = limitFor(reducer.needOf(command), store.totals, () => bytesOfNode(store.reader, client));
+      const limit = limitFor(reducer.needOf(command), store.totals, () =>
+        bytesOfNode(store.reader, store.totals, client),
+      );
       isRefused = store.totals.bytes > limit;
       const [wanted, { quota }] = [store.totals.bytes - used, store.totals];
       return isRefused ? refused('LIMIT_EXCEEDED', { what: 'storage', limit, used, wanted, quota }) : answer;

@@ -18,6 +18,7 @@ export const noTotals = (quota: number): Totals => ({
   forgottenAt: 0,
   refusedAt: 0,
   announced: 0,
+  recent: [],
 });
 
 export class RowStore {

@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
+import { knownNode } from './shapes.ts';
 
 /** Increase this when the same commands lead to other answers or snapshots. `stored-log.test.ts` detects that. */
 export const rowsFormat = 6;
@@ -35,6 +36,7 @@ const schema = v.strictObject({
       forgottenAt: count,
       refusedAt: count,
       announced: count,
+      recent: v.array(v.strictTuple([count, knownNode, v.string(), v.string(), count, count])),
     }),
   ),
 });

@@ -67,12 +67,14 @@ export class StorageReducer implements RowReducer<Command, Query> {
 
   query({ kind }: Query, rows: RowReader): Answer {
     if (kind === 'storage.ready') return done();
-    const accounts = largestAccounts(rows, maxAccountsRead);
+    const accounts = largestAccounts(rows, this.#totals, maxAccountsRead);
     const byName = [...Map.groupBy(accounts, ([, reducer, name]) => `${reducer} ${name}`).values()].flatMap((same) =>
       same.slice(0, 1).map(([, reducer, name]) => [reducer, name, same.reduce((sum, one) => sum + one[3], 0)] as const),
     );
-    const byNode = [...new Set(accounts.map(([node]) => node))].map((node) => [node, bytesOfNode(rows, node)] as const);
-    const { lastAccount, announced, ...totals } = this.#totals;
+    const byNode = [...new Set(accounts.map(([node]) => node))].map(
+      (node) => [node, bytesOfNode(rows, this.#totals, node)] as const,
+    );
+    const { lastAccount, announced, recent, ...totals } = this.#totals;
     return done({
       ...totals,
       byNode: byNode.sort((a, b) => b[1] - a[1] || byText(a[0], b[0])).slice(0, maxListed),

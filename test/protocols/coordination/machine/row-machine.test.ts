@@ -179,6 +179,21 @@ describe('the quota', () => {
   });
 });
 
+test('the sums are exact, however many names are written in turn', () => {
+  const m = new Subject();
+  const fill = (length: number) => {
+    for (let key = 0; key < 200; key++)
+      m.change({ key, name: `n${key % 50}`, value: 'x'.repeat(length) }, 'ab'[key % 2]);
+    return m.usage();
+  };
+  const [before, after] = [fill(300), fill(1_300)];
+  expect(after.bytes - before.bytes).toBe(200 * 1_000);
+  expect(after.byNode.map(([, bytes], at) => bytes - (before.byNode[at]?.[1] ?? 0))).toEqual([100_000, 100_000]);
+  expect(after.byName.map(([, , bytes], at) => bytes - (before.byName[at]?.[2] ?? 0))).toEqual(Array(10).fill(4_000));
+  for (const key of m.keys()) m.change({ key });
+  expect([m.usage().nodes, m.machine.tree.ceiling('')]).toEqual([0, undefined]);
+});
+
 test('a batch handles a limited number of deadlines, timers first', () => {
   const m = new Subject();
   for (let key = 0; key < 2_000; key++) m.change({ key, value: 1, keep: [10, 'retention'] });
