@@ -230,7 +230,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['parameter 11: chunk of the state', 'chunkBytes', 'idLength'],
     ['parameter 12: state', 'maxStateBytes', 'idLength'],
     ['validators of a group', 'maxValidators'],
-    ['changes of validators of a group', 'maxEpochs'],
+    ['changes of validators of a group', 'maxEpochs', 'statusSlots'],
     ['frame', 'maxPbftFrameBytes'],
     ['node id', 'idLength', 'nodeId'],
     ['wait for the primary, shortest', 'requestTimeoutMs'],

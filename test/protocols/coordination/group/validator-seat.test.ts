@@ -18,6 +18,7 @@ test('a validator that cannot read when it began reports that, and still announc
     sign: identity.sign,
     clock: new ManualClock(),
     traffic: {},
+    keepValues: () => ({ onReplaced: () => undefined, stop: () => undefined }),
     onError: errors.push.bind(errors),
   };
   const seat = new ValidatorSeat({
