@@ -1,5 +1,6 @@
 /** Formats tables, numbers and times, with colours if the output is a terminal that supports them. */
 import { stripVTControlCharacters, styleText } from 'node:util';
+import { byteSize } from '../base/reporting/byte-size.ts';
 import { duration } from '../base/reporting/duration.ts';
 import type { Mesh } from '../node/mesh.ts';
 
@@ -76,6 +77,11 @@ export function usedOf(total: Limits[number]['total']): string {
   return total === undefined
     ? ''
     : `${figure(total.spent + total.reserved)} of ${figure(total.tokens)} this ${total.per}`;
+}
+
+/** Formats the use of the storage: "3.2 GiB of 50 GiB (6 %)". */
+export function inUse({ usedBytes, quotaBytes }: { readonly usedBytes: number; readonly quotaBytes: number }): string {
+  return `${byteSize(usedBytes)} of ${byteSize(quotaBytes)} (${Math.round((100 * usedBytes) / quotaBytes)} %)`;
 }
 
 /** Formats a remaining wait in seconds, rounded up. */

@@ -1,9 +1,8 @@
 /** Renders the screen of `quorate top`, which has the same content as the dashboard page. Pure. */
 import { byteSize } from '../../base/reporting/byte-size.ts';
-import { inUse } from '../../control/operations/storage.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
-import { ago, figure, milliseconds, paint, plural } from '../../control/text.ts';
+import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
 import { beside, type Mood, row, signOf, wrap } from './lines.ts';
 
 /** From this width on, the validators and recent events get a column of their own. */

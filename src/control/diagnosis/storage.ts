@@ -2,7 +2,7 @@
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import { type Finding, ok, warn } from '../../base/reporting/finding.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { inUse } from '../operations/storage.ts';
+import { inUse } from '../text.ts';
 
 interface Patience {
   readonly timeoutMs: number;

@@ -5,8 +5,7 @@ import { founding } from '../diagnosis/agreement.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { timeout } from '../field.ts';
 import { operation, type Reader } from '../operation.ts';
-import { ago, figure, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
-import { inUse } from './storage.ts';
+import { ago, figure, inUse, milliseconds, paint, plural, seconds, usedOf } from '../text.ts';
 import { askValidators, describeValidators } from './validators.ts';
 
 type MeshStatus = ReturnType<Mesh['status']>;

@@ -1,15 +1,8 @@
 /** What the validators store, and how near they are to their quota. */
 import { byteSize } from '../../base/reporting/byte-size.ts';
-import type { Mesh } from '../../node/mesh.ts';
 import { timeout } from '../field.ts';
 import { operation } from '../operation.ts';
-import { ago, paint, table } from '../text.ts';
-
-type Usage = Awaited<ReturnType<Mesh['coordination']['storage']>>;
-
-/** Formats a usage: "3.2 GiB of 50 GiB (6 %)". */
-export const inUse = ({ usedBytes, quotaBytes }: Pick<Usage, 'usedBytes' | 'quotaBytes'>): string =>
-  `${byteSize(usedBytes)} of ${byteSize(quotaBytes)} (${Math.round((100 * usedBytes) / quotaBytes)} %)`;
+import { ago, inUse, paint, table } from '../text.ts';
 
 export const storage = operation({
   name: 'storage',

@@ -34,7 +34,7 @@ function describeUser({ kind, name, bytes }: StorageUser): string {
 }
 
 /** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */
-export function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<Finding> {
+function* ofUsage(usage: StorageUsage, now: number, nameOf: NameOf): Generator<Finding> {
   const { usedBytes, quotaBytes, level, largest, nodes, forgotten, forgottenAt } = usage;
   if (level !== 'ok') {
     const used = `${byteSize(usedBytes)} of ${byteSize(quotaBytes)} (${Math.round((100 * usedBytes) / quotaBytes)} %)`;

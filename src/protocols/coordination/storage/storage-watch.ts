@@ -41,7 +41,7 @@ const kinds = new Map<string, StorageUser['kind']>([
 const usageArguments = v.object({ ...orderingOptions, scope: v.optional(v.picklist(['zone', 'cluster'])) });
 
 /** `now` is the time on the wall clock. Pure. */
-export function describeUsage(usage: Usage, now: number): StorageUsage {
+function describeUsage(usage: Usage, now: number): StorageUsage {
   const { bytes: usedBytes, quota, forgotten, forgottenAt, refusedAt, byName, byNode } = usage;
   // Writes stop just short of the line.
   const isFull = usedBytes >= quota * (commonShare - 0.005) || now - refusedAt < refusalMs;
