@@ -1,4 +1,4 @@
-/** Bounds the lists of tasks and map entries, which may have millions of items, each with large values. */
+/** Bounds the lists of tasks, map entries and saved states, which may have millions of items, each with large values. */
 import * as v from 'valibot';
 import { encodeState } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -32,7 +32,7 @@ interface Bounds<Item> {
 }
 
 /** Collects a list. Without a limit it is whole, or else refused: a script must not mistake a part for all. */
-export async function collect<Item extends { readonly omittedBytes?: number }>(
+export async function collect<Item extends object & { readonly omittedBytes?: number }>(
   items: AsyncIterable<Item>,
   { limit: most, values, narrowing }: Bounds<Item>,
 ): Promise<Item[]> {

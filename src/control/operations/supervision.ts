@@ -1,10 +1,12 @@
 /** Operations that start, stop, move and place supervised agents. `agents` lists them. */
 import { QuorateError } from '../../base/errors.ts';
+import { byteSize } from '../../base/reporting/byte-size.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, option, text, timeout, wholeFrom } from '../field.ts';
 import { findNode } from '../find-node.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
-import { paint, plural } from '../text.ts';
+import { paint, plural, table } from '../text.ts';
+import { collect, limit } from './listing.ts';
 
 type Placement = ReturnType<Mesh['agents']['plan']>[number];
 type AgentStatus = ReturnType<Mesh['agents']['list']>[number];
@@ -47,6 +49,32 @@ export const supervision: readonly Operation[] = [
       throw new QuorateError('NOT_FOUND', why, { id: agent });
     },
     text: (_, _reader, { id: agent }) => `${paint.bold(agent)} has ended.\n`,
+  }),
+  operation({
+    name: 'agents delete',
+    summary: 'stop an agent, and delete its saved state',
+    input: { id, timeoutMs: timeout() },
+    async run(mesh, { id: agent, ...options }, { signal }) {
+      if (await mesh.agents.delete(agent, { ...options, signal })) return true;
+      const why = `Agent '${agent}' neither runs nor has a saved state. See 'quorate agents saved'.`;
+      throw new QuorateError('NOT_FOUND', why, { id: agent });
+    },
+    text: () => 'deleted\n',
+  }),
+  operation({
+    name: 'agents saved',
+    isReading: true,
+    summary: 'list the states that the validators keep: those of ended agents, and large ones',
+    input: { prefix: option('--prefix <text>', 'only ids with this prefix', text), limit },
+    run: (mesh, { limit: most, ...options }, { signal }) =>
+      collect(mesh.agents.saved({ ...options, signal }), { limit: most, values: [], narrowing: '--prefix' }),
+    text: (saved) =>
+      saved.length === 0
+        ? `${paint.dim('No saved state was found.')}\n`
+        : table(
+            ['AGENT', 'KIND', 'SIZE'],
+            saved.map(({ id: agent, kind, bytes }) => [agent, kind, byteSize(bytes)]),
+          ),
   }),
   operation({
     name: 'agents move',

@@ -22,7 +22,7 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   queue: (name) => `Let tasks finish or cancel them, and delete the ended ones: quorate tasks delete ${name} --ended`,
   workflow: (name) => `Let runs end, and delete them: quorate workflows delete --workflow ${name} --ended`,
   map: (name) => `Delete entries: quorate map delete ${name} KEY`,
-  agents: () => 'Delete the states of agents that are no longer needed: quorate agents delete ID',
+  agents: () => "Delete states that are no longer needed ('quorate agents saved' lists them): quorate agents delete ID",
   uploads: () => 'Wait for the uploads to finish or expire',
 };
 

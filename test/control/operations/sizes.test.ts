@@ -98,6 +98,21 @@ describe('workflows', () => {
   });
 });
 
+it('storage names each kind of user, and agents saved and delete free a state', async () => {
+  await using mesh = await served();
+  await mesh.coordination.map('m').set('k', 'x'.repeat(400_000));
+  await mesh.coordination.tasks('q').add({ input: 'x'.repeat(300_000) });
+  await mesh.workflows.start('w', 'x'.repeat(200_000));
+  mesh.agents.define('chat', ({ save }) => ({ remember: () => save('x'.repeat(100_000)) }));
+  await (await mesh.agents.start<{ remember(): void }>('chat', { id: 'ada' })).remember();
+  const users = async () => (await mesh.coordination.storage()).largest.map(({ kind, name }) => `${kind} ${name}`);
+  expect(await users()).toEqual(['map m', 'queue q', 'workflow w', 'agents chat']);
+  expect((await quorate('agents saved')).out).toMatch(/ada +chat +97.7 KiB/);
+  expect((await quorate('agents delete ada')).out).toBe('deleted\n');
+  expect((await quorate('agents saved')).out).toContain('No saved state');
+  expect((await quorate('agents delete ada')).code).toBe(exitCodes.noMatch);
+});
+
 describe('a list', () => {
   async function* items(count: number, value: unknown): AsyncGenerator<{ value: unknown; omittedBytes?: number }> {
     for (let at = 0; at < count; at++) yield { value };

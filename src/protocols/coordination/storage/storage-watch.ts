@@ -34,7 +34,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['tasks', 'queue'],
   ['journal', 'workflow'],
   ['map', 'map'],
-  ['agents', 'agents'],
+  ['states', 'agents'],
   ['values', 'uploads'],
 ]);
 
