@@ -377,7 +377,7 @@ export class MeshAgents implements Agents, AgentKeeper {
       await this.#supervisor.drain(true);
     } finally {
       this.#supervisor.stop();
-      await this.#states.stop();
+      await this.#states.archive.stop();
     }
   }
 

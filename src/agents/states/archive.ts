@@ -43,8 +43,8 @@ export class Archive {
   readonly #filter = new IdFilter();
   /** The saves that the archive is known to have, or to have replaced, since the quorum last came back. */
   readonly #known = new Map<AgentId, readonly Known[]>();
-  /** Aborts when the quorum is lost. */
-  #reach = new AbortController();
+  /** The questions in flight. They are given up when the quorum is lost. */
+  readonly #asking = new Set<AbortController>();
   #group: string | undefined;
   /** A quorum seems to be there, but has not answered. */
   #isStalled = false;
@@ -90,7 +90,7 @@ export class Archive {
   async stop(): Promise<void> {
     this.#hasStopped = true;
     this.#stopTicking?.();
-    this.#reach.abort(stopped());
+    for (const asking of this.#asking) asking.abort(stopped());
     await this.#write().catch((error: unknown) => this.#report(error));
   }
 
@@ -182,7 +182,8 @@ export class Archive {
   async #ask<T>(ask: (signal: AbortSignal) => Promise<T>): Promise<T | undefined> {
     void this.follow();
     if (!this.isReachable) return undefined;
-    const { signal } = this.#reach;
+    using asking = this.#question();
+    const { signal } = asking;
     try {
       return await ask(signal);
     } catch (error) {
@@ -191,6 +192,12 @@ export class Archive {
       if (!signal.aborted && this.#hasRefreshed) this.#isStalled = true;
       return undefined;
     }
+  }
+
+  #question(): { readonly signal: AbortSignal } & Disposable {
+    const asking = new AbortController();
+    this.#asking.add(asking);
+    return { signal: asking.signal, [Symbol.dispose]: () => void this.#asking.delete(asking) };
   }
 
   #hasQuorum(): boolean {
@@ -202,8 +209,8 @@ export class Archive {
       this.#known.clear();
       this.#refreshAt = 0;
       this.#isStalled = false;
-      this.#reach.abort(new QuorateError('NO_QUORUM', 'Too few validators are reachable.'));
-      this.#reach = new AbortController();
+      for (const asking of this.#asking)
+        asking.abort(new QuorateError('NO_QUORUM', 'Too few validators are reachable.'));
     }
     return reached !== undefined;
   }
@@ -221,7 +228,8 @@ export class Archive {
 
   async #refresh(): Promise<void> {
     const { client, clock, entries } = this.#parts;
-    const options = { signal: this.#reach.signal, timeoutMs: readMs };
+    using asking = this.#question();
+    const options = { signal: asking.signal, timeoutMs: readMs };
     const isBack = this.#refreshAt === 0 || this.#isStalled;
     await this.#restored;
     // Another group counts its versions anew.

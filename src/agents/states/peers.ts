@@ -38,6 +38,7 @@ export class StatePeers {
   readonly #parts: StatePeersParts;
   readonly #exchange: ChunkExchange;
   readonly #sending = new Map<Deadline, NodeId>();
+  #hasStopped = false;
 
   /** Must be called before the network starts. */
   constructor(parts: StatePeersParts) {
@@ -49,12 +50,13 @@ export class StatePeers {
   }
 
   /** Returns a function that fetches chunks from these nodes, in this order of preference. */
-  from(peers: readonly NodeId[], signal?: AbortSignal): FetchChunks {
-    return (hashes, onChunk) => this.#exchange.fetch(hashes, { peers, onChunk, signal });
+  from(peers: readonly NodeId[]): FetchChunks {
+    return (hashes, onChunk) => this.#exchange.fetch(hashes, { peers, onChunk });
   }
 
   /** Resolves with true when the peer has the value on its disk, and with false if it cannot or will not take it. */
   async handOver(reference: ValueReference, peer: NodeId): Promise<boolean> {
+    if (this.#hasStopped) return false;
     const { network, clock, ensureConnected } = this.#parts;
     using late = new Deadline(clock, patienceMs + reference.bytes / slowestBytesPerMs, () => new Error('No answer.'));
     const { signal } = late;
@@ -84,6 +86,7 @@ export class StatePeers {
   }
 
   stop(): void {
+    this.#hasStopped = true;
     this.#exchange.stop();
     for (const sending of this.#sending.keys()) sending.abort(stopped());
   }

@@ -4,7 +4,7 @@
  */
 import { decodeLarge } from '../../base/encoding/codec.ts';
 import { referenceIn, type ValueReference } from '../../base/encoding/value-reference.ts';
-import { isQuorateError, stopped } from '../../base/errors.ts';
+import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { decodeStored } from '../../protocols/coordination/client/answers.ts';
@@ -46,17 +46,11 @@ export class SavedStates {
   readonly archive: Archive;
   readonly #parts: SavedStatesParts;
   readonly #spreading = new Slots(maxHandedOver);
-  readonly #stopping = new AbortController();
 
   constructor(parts: SavedStatesParts) {
     this.#parts = parts;
     this.store = parts.store;
     this.archive = parts.archive;
-  }
-
-  async stop(): Promise<void> {
-    this.#stopping.abort(stopped());
-    await this.archive.stop();
   }
 
   /**
@@ -86,13 +80,13 @@ export class SavedStates {
   async spread(agent: AgentName, stored: ValueReference): Promise<boolean> {
     const { peers } = this.#parts;
     if (peers === undefined) return false;
-    await this.#spreading.enter(this.#stopping.signal);
     const pin = this.store.pin(stored);
+    // It needs no abort: when the node stops, all transfers fail at once.
+    await this.#spreading.enter(new AbortController().signal);
     const first = Promise.withResolvers<boolean>();
     const candidates = this.#likelyHolders(agent);
     const copy = async (): Promise<void> => {
       for (let peer = candidates.shift(); peer !== undefined; peer = candidates.shift()) {
-        if (this.#stopping.signal.aborted) return;
         if (await peers.handOver(stored, peer)) return first.resolve(true);
       }
     };
@@ -113,7 +107,7 @@ export class SavedStates {
     // A short state is in its row.
     if (isShort(reference)) for (const save of (await archive.read(agent.id)) ?? []) this.#keepShort(save.state);
     const archived = isShort(reference) ? undefined : await archive.load(reference);
-    const fetch = peers?.from([...authorsOf(agent.id), ...this.#likelyHolders(agent)], this.#stopping.signal);
+    const fetch = peers?.from([...authorsOf(agent.id), ...this.#likelyHolders(agent)]);
     const bytes = archived ?? (await store.read(reference, fetch));
     if (bytes === undefined || !decodeLarge(bytes).ok) return undefined;
     // The agent can run without this copy.
@@ -125,7 +119,7 @@ export class SavedStates {
   async pull(references: readonly ValueReference[], from: readonly NodeId[]): Promise<void> {
     const { store, peers } = this.#parts;
     const hashes = references.map(({ hash }) => hash);
-    await peers?.from(from, this.#stopping.signal)(hashes, (_, bytes) => this.#keepShort(bytes));
+    await peers?.from(from)(hashes, (_, bytes) => this.#keepShort(bytes));
     await store.flush();
   }
 

@@ -51,6 +51,25 @@ describe('the feeds on disk', () => {
     await journal.close();
   });
 
+  it('wait for the values that their entries name', async () => {
+    const files = new MemoryFiles();
+    const [journal, store] = [await open(files), storeOf('ada')];
+    let flushed = Promise.resolve();
+    journal.start(store, () => flushed);
+    write(store, 1);
+    await journal.synced();
+    const slow = Promise.withResolvers<void>();
+    flushed = slow.promise;
+    write(store, 2);
+    const synced = journal.synced();
+    await idle();
+    expect(await valueIn(files)).toBe(1);
+    slow.resolve();
+    await synced;
+    expect(await valueIn(files)).toBe(2);
+    await journal.close();
+  });
+
   it('are not written after `close`, when the directory may have another owner', async () => {
     const files = new SmallDisk();
     const { journal, store } = await started(files);

@@ -1,7 +1,8 @@
 /** States that are not in the feeds: large ones, those that made room, and those of agents that have ended. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { maxEndings } from '../../../src/agents/supervision/endings.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { FeedStore } from '../../../src/crdt/feeds/feed-store.ts';
 import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
 import { type SimulatedMesh, type SimulationOptions, simulateMesh } from '../../../src/testing.ts';
 import { stateOf } from './bank.ts';
@@ -249,4 +250,13 @@ it('at the quota a growing save fails, and one that shrinks or a deletion makes 
   expect(await first.agents.delete('chat/bob')).toBe(true);
   await fill('ada', 3);
   expect(await chatOf(first, 'bob').sizes()).toEqual([]);
+});
+
+it('a node that stops writes the ends of its agents together, and not one envelope for each', async () => {
+  await using mesh = await chats({ nodes: 1 });
+  const [host] = mesh.nodes as [Mesh];
+  await inBatches(200, (n) => chatOf(host, `${n}`).sizes());
+  using flush = vi.spyOn(FeedStore.prototype, 'flush');
+  await host.stop();
+  expect(flush.mock.results.flatMap(({ value }) => value).length).toBeLessThan(20);
 });
