@@ -8,6 +8,7 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
+import { statesName } from '../../agents/states/own-store.ts';
 import { checkCall, oneOf } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -23,15 +24,7 @@ import { ensureNodeKey } from '../files/node-key.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { encodeBackup, openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
-import {
-  groupInFiles,
-  isKept,
-  isOfValidator,
-  keyName,
-  type NodeData,
-  type NodeFiles,
-  statesName,
-} from './node-data.ts';
+import { groupInFiles, isKept, isOfValidator, keyName, type NodeData, type NodeFiles } from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
 import { checkCopiedRows, logsIn } from './stored-rows.ts';
 

@@ -1,4 +1,5 @@
 /** What a backup holds of a data directory: small files whole, and stores as a stream of records. */
+import { statesName } from '../../agents/states/own-store.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
@@ -24,7 +25,6 @@ export interface NodeData extends AsyncDisposable {
 }
 
 export const keyName = 'node.key';
-export const statesName = 'states.db';
 
 /** Reports whether a file is backed up. The epoch is not: a node that has lost it picks a higher one. */
 export const isKept = (name: string): boolean =>

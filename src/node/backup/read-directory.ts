@@ -6,7 +6,9 @@
  */
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { statesName } from '../../agents/states/own-store.ts';
 import { pause, realClock } from '../../base/runtime/clock.ts';
+import { graceMs } from '../../protocols/coordination/values/group-values.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
 import { viewChunkFile } from '../../storage/chunk-file.ts';
@@ -14,15 +16,7 @@ import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
-import {
-  isKept,
-  keyName,
-  matchesName,
-  type NodeData,
-  type RecordBatch,
-  type StoredRecord,
-  statesName,
-} from './node-data.ts';
+import { isKept, keyName, matchesName, type NodeData, type RecordBatch, type StoredRecord } from './node-data.ts';
 import { countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
 
 export interface ReadOptions {
@@ -37,8 +31,8 @@ const maxReads = 20;
 const readAgainMs = 20;
 /** How long each attempt lets a validator fetch the values of the log that was read. */
 const fetchWaitsMs = [0, 250, 2_000];
-/** Shorter than a validator keeps a released value. */
-const maxReadMs = 4_000;
+/** A slower read may miss a value that was released meanwhile. */
+const maxReadMs = graceMs * 0.8;
 const batchBytes = 1 << 20;
 const namesAtOnce = 256;
 

@@ -2,6 +2,7 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
+import { statesName } from '../../agents/states/own-store.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
@@ -30,7 +31,7 @@ import { createReducers } from '../wiring/machine.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
-import { groupInFiles, type NodeData, type NodeFiles, statesName } from './node-data.ts';
+import { groupInFiles, type NodeData, type NodeFiles } from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
 import { checkCopiedRows, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
 

@@ -27,7 +27,7 @@ const askAgainMs = 500;
 /** The most uploads of one peer that a validator works on. Twice its limit, because it leaves a slow validator behind. */
 const maxKeepsPerPeer = 2 * maxUploads;
 /** Readers need it, and so does a backup, which reads the log before the values. Milliseconds. */
-const graceMs = 5_000;
+export const graceMs = 5_000;
 
 const knownAnswer = v.strictTuple([v.array(v.boolean())]);
 
