@@ -11,7 +11,7 @@ import { MeshProcess } from './mesh-process.ts';
 import { chromiumProgram, Pages } from './pages.ts';
 
 /** Kilobytes, compressed. */
-const largestBundle = 600;
+const largestBundle = 575;
 
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];
 const decides = { validators: ['self'], durable: false } as const;
@@ -190,6 +190,27 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     await back.registry.register('office', (sale) => void sales.push(sale));
     await pollUntil(() => sales.length > 0);
     expect(sales).toEqual([{ sold: 3 }]);
+  });
+
+  it('keeps the rows and large values of its zone past a checkpoint', async () => {
+    const server = await node({ listen, discover: false });
+    const browser = await pages.browser();
+    const text = Array.from({ length: 100_000 }, (_, index) => index).join();
+    const first = await pages.page(browser);
+    await join(first, server, { mode: 'hybrid' });
+    await first.evaluate(async (large) => {
+      const map = mesh.coordination.map('notes', { scope: 'zone' });
+      await map.set('large', large);
+      for (let index = 0; index < 140; index++) await map.set(`small-${index}`, index);
+    }, text);
+    await first.close();
+    const second = await pages.page(browser);
+    await join(second, server, { mode: 'hybrid' });
+    const kept = await second.evaluate(() => {
+      const map = mesh.coordination.map('notes', { scope: 'zone' });
+      return Promise.all(['large', 'small-0', 'small-139'].map(async (key) => (await map.get(key))?.value));
+    });
+    expect(kept).toEqual([text, 0, 139]);
   });
 
   it('opens its database again when the browser has closed it, unless the data is gone', async () => {
