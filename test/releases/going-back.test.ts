@@ -1,0 +1,39 @@
+/** The layout of the data directory did not change with format 6. So bfe389bf itself must know when it cannot go on. */
+import { expect, test } from 'vitest';
+import { hosts } from './hosts.ts';
+import { releasedPackage } from './releases.ts';
+
+async function group(size: number) {
+  const from = await releasedPackage('bfe389bf');
+  const site = await hosts(size);
+  const coordination = { validators: await site.ids() };
+  const start = (host: number, version?: string) =>
+    site.start(host, version, { dataDir: site.dataDirOf(host), coordination });
+  return { ...site, from, start };
+}
+
+test('a validator can go back to bfe389bf until its group has switched', async () => {
+  await using site = await group(2);
+  const [old, upgraded] = [site.start(0, site.from), site.start(1)];
+  await upgraded.call('count', 130);
+  await upgraded.kill();
+  expect(await site.start(1, site.from).call('count', 130)).toBe(260);
+  expect(await old.call('count', 0)).toBe(260);
+});
+
+test.each([
+  ['in the log', 3],
+  ['before the checkpoint', 130],
+])('bfe389bf refuses a validator whose switch is %s, and harms nothing', async (_, times) => {
+  await using site = await group(1);
+  const upgraded = site.start(0);
+  await upgraded.call('fillRows', 5);
+  await upgraded.call('count', times);
+  await upgraded.kill();
+  const old = site.start(0, site.from);
+  await expect(old.call('count', 1)).rejects.toMatchObject({ code: 'VALIDATOR_FAILED' });
+  await old.kill();
+  const again = site.start(0);
+  await again.call('checkRows', 5);
+  expect(await again.call('count', 0)).toBe(times);
+});
