@@ -10,6 +10,7 @@ import type { Record } from './record.ts';
 import { agents } from './workloads/agents.ts';
 import { counter } from './workloads/counter.ts';
 import { locks } from './workloads/locks.ts';
+import { Payloads } from './workloads/payloads.ts';
 import { register } from './workloads/register.ts';
 import { tasks } from './workloads/tasks.ts';
 import { workflows } from './workloads/workflows.ts';
@@ -24,6 +25,8 @@ export interface Pace {
   readonly busy: WorkloadName;
   /** Below 1, it slows all workloads. Above 1, it quickens the busy one. */
   readonly speed?: number;
+  /** Tasks, steps, entries of maps and saved states have up to this size. Without it, they have a few bytes. */
+  readonly largestBytes?: number | undefined;
 }
 
 const stirredMs = 600;
@@ -31,6 +34,7 @@ const stirredMs = 600;
 const slower = { idle: 20, others: 10 };
 
 export class Load {
+  readonly payloads: Payloads;
   readonly #record: Record;
   readonly #rng: Rng;
   readonly #pace: Pace;
@@ -43,7 +47,8 @@ export class Load {
     this.#record = record;
     this.#rng = rng;
     this.#pace = pace;
-    this.#workloads = Object.entries(workloads).map(([name, create]) => [name, create(record)]);
+    this.payloads = new Payloads(record, rng, pace.largestBytes ?? 0);
+    this.#workloads = Object.entries(workloads).map(([name, create]) => [name, create(record, this.payloads)]);
     record.say(`The busiest workload is '${pace.busy}'`);
   }
 
@@ -71,6 +76,11 @@ export class Load {
       });
     };
     await Promise.all(this.#workloads.map(verifyOne));
+  }
+
+  /** Lets each workload delete what it has stored. Call it in the program's process. */
+  async clear(program: Program, mesh: Mesh): Promise<void> {
+    for (const [name, workload] of this.#workloads) await workload.clear?.(this.#client(name, program, mesh));
   }
 
   #client(workload: string, program: Program, mesh: Mesh): Client {

@@ -12,6 +12,7 @@ async function holds(job: Job): Promise<void> {
   if (outcome.violations.length > 0) expect.fail(report(job, outcome));
   // A run in which nothing was acknowledged would show nothing.
   expect(outcome.counts['counter']).toBeGreaterThan(0);
+  if (scenarios[job.scenario ?? '']?.largestBytes) expect(outcome.counts['large values read']).toBeGreaterThan(0);
 }
 
 test.each(seeds(20, [361, 507, 541]))('seed %i', (seed) => holds({ seed }));

@@ -6,6 +6,7 @@ import type { Deployment, Ending, Host } from './deployment.ts';
 import { type WorkloadName, workloads } from './load.ts';
 import type { Rng } from './machine/product.ts';
 import type { Scenario } from './scenarios.ts';
+import * as store from './store-faults.ts';
 
 const pick = <T>(rng: Rng, choices: readonly T[]): T => choices[rng.below(choices.length)]!;
 
@@ -93,6 +94,43 @@ const draws: Record<string, Draw> = {
     run: (d) => act.partition(d, anyOrder(d).slice(1 + d.rng.below(d.hosts.length - 1)), outage(d)),
   },
   'restart on a full disk': { weight: 1, run: (d) => act.restartOnFullDisk(d, anyHost(d), ending(d), outage(d)) },
+  'fill disks': {
+    weight: 1,
+    run: (d) => store.fillDisks(d, anyOrder(d).slice(0, pick(d.rng, [1, 1, d.hosts.length])), outage(d)),
+  },
+  'crash at a write': {
+    weight: 3,
+    run(d) {
+      const hosts = anyOrder(d).slice(0, pick(d.rng, [1, d.hosts.length]));
+      return store.crashAtWrite(d, hosts, 1 + d.rng.below(6), pick(d.rng, ['log', 'chunks', 'chunks']));
+    },
+  },
+  'damage a file': {
+    weight: 2,
+    isPossible: ({ hosts }) => hosts.length >= 3,
+    async run(d) {
+      await untilRedundant(d);
+      const host = anyHost(d);
+      const isDown = d.rng.below(2) === 0;
+      if (isDown) await d.end(host, ending(d));
+      const how = pick(d.rng, [
+        'malformed',
+        'changed in some chunks',
+        ...(isDown ? ['emptied' as const] : []),
+      ] as const);
+      store.damage(d, host, how, pick(d.rng, [/rows/, /values/, /./]));
+      if (isDown) d.start(host);
+    },
+  },
+  'serve wrong chunks': {
+    weight: 1,
+    isPossible: ({ hosts, layout }) => hosts.length >= 3 && !layout.firstFounds,
+    async run(d) {
+      await untilRedundant(d);
+      const [empty, liar] = anyOrder(d) as [Host, Host];
+      await store.copyFromLiar(d, empty, liar);
+    },
+  },
   'lose a disk': {
     weight: 3,
     isPossible: ({ hosts }) => hosts.length >= 3,
@@ -161,6 +199,7 @@ export function drawScenario(rng: Rng): Scenario {
   const busy = pick(rng, Object.keys(workloads) as WorkloadName[]);
   // Each change of validators takes up to three intervals of empty batches, so most seeds shorten the interval.
   const checkpointInterval = rng.below(10) === 0 ? undefined : 16;
+  const largestBytes = pick(rng, [undefined, 80_000]);
   // Each process adds load, and each validator adds to the cost of a command.
-  return { layout, hosts, busy, checkpointInterval, speed: 5 / count ** 2, run: drawActions };
+  return { layout, hosts, busy, checkpointInterval, largestBytes, speed: 5 / count ** 2, run: drawActions };
 }

@@ -3,6 +3,7 @@ import * as act from './actions.ts';
 import { untilRedundant, untilWhole } from './calm.ts';
 import type { Deployment, Host, Setup } from './deployment.ts';
 import type { Pace } from './load.ts';
+import * as store from './store-faults.ts';
 
 export interface Scenario extends Setup, Pace {
   /** In place of the product's own. */
@@ -12,6 +13,7 @@ export interface Scenario extends Setup, Pace {
 }
 
 const three = { layout: 'addresses', hosts: [1, 1, 1], busy: 'counter', speed: 0.3 } as const;
+const large = { ...three, busy: 'tasks', speed: 1, largestBytes: 80_000, checkpointInterval: 16 } as const;
 const two = { ...three, hosts: [1, 1] };
 
 async function found(d: Deployment): Promise<void> {
@@ -148,6 +150,60 @@ export const scenarios: Record<string, Scenario> = {
       const backup = await act.backUp(d);
       await d.sleep(10_000);
       await act.recover(d, backup, []);
+    },
+  },
+  'crash-at-each-write': {
+    ...large,
+    async run(d) {
+      await found(d);
+      // The writes that follow a start are among them.
+      for (let count = 1; count <= 8; count++) {
+        await store.crashAtWrite(d, d.rng.below(2) === 0 ? d.hosts : d.hosts.slice(1), count, 'chunks');
+      }
+    },
+  },
+  'files-damaged-in-turn': {
+    ...large,
+    async run(d, a, b, c) {
+      await found(d);
+      for (const [host, how] of [
+        [a, 'malformed'],
+        [b, 'emptied'],
+        [c, 'changed in some chunks'],
+      ] as const) {
+        await d.end(host, 'stop');
+        store.damage(d, host, how);
+        d.start(host);
+        await untilRedundant(d);
+      }
+    },
+  },
+  'all-disks-full': {
+    ...large,
+    async run(d) {
+      await found(d);
+      await store.fillDisks(d, d.hosts, 8_000);
+    },
+  },
+  'wrong-chunks': {
+    ...large,
+    async run(d, a, b) {
+      await found(d);
+      await store.copyFromLiar(d, b, a);
+      await untilRedundant(d);
+    },
+  },
+  'crash-during-upgrade': {
+    ...large,
+    largestBytes: 8_000,
+    async run(d) {
+      for (const { machine } of d.hosts) machine.isOld = true;
+      await found(d);
+      await store.upgrade(d, d.hosts);
+      await store.crashAtWrite(d, d.hosts.slice(0, 1 + d.rng.below(3)), 1 + d.rng.below(3), 'chunks');
+      await untilWhole(d);
+      d.load.payloads.largestBytes = large.largestBytes;
+      await act.restart(d, d.hosts[0]!, 'kill', 1_000);
     },
   },
 };

@@ -10,6 +10,7 @@ import { drawScenario } from './plan.ts';
 import { Record } from './record.ts';
 import { type Scenario, scenarios } from './scenarios.ts';
 import type { Job, Outcome } from './simulator.ts';
+import { checkSpace } from './space.ts';
 
 const longestRunMs = 3_600_000;
 const usualInterval = coordinationParameters.checkpointInterval;
@@ -22,6 +23,7 @@ async function operate(deployment: Deployment, scenario: Scenario): Promise<void
   await untilWhole(deployment);
   const reader = deployment.programs[rng.below(deployment.programs.length)]!;
   await reader.process.run(() => load.verify(reader, reader.mesh!));
+  if (load.payloads.largestBytes > 0) await checkSpace(deployment, reader);
 }
 
 export async function simulate({ seed, scenario: name, verbose = false }: Job): Promise<Outcome> {

@@ -18,6 +18,7 @@ loadSourcesFrom(workerData.checkout);
 // Earlier commits have no chunk files.
 if (existsSync(join(workerData.checkout, 'src/storage/chunk-file.ts'))) {
   substitute('src/storage/chunk-file.ts', (await import('./machine/chunk-files.ts')).chunkFiles);
+  await import('./machine/quirks.ts');
 }
 substitute('src/p2p/libp2p/network.ts', { Libp2pNetwork: (await import('./machine/network.ts')).IpNetwork });
 // `createMesh` loads this lazily, and reading files would take real time in the middle of a run.

@@ -7,7 +7,7 @@ import { QuorateError } from '../../../../src/base/errors.ts';
 import { unusable } from '../../../../src/storage/whole-file.ts';
 import { type Changes, WriteBehindStore } from '../../../../src/storage/write-behind.ts';
 import { type Disk, type File, failure } from './disk.ts';
-import { call, makeDirectories, syncMs } from './files.ts';
+import { call, makeDirectories, syncMs, writing } from './files.ts';
 
 const fileAt = (disk: Disk, path: string) => disk.find(path) as File | undefined;
 
@@ -61,7 +61,7 @@ export const chunkFiles = {
         return file?.size ?? 0;
       },
       write: (changes) =>
-        call((disk) => write(disk, changes), syncMs).catch((error) => Promise.reject(unusable(path, error))),
+        writing('chunks', (disk) => write(disk, changes)).catch((error) => Promise.reject(unusable(path, error))),
     });
   },
   viewChunkFile: (path: string) =>

@@ -14,6 +14,8 @@ export class File {
   isLocked = false;
   /** The content of a chunk file, in place of `bytes`. Without it, such a file is damaged. */
   chunks: Map<string, Uint8Array> | undefined;
+  /** The size of the values whose list of chunks was damaged. Nothing names their chunks any more, so they may stay. */
+  orphanedBytes = 0;
 
   constructor(mode: number, now: number) {
     this.mode = mode;
@@ -43,7 +45,16 @@ export const failure = (code: string, path: string): Error =>
 const writeBackMs = 30_000;
 const zeros = Buffer.alloc(1 << 20);
 
+/** A write that a process is about to make. */
+export interface Write {
+  readonly kind: 'log' | 'chunks';
+  /** Makes it. A write to a log may be torn: only this share of it is made. */
+  make(share: number): void;
+}
+
 export class Disk {
+  /** Sees each write of a log or a chunk file first. If it returns true, the write neither happens nor returns. */
+  intercept: ((write: Write) => boolean) | undefined;
   /** While true, nothing that needs a new block succeeds. */
   isFull = false;
   readonly #root = new Directory();
@@ -69,6 +80,14 @@ export class Disk {
     const entry = this.find(path);
     if (entry === undefined) throw failure('ENOENT', path);
     return entry;
+  }
+
+  /** Returns all chunk files by path. */
+  chunkFiles(path = ''): [string, File][] {
+    return [...this.directory(path)].flatMap(([name, entry]): [string, File][] => {
+      if (entry instanceof Directory) return this.chunkFiles(`${path}/${name}`);
+      return entry.chunks === undefined ? [] : [[`${path}/${name}`, entry]];
+    });
   }
 
   directory(path: string): Directory {

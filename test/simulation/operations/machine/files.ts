@@ -2,11 +2,12 @@
 import * as realFs from 'node:fs';
 import * as realPromises from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { Directory, type Disk, type Entry, File, failure } from './disk.ts';
+import { Directory, type Disk, type Entry, File, failure, type Write } from './disk.ts';
 import { current } from './running.ts';
 
 const { O_CREAT, O_EXCL, O_TRUNC, O_DSYNC } = realFs.constants;
 const flagsOf: Record<string, number> = { r: 0, 'r+': 0, w: O_CREAT | O_TRUNC, wx: O_CREAT | O_EXCL };
+const sectorBytes = 512;
 const callMs = 0.2;
 export const syncMs = 4;
 
@@ -18,6 +19,15 @@ export function call<T>(work: (disk: Disk) => T, longestMs = callMs): Promise<T>
   const early = world.rng.below(2) === 0 ? attempt() : undefined;
   early?.catch(() => undefined); // The caller gets the error below.
   return new Promise((resolve) => process.after(world.rng.float() * longestMs, () => resolve(early ?? attempt())));
+}
+
+/** Runs a write that is synced, unless the operator's crash comes just then. */
+export function writing(kind: Write['kind'], work: (disk: Disk, share: number) => void): Promise<void> {
+  const write = (disk: Disk): Promise<void> | void => {
+    const isLast = disk.intercept?.({ kind, make: (share) => work(disk, share) });
+    return isLast ? new Promise(() => undefined) : work(disk, 1);
+  };
+  return call(write, syncMs).then((over) => over);
 }
 
 function openOn(disk: Disk, path: string, flags: string | number, mode = 0o644): Entry {
@@ -146,11 +156,15 @@ export const fs = inPlaceOf(realFs, {
     answer(opened, done);
   },
   write(to: Descriptor, bytes: Uint8Array, offset: number, length: number, position: number, done: Callback<number>) {
-    const write = (disk: Disk): number => {
-      disk.write(to.file, bytes.subarray(offset, offset + length), position, to.isSynced);
-      return length;
-    };
-    answer(call(write, syncMs), done);
+    const written = writing('log', (disk, share) => {
+      const made =
+        share === 1 ? length : Math.floor((position + length * share) / sectorBytes) * sectorBytes - position;
+      if (made > 0) disk.write(to.file, bytes.subarray(offset, offset + made), position, to.isSynced);
+    });
+    answer(
+      written.then(() => length),
+      done,
+    );
   },
   fdatasync({ file }: Descriptor, done: Callback<void>) {
     const synced = call((disk) => disk.sync(file), syncMs);

@@ -58,6 +58,10 @@ export class Machine {
   privateIp: string | undefined;
   disk: Disk;
   isOn = true;
+  /** Its processes serve wrong chunks. */
+  lies = false;
+  /** Its processes do not declare the new format of the agreed state, as those of release bfe389bf do not. */
+  isOld = false;
   sockets: Socket[] = [];
   readonly processes = new Set<OsProcess>();
   #lastPid = 100;

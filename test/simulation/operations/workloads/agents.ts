@@ -1,27 +1,30 @@
 /** Two agents that save notes, one with `merge` and one without. Saves are kept as docs/agents.md says. */
 import { type Record, type Risk, seconds } from '../record.ts';
+import type { Payloads } from './payloads.ts';
 import { type Client, patience, type Workload } from './workload.ts';
 
 interface Kind {
-  readonly options: { merge?(state: number[] | undefined, other: number[]): number[] };
+  readonly merges: boolean;
   /** When it may lose a save. */
   readonly risks: readonly Risk[];
 }
 
 const kinds: { [name: string]: Kind } = {
-  plain: { options: {}, risks: ['split', 'lost-disk', 'rollback'] },
-  merging: {
-    options: { merge: (state = [], other) => [...new Set([...state, ...other])] },
-    risks: ['lost-disk', 'rollback'],
-  },
+  plain: { merges: false, risks: ['split', 'lost-disk', 'rollback'] },
+  merging: { merges: true, risks: ['lost-disk', 'rollback'] },
 };
 
-export function agents(record: Record): Workload {
+export function agents(record: Record, payloads: Payloads): Workload {
   const saves: { readonly kind: string; readonly note: number; readonly at: number }[] = [];
   /** When each agent was started. One client does that: two starts on hosts that have not met would be a split. */
   const startedAt = new Map<string, number>();
   const starters = new Map<string, Client>();
   let notes = 0;
+
+  const stateOf = (all: readonly number[]): string => payloads.wrap(JSON.stringify(all));
+  const notesIn = (state = '[]'): number[] => JSON.parse(payloads.unwrap(state));
+  const merge = (state: string | undefined, other: string) =>
+    stateOf([...new Set([...notesIn(state), ...notesIn(other)])]);
 
   async function save(client: Client, kind: string): Promise<string> {
     const { mesh, signal } = client;
@@ -41,22 +44,22 @@ export function agents(record: Record): Workload {
 
   return {
     run(client) {
-      for (const [kind, { options }] of Object.entries(kinds)) {
-        client.mesh.agents.define<{ add(note: number): Promise<string>; read(): number[] }, number[]>(
+      for (const [kind, { merges }] of Object.entries(kinds)) {
+        client.mesh.agents.define<{ add(note: number): Promise<string>; read(): number[] }, string>(
           kind,
           (agent) => {
-            let state = agent.state ?? [];
+            let state = notesIn(agent.state);
             record.detail(`${client.name} runs the agent ${kind}, with ${state.length} notes`);
             return {
               async add(note) {
                 state = [...state, note];
-                await agent.save(state);
+                await agent.save(stateOf(state));
                 return client.name;
               },
               read: () => state,
             };
           },
-          options,
+          merges ? { merge } : {},
         );
         client.repeat(300, () => save(client, kind));
       }
@@ -72,6 +75,9 @@ export function agents(record: Record): Workload {
           record.violated('saves', `the ${kind} agent lost ${lost.length} of ${promised.length} saves: ${first}`);
         }
       }
+    },
+    async clear({ mesh }) {
+      for (const kind of Object.keys(kinds)) await mesh.agents.delete(kind);
     },
   };
 }

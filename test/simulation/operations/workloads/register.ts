@@ -5,19 +5,29 @@ import { type HistoryEvent, HistoryRecorder, historyFromEvents } from '../../../
 import { minimise } from '../../../linearizability/minimise.ts';
 import { type RegisterInput, type RegisterOutput, registerModel } from '../../../linearizability/models/register.ts';
 import type { Record } from '../record.ts';
+import type { Payloads } from './payloads.ts';
 import type { Client, Workload } from './workload.ts';
 
 const model = registerModel();
 
-async function perform({ mesh, signal }: Client, key: string, input: RegisterInput): Promise<RegisterOutput> {
-  const map = mesh.coordination.map<string | null>('registers');
-  if (input.type === 'read') return { type: 'read', value: null, version: 0, ...(await map.get(key, { signal })) };
-  if (input.type === 'write') return { type: 'write', ...(await map.set(key, input.value, { signal })) };
-  const { ok, version } = await map.compareAndSet(key, input.expected.version!, input.value, { signal });
+async function perform(
+  { mesh, signal }: Client,
+  key: string,
+  input: RegisterInput,
+  payloads: Payloads,
+): Promise<RegisterOutput> {
+  const map = mesh.coordination.map<string>('registers');
+  if (input.type === 'read') {
+    const entry = await map.get(key, { signal });
+    return { type: 'read', value: entry ? payloads.unwrap(entry.value) : null, version: entry?.version ?? 0 };
+  }
+  const value = payloads.wrap(input.value!);
+  if (input.type === 'write') return { type: 'write', ...(await map.set(key, value, { signal })) };
+  const { ok, version } = await map.compareAndSet(key, input.expected.version!, value, { signal });
   return { type: 'cas', swapped: ok, version };
 }
 
-export function register(record: Record): Workload {
+export function register(record: Record, payloads: Payloads): Workload {
   const events: HistoryEvent<RegisterInput, RegisterOutput>[] = [];
   const recorder = new HistoryRecorder<RegisterInput, RegisterOutput>(
     () => record.now,
@@ -31,7 +41,7 @@ export function register(record: Record): Workload {
     const key = `key-${record.rollbacks}`;
     const invocation = recorder.invoke(`${thread}/${client.process.pid}`, key, input);
     try {
-      const output = await perform(client, key, input);
+      const output = await perform(client, key, input, payloads);
       invocation.ok(output);
       version = output.version ?? version;
       return JSON.stringify({ ...input, ...output });
@@ -59,6 +69,10 @@ export function register(record: Record): Workload {
         const contradiction = verdict.kind === 'violation' ? minimise(model, operations) : undefined;
         record.violated('register', contradiction ? explain(model, contradiction) : `${key}: ${verdict.kind}`);
       }
+    },
+    async clear({ mesh }) {
+      for (let index = 0; index <= record.rollbacks; index++)
+        await mesh.coordination.map('registers').delete(`key-${index}`);
     },
   };
 }

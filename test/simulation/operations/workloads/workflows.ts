@@ -1,11 +1,12 @@
 /** Runs of a few steps: each run that was acknowledged finishes, and a step whose result is stored never runs again. */
 import { isQuorateError } from '../../../../src/index.ts';
 import { type Record, seconds } from '../record.ts';
+import type { Payloads } from './payloads.ts';
 import { type Client, patience, type Workload } from './workload.ts';
 
 const steps = ['first', 'second', 'third'];
 
-export function workflows(record: Record): Workload {
+export function workflows(record: Record, payloads: Payloads): Workload {
   const acknowledgedAt = new Map<string, number>();
   /** The results that the code of a run has received. */
   const finished = new Map<string, { readonly execution: number; readonly token: number; readonly at: number }>();
@@ -25,23 +26,25 @@ export function workflows(record: Record): Workload {
       record.violated('steps', `${name} runs ${step} again with token ${token}; ${then}`);
     }
     await process.sleep(rng.below(400));
-    return { execution: ++executions, token };
+    return { execution: ++executions, token, payload: payloads.wrap(step) };
   }
 
   return {
     run(client) {
-      const workflow = client.mesh.workflows.define('job', async (flow) => {
+      const workflow = client.mesh.workflows.define('job', async (flow, input: string) => {
         for (const name of steps) {
           const step = `the ${name} step of ${flow.id}`;
-          const result = await flow.step(name, ({ token }) => execute(client, step, token));
+          const { payload, ...result } = await flow.step(name, ({ token }) => execute(client, step, token));
+          if (payloads.unwrap(payload) !== step) record.violated('steps', `${step} has the result of another step`);
           const before = standing(step);
           if (before === undefined) finished.set(step, { ...result, at: record.now });
           else if (before.execution !== result.execution) record.violated('steps', `${step} has two results`);
         }
+        return payloads.wrap(`${payloads.unwrap(input)} done`);
       });
       client.repeat(600, async () => {
         const id = `run-${++runs}`;
-        await workflow.start(undefined, { id, signal: client.signal });
+        await workflow.start(payloads.wrap(id), { id, signal: client.signal });
         acknowledgedAt.set(id, record.now);
         return `started ${id}`;
       });
@@ -50,10 +53,23 @@ export function workflows(record: Record): Workload {
       for (const [id, at] of acknowledgedAt) {
         if (record.wasAtRisk(at, 'rollback')) continue;
         try {
-          await mesh.workflows.get(id).result(patience);
+          const result = payloads.unwrap((await mesh.workflows.get(id).result(patience)) as string);
+          if (result !== `${id} done`) record.violated('workflows', `${id} has the result '${result}'`);
         } catch (error) {
           if (!isQuorateError(error, 'NOT_FOUND')) throw error;
           record.violated('workflows', `${id} is lost; its start was acknowledged at ${seconds(at)}`);
+        }
+      }
+    },
+    async clear({ mesh }) {
+      // A start that was not acknowledged may have taken effect too.
+      for (let number = 1; number <= runs; number++) {
+        const run = mesh.workflows.get(`run-${number}`);
+        try {
+          await run.result(patience);
+          await run.delete();
+        } catch (error) {
+          if (!isQuorateError(error, 'NOT_FOUND')) throw error;
         }
       }
     },

@@ -21,6 +21,8 @@ export interface Workload {
   run(client: Client): void;
   /** Runs in one process at the end, when the mesh is whole again. */
   verify(client: Client): Promise<void>;
+  /** Then deletes all that may be large. */
+  clear?(client: Client): Promise<void>;
 }
 
 /** How long the mesh may take at the end to finish what is left: longer than any lease. */

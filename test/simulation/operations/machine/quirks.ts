@@ -1,0 +1,29 @@
+/** Lets single machines differ from the product: they serve wrong chunks, or keep their group in format 5. */
+import { substitute } from './hooks.ts';
+import { current } from './running.ts';
+
+const exchange = await import('../../../../src/p2p/chunks/chunk-exchange.ts');
+const format = await import('../../../../src/protocols/coordination/primitives/state-machines/format-machine.ts');
+
+function served(chunk: Uint8Array | undefined): Uint8Array | undefined {
+  const { lies, world } = current().machine;
+  if (!lies) return chunk;
+  const some = chunk ?? world.rng.bytes(100);
+  const at = world.rng.below(some.length);
+  return [Uint8Array.from(some).with(at, some[at]! ^ 1), some.subarray(0, at), undefined, chunk][world.rng.below(4)];
+}
+
+substitute('src/p2p/chunks/chunk-exchange.ts', {
+  ...exchange,
+  ChunkExchange: class extends exchange.ChunkExchange {
+    constructor(parts: ConstructorParameters<typeof exchange.ChunkExchange>[0]) {
+      super({ ...parts, read: (...given) => served(parts.read(...given)) });
+    }
+  },
+});
+
+substitute('src/protocols/coordination/primitives/state-machines/format-machine.ts', {
+  ...format,
+  withFormatMachine: (machines: Parameters<typeof format.withFormatMachine>[0]) =>
+    current().machine.isOld ? machines : format.withFormatMachine(machines),
+});
