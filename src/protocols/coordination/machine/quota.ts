@@ -16,7 +16,7 @@ export const commonShare = 0.9;
 export const reserveShare = 1.5;
 
 /** One share is left for a node that has stored nothing yet. */
-export const fairShare = ({ quota, nodes }: Pick<Totals, 'quota' | 'nodes'>): number => Math.floor(quota / (nodes + 1));
+const fairShare = ({ quota, nodes }: Pick<Totals, 'quota' | 'nodes'>): number => Math.floor(quota / (nodes + 1));
 
 /** Returns how many bytes may be in use after a command of a node that is then charged for `ofNode()` bytes. */
 export function limitFor(need: Need, totals: Totals, ofNode: () => number): number {

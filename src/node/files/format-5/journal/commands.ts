@@ -6,13 +6,11 @@ import { bytes, integer, name, node, row, trace, whole } from '../../../../proto
 /** Maximum number of calls in one run: steps, sleeps, waits and child runs. */
 export const maxCalls = 10_000;
 /** Maximum number of workflows that one node can serve. Each version counts separately. */
-export const maxServed = 100;
+const maxServed = 100;
 /** Maximum length of a node's name, in characters. */
-export const maxNodeName = 80;
+const maxNodeName = 80;
 /** Kept short, because an unresponsive node keeps its runs for this long. */
 const maxLeaseMs = 60_000;
-/** Maximum size of the entries in one command, in bytes. The rest of the command is reserved for names. */
-export const maxBatchBytes = 40 * 1024;
 
 /** The name of a call. It has room for a prefix, as in `event <name>` and `approval <name>`. */
 const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
@@ -34,7 +32,6 @@ const written = v.variant('kind', [
 export type Written = v.InferOutput<typeof written>;
 
 const controls = ['signal', 'approve', 'cancel', 'pause', 'resume'] as const;
-export type Control = (typeof controls)[number];
 
 export const journalCommands = v.variant('kind', [
   v.strictObject({
@@ -166,8 +163,6 @@ export const ownedSchema = v.strictObject({
   runs: v.array(v.tuple([v.string(), v.string(), integer, integer, integer])),
   next: v.optional(integer),
 });
-/** [index of the first appended entry, new length of the journal, agreed time]. */
-export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 
 /** Returns the topic that notifies a node of changes to the runs that it owns. */
 export const nodeTopic = (of: string): string => `journal/node/${of}`;

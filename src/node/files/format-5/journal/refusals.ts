@@ -1,7 +1,7 @@
 /** The refusals of the journal, and their wording. */
 import { defineRefusals } from '../../../../protocols/coordination/client/refusals.ts';
 
-export const { accepted, refused, tooMany } = defineRefusals({
+export const { refused, tooMany } = defineRefusals({
   limits: {
     runs: 'open workflow runs',
     'run-bytes': 'bytes of workflow runs, half of that for one node',

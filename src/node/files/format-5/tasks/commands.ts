@@ -6,23 +6,23 @@ import { bytes, integer, knownNode, name, trace, whole } from '../../../../proto
 import { maxLeaseMs, minLeaseMs } from '../../../../protocols/coordination/primitives/grants/commands.ts';
 
 /** Maximum encoded size of a progress note or of an answer to a question. */
-export const maxNoteBytes = 4_096;
-export const maxCriteriaBytes = 1_024;
+const maxNoteBytes = 4_096;
+const maxCriteriaBytes = 1_024;
 /** Maximum length of a question or an error message, in characters. Longer error messages are truncated. */
-export const maxTextLength = 1_000;
+const maxTextLength = 1_000;
 export const maxQuestions = 8;
 /** Maximum number of questions in one list of open questions. */
 export const maxPageQuestions = 64;
 /** Maximum number of dependencies of one task. */
-export const maxAfter = 64;
-export const maxAttempts = 1_000;
+const maxAfter = 64;
+const maxAttempts = 1_000;
 export const maxBackoffMs = 3_600_000;
 /** Longest time that a rate limit may postpone a task. Limits on totals span at most a month. */
-export const maxPauseMs = 31 * 86_400_000;
+const maxPauseMs = 31 * 86_400_000;
 /** Maximum number of criteria that one `take` can list as met by its agent. */
-export const maxFits = 32;
+const maxFits = 32;
 /** Longest time that a worker stays in the wait list without repeating its `take`. */
-export const maxWaitMs = 60_000;
+const maxWaitMs = 60_000;
 /** The largest timestamp that a `Date` can hold. */
 const maxTime = 8.64e15;
 
@@ -178,8 +178,6 @@ export const taskRecord = v.strictObject({
 });
 export type TaskRecord = v.InferOutput<typeof taskRecord>;
 
-export const taskPage = v.strictObject({ tasks: v.array(taskRecord), next: v.optional(whole()) });
-
 /** Questions that wait for a human, oldest task first. */
 export const openQuestions = v.array(
   v.strictObject({
@@ -203,10 +201,6 @@ export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v
 export const waiterRecord = v.strictObject({ queue, holder, until: v.number() });
 export type Waiter = v.InferOutput<typeof waiterRecord>;
 
-/** Emitted when a task changes. */
-export const changeEvent = v.object({ key: v.string() });
 export const changesOf = (queue: string): string => `tasks/changes/${queue}`;
 
-/** Emitted when the waiting worker `id` is assigned a task, or when a task with the criteria `for` becomes ready. */
-export const readyEvent = v.object({ id: v.optional(v.string()), for: v.optional(bytes()) });
 export const readyOf = (queue: string): string => `tasks/ready/${queue}`;

@@ -46,7 +46,7 @@ import {
 const keepEndedMs = 3_600_000;
 const keepFailedMs = 604_800_000;
 /** An open task fails after this long without activity, so that abandoned tasks free their space. Milliseconds. */
-export const keepOpenMs = 30 * 86_400_000;
+const keepOpenMs = 30 * 86_400_000;
 /** How far in the future `notBefore` may be, in milliseconds. */
 const maxAheadMs = 366 * 86_400_000;
 /** Share of the capacity that new tasks may fill. The rest is reserved for notes, errors, questions and answers. */

@@ -1,7 +1,7 @@
 /** The refusals of task queues, and their wording. */
 import { defineRefusals } from '../../../../protocols/coordination/client/refusals.ts';
 
-export const { accepted, refused, tooMany } = defineRefusals({
+export const { refused, tooMany } = defineRefusals({
   limits: {
     'questions-per-task': 'questions of one task',
     'task-bytes': 'bytes of tasks, half of that for one node',

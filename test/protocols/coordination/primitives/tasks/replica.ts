@@ -28,7 +28,7 @@ function read(answer: Uint8Array): Told {
   return decoded.value as Told;
 }
 
-export const newTask = (key: string, fields: Fields = {}): Fields => ({
+const newTask = (key: string, fields: Fields = {}): Fields => ({
   ...{ key, input: encode(1), priority: 0, after: [], notBefore: 0, attempts: 1_000, backoffMs: 0 },
   ...fields,
 });
