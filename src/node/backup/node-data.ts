@@ -44,3 +44,6 @@ export const matchesName = ([name, bytes]: StoredRecord): boolean =>
 export function groupInFiles(files: NodeFiles, file: string): GroupDefinition | undefined {
   return decodeDefinition(Buffer.from(Buffer.from(files[file] ?? []).toString('latin1'), 'hex'));
 }
+
+/** Keeps the process alive, which a clock's `pause` does not: a backup may be all that the process does. */
+export const wait = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

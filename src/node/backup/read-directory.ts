@@ -7,7 +7,7 @@
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { statesName } from '../../agents/states/own-store.ts';
-import { pause, realClock } from '../../base/runtime/clock.ts';
+import { realClock } from '../../base/runtime/clock.ts';
 import { graceMs } from '../../protocols/coordination/values/group-values.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
 import { logName } from '../../protocols/pbft/driver/write-ahead-log.ts';
@@ -16,7 +16,7 @@ import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
-import { isKept, keyName, matchesName, type NodeData, type RecordBatch, type StoredRecord } from './node-data.ts';
+import { isKept, keyName, matchesName, type NodeData, type RecordBatch, type StoredRecord, wait } from './node-data.ts';
 import { countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
 
 export interface ReadOptions {
@@ -92,7 +92,7 @@ class DirectoryReader {
       const began = realClock.now();
       const content = await readValidatorLog(path);
       const ofRows = await this.#view(rows);
-      if (waitMs > 0) await pause(realClock, waitMs);
+      if (waitMs > 0) await wait(waitMs);
       const ofValues = await this.#viewUnlessDamaged(values);
       const isLate = realClock.now() - began > maxReadMs;
       if (isLate && Buffer.compare(content, await readValidatorLog(path)) !== 0) continue;
@@ -183,7 +183,7 @@ async function readValidatorLog(path: string): Promise<Uint8Array> {
     const found = readLog(Uint8Array.from(content), group ?? new Uint8Array(0));
     if (found.ok) return content;
     if (reads === maxReads) throw new Error(`${path} is damaged: at byte ${found.offset} ${found.why}`);
-    await pause(realClock, readAgainMs);
+    await wait(readAgainMs);
   }
 }
 

@@ -1,6 +1,6 @@
 /** The rows and large values that belong to a validator's log, read without running the validator. */
 import { encodeReference } from '../../base/encoding/value-reference.ts';
-import { pause, realClock } from '../../base/runtime/clock.ts';
+import { realClock } from '../../base/runtime/clock.ts';
 import { coordinationParameters } from '../../protocols/coordination/machine/limits.ts';
 import { CoordinationMachine, rowsRootOf } from '../../protocols/coordination/machine/machine.ts';
 import type { KnownValue, MachineValues } from '../../protocols/coordination/machine/value-counts.ts';
@@ -16,7 +16,7 @@ import { RowTree } from '../../storage/tree/row-tree.ts';
 import { type PageSource, pagesOf } from '../../storage/tree/stored-pages.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { unrestorable } from './backup-file.ts';
-import { groupInFiles, type NodeFiles } from './node-data.ts';
+import { groupInFiles, type NodeFiles, wait } from './node-data.ts';
 
 export interface StoredLog {
   /** The names of its stores in the data directory. */
@@ -90,7 +90,7 @@ const perTurn = 256;
 /** Throws `DATA_DIR_UNUSABLE` if a page of the root is missing or damaged. */
 export async function checkRows(store: PageSource, root: Hash | undefined): Promise<void> {
   let count = 0;
-  for (const _ of pagesOf(store, root)) if (++count % perTurn === 0) await pause(realClock, 0);
+  for (const _ of pagesOf(store, root)) if (++count % perTurn === 0) await wait(0);
 }
 
 /** Throws `INVALID_ARGUMENT` unless the pages that came from `source` are all those of the root. */
@@ -105,7 +105,7 @@ async function countAll<T>(after: (last: T | undefined) => T[], counts: (item: T
   let count = 0;
   for (let items = after(undefined); items.length > 0; items = after(items.at(-1))) {
     count += items.filter(counts).length;
-    await pause(realClock, 0);
+    await wait(0);
   }
   return count;
 }

@@ -1,8 +1,10 @@
 /** Backups and recoveries of a state that lies in stores: rows, large values and saved states. */
+import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { backupDataDir, checkStoredFiles, ensureNodeKey, recoverDataDir, restoreDataDir } from '../../../src/admin.ts';
@@ -142,6 +144,19 @@ it('has every value that its log uses, while values are replaced and checkpoints
     await Promise.all(load);
   }
   for (const backup of backups) expect(await recoverDataDir(path(), { backup })).toMatchObject({ losses: [] });
+});
+
+it('does each job to its end in a process that has nothing else to do', { tags: ['large'] }, async () => {
+  const script = `
+    const { backupDataDir, checkStoredFiles, recoverDataDir, restoreDataDir } = await import(process.argv[1]);
+    const [, , from, backup, dataDir] = process.argv;
+    await backupDataDir(from, backup);
+    await restoreDataDir(backup, dataDir, { validator: 'alone' });
+    await recoverDataDir(dataDir);
+    console.log((await checkStoredFiles(dataDir))[0].level);`;
+  const admin = new URL('../../../src/admin.ts', import.meta.url).href;
+  const args = ['--input-type=module', '-e', script, admin, path('node'), path(), path()];
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('ok\n');
 });
 
 describe('a damaged directory', { tags: ['large'] }, () => {
