@@ -1,6 +1,6 @@
 /**
  * Agreed state on disk, with three validators in processes of their own.
- * `npm run bench -- storage [--backlog 1000000] [--transferMB 1000] [--tasks 10000] [--json]`
+ * `npm run bench -- storage [--backlog 1000000] [--transferMB 1000] [--tasks 10000] [--semiSpaceMB 16] [--json]`
  * A quick run: `--backlog 20000 --transferMB 50 --tasks 2000`.
  */
 import { benchArguments, report } from './harness.ts';
@@ -10,9 +10,14 @@ import { restartFigures, transferFigures } from './storage/recovery.ts';
 import { saveFigures } from './storage/saves.ts';
 import { sqliteFigures } from './storage/sqlite.ts';
 
-const { json, backlog, transferMB, tasks } = benchArguments({ backlog: 1_000_000, transferMB: 1_000, tasks: 10_000 });
+const { json, backlog, transferMB, tasks, semiSpaceMB } = benchArguments({
+  backlog: 1_000_000,
+  transferMB: 1_000,
+  tasks: 10_000,
+  semiSpaceMB: 0,
+});
 
-await using group = await Group.start();
+await using group = await Group.start(semiSpaceMB);
 const parts = {
   saves: () => saveFigures(group),
   backlog: () => backlogFigures(group, backlog, tasks),

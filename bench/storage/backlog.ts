@@ -97,6 +97,9 @@ export async function backlogFigures(
     const worked = await measure();
     figures[`validatorRssMBAt${labelOf(size)}`] = Math.max(filled.rssMB, worked.rssMB);
     figures[`validatorCpuUsPerTaskAt${labelOf(size)}`] = (worked.cpuUs - filled.cpuUs) / tasks;
+    figures[`validatorLiveMBAt${labelOf(size)}`] = Math.max(
+      ...(await Promise.all(group.founders.map((one) => one.ask('liveMB')))),
+    );
     longestBlockMs = Math.max(longestBlockMs, filled.blockedMs, worked.blockedMs);
     waiting = size;
   }

@@ -1,9 +1,11 @@
 /** The mesh of `bench/storage.ts`: validators in processes of their own, and this process as their client. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buildSync } from 'esbuild';
+import { buildPrograms } from '../../scripts/build.ts';
 import { ensureNodeKey } from '../../src/admin.ts';
 import { createMesh, type Mesh, type MeshOptions, type NodeId } from '../../src/index.ts';
 import { freePort } from '../harness.ts';
@@ -17,16 +19,18 @@ export class Validator {
   readonly id: NodeId;
   readonly dataDir: string;
   readonly address: string;
+  readonly #flags: string[];
   #process: ChildProcess | undefined;
 
-  private constructor(id: NodeId, dataDir: string, port: number) {
+  private constructor(id: NodeId, dataDir: string, port: number, flags: string[]) {
+    this.#flags = flags;
     this.id = id;
     this.dataDir = dataDir;
     this.address = `/ip4/127.0.0.1/tcp/${port}`;
   }
 
-  static async prepare(dataDir: string): Promise<Validator> {
-    return new Validator(await ensureNodeKey(dataDir), dataDir, await freePort());
+  static async prepare(dataDir: string, flags: string[]): Promise<Validator> {
+    return new Validator(await ensureNodeKey(dataDir), dataDir, await freePort(), flags);
   }
 
   async start(founders: readonly Validator[]): Promise<void> {
@@ -38,8 +42,7 @@ export class Validator {
       bootstrap: founders.filter((one) => one !== this).map(({ address }) => address),
       coordination: { ...named, changes: 'trust', quotaBytes },
     };
-    // Options such as --cpu-prof are passed on.
-    this.#process = fork(join(import.meta.dirname, 'validator.ts'), [JSON.stringify(options)]);
+    this.#process = fork(join(this.dataDir, '../validator.js'), [JSON.stringify(options)], { execArgv: this.#flags });
     await this.#answer();
   }
 
@@ -83,17 +86,23 @@ export class Group implements AsyncDisposable {
     this.mesh = mesh;
   }
 
-  static async start(): Promise<Group> {
+  /** `semiSpaceMB` limits the young generation of the validators' heaps. 0 leaves that to Node.js. */
+  static async start(semiSpaceMB: number): Promise<Group> {
     const folder = mkdtempSync(join(tmpdir(), 'storage-'));
+    const flags = ['--expose-gc', ...(semiSpaceMB > 0 ? [`--max-semi-space-size=${semiSpaceMB}`] : [])];
     const founders: Validator[] = [];
-    for (const name of ['a', 'b', 'c']) founders.push(await Validator.prepare(join(folder, name)));
-    const newcomer = await Validator.prepare(join(folder, 'd'));
+    for (const name of ['a', 'b', 'c']) founders.push(await Validator.prepare(join(folder, name), flags));
+    const newcomer = await Validator.prepare(join(folder, 'd'), flags);
     // Gigabytes must not stay behind after an error or Ctrl-C either.
     process.on('exit', () => {
       for (const one of [...founders, newcomer]) void one.kill();
       rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
     });
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
+    // The validators run what users install. The sources would cost seconds at each start, and memory.
+    await buildPrograms(join(folder, 'dist'));
+    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    buildSync({ entryPoints: [join(import.meta.dirname, 'validator.ts')], outdir: folder });
     await Promise.all(founders.map((one) => one.start(founders)));
     await founders[0]?.ask('commit');
     const mesh = await createMesh({

@@ -10,19 +10,26 @@ import type { Group, Validator } from './group.ts';
 const valueBytes = 4e6;
 const longestTransferMs = 1_200_000;
 
-/** The time includes the start of Node.js and the loading of the sources. */
+/** The time includes the start of Node.js and of the mesh. */
 export async function restartFigures({ founders, mesh }: Group): Promise<Record<string, number>> {
   const before = await mesh.coordination.queues();
   await Promise.all(founders.map((one) => one.kill()));
   const began = performance.now();
+  let restartToRunningMs = 0;
   const commits = founders.map(async (one) => {
     await one.start(founders);
+    restartToRunningMs = performance.now() - began;
     await one.ask('commit');
     return performance.now() - began;
   });
   const restartToFirstCommitMs = Math.min(...(await Promise.all(commits)));
+  const used = await Promise.all(founders.map((one) => one.ask('measure')));
   assert.deepEqual(await mesh.coordination.queues({ timeoutMs: 60_000 }), before);
-  return { restartToFirstCommitMs };
+  return {
+    restartToFirstCommitMs,
+    restartToRunningMs,
+    restartCpuMs: Math.max(...used.map(({ cpuUs }) => cpuUs)) / 1e3,
+  };
 }
 
 /** Large inputs fill what the backlog lacks of `megabytes`. */

@@ -1,22 +1,35 @@
-/** A validator of `bench/storage.ts`. It answers each message of its parent with one. */
+/** A validator of `bench/storage.ts`. It runs beside a build of the package, and answers each message of its parent. */
 import { flushCompileCache } from 'node:module';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { createMesh, type MeshOptions, type NodeId } from '../../src/index.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import type * as Quorate from '../../src/index.ts';
 
 process.on('disconnect', () => process.exit());
-const mesh = await createMesh(JSON.parse(process.argv[2] ?? '') as MeshOptions);
+const { createMesh }: typeof Quorate = await import(new URL('dist/index.js', import.meta.url).href);
+const mesh = await createMesh(JSON.parse(process.argv[2] ?? '') as Quorate.MeshOptions);
 const delays = monitorEventLoopDelay({ resolution: 5 });
 delays.enable();
 
 const requests = {
   commit: () => mesh.coordination.counter('commits').add(1, { timeoutMs: 60_000 }),
-  add: (node: NodeId) => mesh.coordination.validators.add(node, { timeoutMs: 60_000 }),
+  add: (node: Quorate.NodeId) => mesh.coordination.validators.add(node, { timeoutMs: 60_000 }),
   /** `blockedMs` is the longest delay of the event loop since the last time. */
   measure() {
     const blockedMs = delays.max / 1e6;
     delays.reset();
     const { user, system } = process.cpuUsage();
     return { rssMB: process.memoryUsage.rss() / 1e6, cpuUs: user + system, blockedMs };
+  },
+  /** Returns the memory of objects and buffers that a garbage collection leaves. */
+  async liveMB() {
+    // Buffers are freed one collection later.
+    for (const _ of [1, 2]) {
+      globalThis.gc?.();
+      await delay(50);
+    }
+    delays.reset();
+    const { heapUsed, external } = process.memoryUsage();
+    return (heapUsed + external) / 1e6;
   },
   status: () => mesh.status(),
 };
