@@ -1,7 +1,7 @@
 /**
  * A log that an earlier state of this code has written is read by this one, with all that validators agreed on in it.
  *
- * When a stored format changes on purpose, raise its version (`log-frames.ts`, `snapshotFormat` in `machine.ts`), say so in docs/protocol/commands.md, and write the files anew:
+ * Its state is in format 5, which is frozen. When the log's format changes on purpose, raise its version (`log-frames.ts`), say so in docs/protocol/commands.md, and write the files anew:
  *
  *     RENEW_STORED_LOG=1 npx vitest run test/protocols/coordination/stored-log.test.ts
  *

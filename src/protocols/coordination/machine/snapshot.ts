@@ -4,7 +4,7 @@ import { decodeValue } from '../../../base/encoding/codec.ts';
 import type { Hash } from '../../../storage/chunk-store.ts';
 import { knownNode } from './shapes.ts';
 
-/** Increase this when the same commands lead to other answers or snapshots. `stored-log.test.ts` detects that. */
+/** Increase this when the same commands lead to other answers or snapshots. `stored-rows.test.ts` detects that. */
 export const rowsFormat = 6;
 /** The last format without rows. It only adds optional fields to format 4. */
 export const memoryFormat = 5;

@@ -1,0 +1,56 @@
+/**
+ * Stored commands of every kind must lead to the same answers, events and pages as when they were stored. Otherwise
+ * validators of two releases would diverge: raise the format. `RENEW_STORED_LOG=1` writes the file again.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { decodeState, encodeState, encodeValue } from '../../../src/base/encoding/codec.ts';
+import { encodeReference } from '../../../src/base/encoding/value-reference.ts';
+import { rowsRootOf } from '../../../src/protocols/coordination/machine/machine.ts';
+import { Known, Replica, type Step, steps } from './machine/everything.ts';
+
+const file = join(import.meta.dirname, 'stored-log/format-6.gz');
+
+function outcomeOf(commands: readonly Step[]) {
+  const [replica, told] = [new Replica(), createHash('sha256')];
+  for (const step of commands) told.update(encodeValue(replica.step(step)));
+  const snapshot = replica.machine.snapshot();
+  const pages = replica.machine.tree.store.names('', 1_000).length;
+  return { told: told.update(snapshot).digest('hex'), root: rowsRootOf(snapshot), pages };
+}
+
+function renew() {
+  const [replica, known] = [new Replica(), new Known()];
+  const large = { hash: 'ab'.repeat(32), bytes: 1 << 20 };
+  const entries = Array.from({ length: 300 }, (_, n) => [`k${(n * 37) % 300}`, encodeValue('x'.repeat(n))] as const);
+  const first = [
+    { kind: 'storage.quota', bytes: 1e9 },
+    { kind: 'values.reserve', ...large, need: 'new' },
+    ...[['large', encodeReference(large)], ...entries].map(([key, value]) => ({
+      kind: 'map.set',
+      name: 'm',
+      key,
+      value,
+    })),
+  ].map((command) => ({ client: 0, afterMs: 0, command }));
+  const commands = [...first, ...fc.sample(steps, { seed: 6, numRuns: 20 }).flat()].map((plan) => {
+    const step = { ...plan, command: known.filled(plan) };
+    known.learn(step, replica.step(step).answer);
+    return step;
+  });
+  writeFileSync(file, gzipSync(encodeState([commands, outcomeOf(commands)])));
+}
+
+test('commands in format 6 lead to what they led to', () => {
+  if (process.env['RENEW_STORED_LOG'] !== undefined) renew();
+  const [commands, outcome] = (decodeState(gunzipSync(readFileSync(file))) as { value: unknown }).value as [
+    Step[],
+    object,
+  ];
+  expect(commands.length).toBeGreaterThan(1_000);
+  expect(outcomeOf(commands)).toEqual(outcome);
+});
