@@ -10,7 +10,7 @@ import { QuorateError } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
 import type { NodeHealth } from '../base/reporting/finding.ts';
 import { Log } from '../base/reporting/log.ts';
-import { type Clock, type Rng, realClock, realRng } from '../base/runtime/clock.ts';
+import { type Clock, pooledRng, type Rng, realClock } from '../base/runtime/clock.ts';
 import { Emitter } from '../base/runtime/emitter.ts';
 import { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import { Lifecycle } from '../base/runtime/lifecycle.ts';
@@ -449,7 +449,9 @@ class Node<Custom> implements Mesh<Custom> {
 
 const thisMachine: Ground = {
   clock: realClock,
-  rng: realRng,
+  get rng() {
+    return pooledRng();
+  },
   telemetry: (options) => openTelemetry(options, version),
   async assemble(assembly) {
     const { mode, signal } = assembly.options;

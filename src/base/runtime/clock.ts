@@ -89,22 +89,25 @@ export function pause(clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSig
   });
 }
 
-/** Random bytes that were not given out yet. Asking the system costs as much for 16 bytes as for 2,000. */
-let pool = new Uint8Array(0);
-const poolBytes = 2_048;
-
-function pooledBytes(length: number): Uint8Array {
-  if (pool.length < length) pool = new Uint8Array(randomBytes(Math.max(length, poolBytes)));
-  const bytes = pool.slice(0, length);
-  pool = pool.fill(0, 0, length).subarray(length);
-  return bytes;
-}
-
 export const realRng: Rng = {
   float: () => Math.random(),
   below: (bound) => Math.floor(Math.random() * bound),
-  bytes: pooledBytes,
+  bytes: (length) => new Uint8Array(randomBytes(length)),
 };
+
+const poolBytes = 2_048;
+
+/** Returns `realRng` with a stock of bytes of its own. Asking the system costs as much for 16 bytes as for 2,000. */
+export function pooledRng(): Rng {
+  let pool = new Uint8Array(0);
+  const bytes = (length: number): Uint8Array => {
+    if (pool.length < length) pool = new Uint8Array(randomBytes(Math.max(length, poolBytes)));
+    const taken = pool.slice(0, length);
+    pool = pool.fill(0, 0, length).subarray(length);
+    return taken;
+  };
+  return { ...realRng, bytes };
+}
 
 /** Returns a seeded generator (sfc32) for simulations and property tests. The same seed gives the same sequence. */
 export function seededRng(seed: number): Rng {

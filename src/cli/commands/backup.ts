@@ -77,7 +77,7 @@ export const restore = command({
 
 export const recover = command({
   name: 'recover',
-  summary: 'continue a mesh that has lost too many validators, from the disk or backup of one',
+  summary: 'continue a mesh from one validator',
   input: {
     dataDir: requiredOption('--data-dir <dir>', "a stopped validator's directory, or with --backup a new one", text),
     backup: option('--backup <file>', "a file from 'quorate backup'", text),
