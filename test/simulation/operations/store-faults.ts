@@ -15,7 +15,7 @@ export async function crashAtWrite(d: Deployment, hosts: readonly Host[], count:
   const share = [0, 1, d.rng.float()][d.rng.below(3)]!;
   let left = count;
   disk.intercept = ({ kind, make }) => {
-    if (left === 0) return true;
+    if (left === 0) return kind === 'chunks';
     if ((only ?? kind) !== kind || --left > 0) return false;
     d.record.count(`crashes at a write of ${kind}`);
     if (share > 0) make(share);
@@ -25,8 +25,11 @@ export async function crashAtWrite(d: Deployment, hosts: readonly Host[], count:
   d.does(`wait for write ${count} of ${only ?? 'any file'} on ${hosts[0]!.name}`);
   await Promise.race([reached.promise, d.sleep(longestWaitMs)]);
   d.downSince = d.world.now - 1_000;
+  // Chunk files may hang for a moment first. Whoever does not wait for them acknowledges what is then lost.
+  for (const { machine } of hosts) machine.disk.intercept = ({ kind }) => kind === 'chunks';
+  if (d.rng.below(3) > 0) await d.sleep(d.rng.below(600));
   await Promise.all(hosts.map((host) => d.end(host, 'power')));
-  disk.intercept = undefined;
+  for (const { machine } of hosts) machine.disk.intercept = undefined;
   await d.sleep(d.rng.below(1_000));
   await act.startAll(d, hosts);
 }
