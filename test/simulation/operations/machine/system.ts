@@ -37,10 +37,13 @@ export const crypto = {
   },
 };
 
+/** Earlier commits pass no options before the callback. */
+const callbackIn = (rest: readonly unknown[]) => rest.at(-1) as () => void;
+
 export const zlib = {
   ...realZlib,
-  gzip: (bytes: Uint8Array, _: object, done: () => void) => inPool(realZlib.gzipSync(bytes, { level: 1 }), done),
-  gunzip: (bytes: Uint8Array, _: object, done: () => void) => inPool(realZlib.gunzipSync(bytes), done),
+  gzip: (bytes: Uint8Array, ...rest: unknown[]) => inPool(realZlib.gzipSync(bytes, { level: 1 }), callbackIn(rest)),
+  gunzip: (bytes: Uint8Array, ...rest: unknown[]) => inPool(realZlib.gunzipSync(bytes), callbackIn(rest)),
 };
 
 export const os = inPlaceOf(realOs, {
