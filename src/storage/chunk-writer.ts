@@ -1,5 +1,6 @@
 /** The thread that writes a chunk file. Each file has its own, so a large write to one delays no other. */
-import { type MessagePort, Worker } from 'node:worker_threads';
+import { EventEmitter } from 'node:events';
+import { Worker } from 'node:worker_threads';
 import type { Changes } from './write-behind.ts';
 
 /** `lengths` has -1 for a delete. `bytes` holds the new chunks one after another. */
@@ -26,22 +27,59 @@ const tuning = {
   idleMs: 2_000,
 };
 
+type Settings = typeof tuning & { readonly file: string };
+
+function startWorker(workerData: Settings): Worker {
+  const program = `const { parentPort: port, workerData } = process.getBuiltinModule('node:worker_threads');
+    const handle = (${writeChunks})(workerData, (report) => port.postMessage(report), (work) => work());
+    port.on('message', (request) => { handle(request); if (request === 'close') process.exit(); });`;
+  return new Worker(program, {
+    eval: true,
+    workerData,
+    // The application's flags and preloaded modules are not meant for this thread.
+    execArgv: ['--no-warnings'],
+    env: {},
+    resourceLimits: { maxYoungGenerationSizeMb: 1 },
+  });
+}
+
+/** Stands in for the thread where Node's permission model allows none. The process then waits for each sync. */
+class OnThisThread extends EventEmitter {
+  readonly #handle: (request: Request | 'close') => void;
+
+  constructor(settings: Settings) {
+    super();
+    this.#handle = writeChunks(settings, (report) => this.emit('message', report), this.#guard);
+  }
+
+  readonly #guard = (work: () => void): void => {
+    try {
+      work();
+    } catch (error) {
+      this.emit('error', error);
+    }
+  };
+
+  postMessage(request: Request | 'close'): void {
+    this.#guard(() => this.#handle(request));
+    if (request === 'close') this.emit('exit');
+  }
+
+  ref(): void {}
+
+  unref(): void {}
+}
+
 export class ChunkWriter {
-  readonly #worker: Worker;
+  readonly #worker: Pick<Worker, 'postMessage' | 'ref' | 'unref'> & EventEmitter;
   readonly #ended: Promise<void>;
   #answer: PromiseWithResolvers<void> | undefined;
   #failure: unknown;
 
   /** The file must exist. `onSize` gets the bytes of the file and its log whenever they may have changed. */
   constructor(file: string, onSize: (bytes: number) => void) {
-    this.#worker = new Worker(`(${writeChunks})()`, {
-      eval: true,
-      workerData: { file, ...tuning },
-      // The application's flags and preloaded modules are not meant for this thread.
-      execArgv: ['--no-warnings'],
-      env: {},
-      resourceLimits: { maxYoungGenerationSizeMb: 1 },
-    });
+    const settings = { file, ...tuning };
+    this.#worker = process.permission?.has('worker') === false ? new OnThisThread(settings) : startWorker(settings);
     this.#worker.on('message', (report: Report) => {
       onSize(report.bytes);
       if (report.kind === 'written') this.#answer?.resolve();
@@ -87,13 +125,14 @@ export class ChunkWriter {
  * The thread's program. It runs from its source text, so that it needs no file of its own in an application's bundle.
  * It may use nothing else from this module. Its functions are methods, because bundlers wrap other named functions.
  */
-function writeChunks(): void {
-  const { parentPort, workerData } = process.getBuiltinModule('node:worker_threads');
+function writeChunks(
+  { file, logBytes, sparePages, stepMs, idleMs }: Settings,
+  report: (report: Report) => void,
+  guard: (work: () => void) => void,
+): (request: Request | 'close') => void {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
   const { statSync } = process.getBuiltinModule('node:fs');
   const { crc32 } = process.getBuiltinModule('node:zlib');
-  const port = parentPort as MessagePort;
-  const { file, logBytes, sparePages, stepMs, idleMs } = workerData as typeof tuning & { file: string };
   const database = new DatabaseSync(file);
   database.exec(`PRAGMA busy_timeout = 5000; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA cache_size = -4096;
     PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${logBytes}`);
@@ -137,7 +176,7 @@ function writeChunks(): void {
       }
       clearTimeout(timer);
       if (isLast && checkpointAt === logBytes) return;
-      timer = setTimeout(() => thread.tidy(isIdle || !shrinks), shrinks ? stepMs : idleMs);
+      timer = setTimeout(() => guard(() => thread.tidy(isIdle || !shrinks)), shrinks ? stepMs : idleMs).unref();
     },
     /** The cost of returning a page grows with the number of free pages, so a step is bounded by time. */
     shrink(free: number): void {
@@ -151,12 +190,12 @@ function writeChunks(): void {
       database.exec('COMMIT');
     },
     report(kind: Report['kind']): void {
-      port.postMessage({ kind, bytes: statSync(file).size + statSync(`${file}-wal`).size } satisfies Report);
+      report({ kind, bytes: statSync(file).size + statSync(`${file}-wal`).size });
     },
   };
-  port.on('message', (request: Request | 'close') => {
+  return (request) => {
     if (request !== 'close') return thread.write(request);
+    clearTimeout(timer);
     database.close();
-    process.exit();
-  });
+  };
 }

@@ -50,6 +50,16 @@ async function program(body: string): Promise<string[]> {
 }
 
 describe('a chunk file', () => {
+  it("is written where Node's permission model allows no thread", async () => {
+    const args = await program(`store.put('a', Uint8Array.of(7)); await store.close();`);
+    const flags = ['--permission', '--allow-fs-read=*', '--allow-fs-write=*'];
+    const { status, stderr } = spawnSync(process.execPath, [...flags, ...args], { encoding: 'utf8' });
+    expect(status, stderr).toBe(0);
+    const store = await openChunkFile(file);
+    expect([...(store.get('a') ?? [])]).toEqual([7]);
+    await store.close();
+  });
+
   it('creates nothing until a chunk is put, and then only private files', async () => {
     const store = await openChunkFile(file);
     store.delete('none');
