@@ -338,7 +338,8 @@ export class Supervisor {
     this.#holdings.look(id);
     this.#parts.fences.note(spec);
     this.#noteWaiting(id, spec, isHosted);
-    if (!isHosted && this.specs.isAwaited(id, newest)) {
+    if (isHosted) this.specs.noteHosted(id, spec);
+    else if (this.specs.isAwaited(id, newest)) {
       // An earlier host is back, and would go on with an old state.
       const isBack = this.specs.of(id).some(({ author, spec: { host } }) => author === host && host !== this.#self);
       if (isBack) this.#publishUnhosted([id]);

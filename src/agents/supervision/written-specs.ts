@@ -296,6 +296,11 @@ export class WrittenSpecs {
     return node !== undefined && this.#awaited.get(id) === node;
   }
 
+  /** Stops waiting for the former host once another node has the agent. If it moves back, that is an ordinary move. */
+  noteHosted(id: AgentId, { host }: Spec): void {
+    if (this.#awaited.get(id) !== host) this.#awaited.delete(id);
+  }
+
   /**
    * Stops waiting for all hosts, or only for those that host the kind again.
    * A node that has merely joined may not have published its saved states yet.
