@@ -76,7 +76,7 @@ export class StorageWatch {
   #isStopped = false;
   #commands = 0;
   /** What `look` saw when it last asked for a read, and when. */
-  #seen = { work: '', at: Number.NEGATIVE_INFINITY, isEarly: false };
+  #seen = { work: '', at: Number.NEGATIVE_INFINITY };
 
   constructor(tools: CoordinationTools, status: () => OrderingStatus, onUsage: (usage: StorageUsage) => void) {
     this.#tools = tools;
@@ -110,13 +110,12 @@ export class StorageWatch {
   look(): void {
     const now = this.#tools.clock.now();
     const { group, present, replica } = this.#status();
-    // Before the upgrade, each read is a command itself.
-    const work = `${group} ${present} ${this.#usage && [this.#commands, replica?.executed]}`;
+    const work = `${group} ${present} ${this.#commands} ${replica?.executed}`;
     this.#isWatched = true;
-    const isNews = work !== this.#seen.work;
-    if ((isNews || this.#seen.isEarly) && now - this.#seen.at >= freshMs) {
-      // A validator declares its format a moment after it is present, and no event tells of that.
-      this.#seen = { work, at: now, isEarly: isNews && this.#notUpgraded !== undefined };
+    // No event tells that one more validator has declared its format.
+    const mayHaveChanged = work !== this.#seen.work || this.#notUpgraded !== undefined;
+    if (mayHaveChanged && now - this.#seen.at >= freshMs) {
+      this.#seen = { work, at: now };
       this.#isDue = true;
     }
     this.#follow();
