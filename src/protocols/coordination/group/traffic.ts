@@ -8,6 +8,7 @@ import type { Identity } from '../../../base/identity/identity.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
+import { DeferredRequests } from '../../../p2p/limits/deferred-requests.ts';
 import { InboundBudget } from '../../../p2p/limits/inbound-budget.ts';
 import type { Network } from '../../../p2p/network.ts';
 import type { SignatureVerifier } from '../../pbft/driver/verifier.ts';
@@ -89,6 +90,7 @@ export class GroupTraffic {
   readonly #parts: TrafficParts;
   readonly #messages: PeerChannels;
   readonly #frames: PeerChannels;
+  readonly #requests: DeferredRequests;
   readonly budget: InboundBudget;
   readonly refused = new Map<string, number>();
 
@@ -105,6 +107,7 @@ export class GroupTraffic {
       shared: false,
     } as const;
     this.budget = new InboundBudget(clock);
+    this.#requests = new DeferredRequests(this.budget, clock);
     this.#messages = new PeerChannels({
       ...common,
       protocol: pbftProtocol + parts.protocolSuffix,
@@ -175,26 +178,26 @@ export class GroupTraffic {
   stop(): void {
     this.#messages.stop();
     this.#frames.stop();
+    this.#requests.stop();
   }
 
   #onMessage(from: NodeId, bytes: Uint8Array): void {
     const number = bytes[0] ?? 0;
-    if (questions.has(number)) this.#serve(from, 'agreement', () => this.#parts.onMessage(from, bytes, number));
+    if (questions.has(number)) this.#serve(from, 'agreement', bytes, () => this.#parts.onMessage(from, bytes, number));
     else this.#parts.onMessage(from, bytes, number);
   }
 
   #onFrame(from: NodeId, bytes: Uint8Array): void {
-    this.#serve(from, 'coordination', () => {
+    this.#serve(from, 'coordination', bytes, () => {
       const frame = decodeGroupFrame(bytes);
       if (frame === undefined) this.refuse(from, 'malformed');
       else this.#parts.onFrame(from, frame);
     });
   }
 
-  #serve(from: NodeId, what: string, run: () => void): void {
+  #serve(from: NodeId, what: string, { length }: Uint8Array, run: () => void): void {
     if (from === this.#parts.self) run();
-    else if (this.budget.allows(from)) this.budget.measure(from, run);
-    else this.count(`${what}: more than its share`);
+    else if (!this.#requests.serve(from, length, run)) this.count(`${what}: more than its share`);
   }
 
   #chargeAnswer(to: NodeId, bytes: Uint8Array): void {
