@@ -35,6 +35,18 @@ describe('one process', () => {
     expect(await mesh.coordination.storage()).toMatchObject({ level: 'ok', quotaBytes, nodes: [{ node: mesh.id }] });
   });
 
+  it('is full after it has refused a large value, until space is freed', async () => {
+    await using mesh = await createMesh({ logger: quiet, coordination: { quotaBytes } });
+    const values = mesh.coordination.map('values');
+    await expect(values.set('huge', 'x'.repeat(quotaBytes))).rejects.toThrow('never admits');
+    await values.set('small', 'x'.repeat(10_000));
+    await values.set('large', 'x'.repeat(0.82 * quotaBytes));
+    await expect(values.set('more', 'x'.repeat(0.1 * quotaBytes))).rejects.toThrow('is full');
+    expect(await mesh.coordination.storage()).toMatchObject({ level: 'full' });
+    await values.delete('small');
+    expect(await mesh.coordination.storage()).toMatchObject({ level: 'warning' });
+  });
+
   it('has a quota that its memory can hold, and refuses one that is no size', async () => {
     await using mesh = await createMesh();
     const { quotaBytes: found } = await mesh.coordination.storage();

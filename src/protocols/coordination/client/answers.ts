@@ -29,6 +29,9 @@ export function refusalError(refusal: Refusal, sentences: Sentences, wording: Wo
 
 function noRoom({ used, wanted, quota, limit }: ErrorData): string {
   const [inUse, more, all, most] = [used, wanted, quota, limit].map((bytes) => byteSize(Number(bytes)));
+  if (Number(wanted) > Number(limit)) {
+    return `This needs ${more}, which the mesh's quota of ${all} never admits. Nothing was changed. Raise the validators' quota.`;
+  }
   const share = limit === quota ? '' : `, and this node may fill it to ${most} with such work`;
   return `The mesh's storage is full: ${inUse} are in use, and this needs ${more} more. The quota is ${all}${share}. Nothing was changed. Delete what is no longer needed, or raise the validators' quota; 'quorate doctor' says what uses the space.`;
 }

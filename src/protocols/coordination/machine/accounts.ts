@@ -13,8 +13,9 @@ export interface Totals {
   /** How many `spare` deadlines came early, and the agreed time of the last. */
   forgotten: number;
   forgottenAt: number;
-  /** The agreed time of the last command that did not fit. */
+  /** The agreed time of the last command that did not fit, and the bytes that were in use then. */
   refusedAt: number;
+  refusedWith: number;
   /** The share of the quota that was in use at the last announcement, in thousandths. */
   announced: number;
   /** The accounts that were charged last, the latest at the end. Their rows may lag, which spares most commands them. */

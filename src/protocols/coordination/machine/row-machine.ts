@@ -137,6 +137,7 @@ export class RowMachine {
     // At most once a second, since a producer may retry in a loop.
     if (Math.floor(totals.refusedAt / 1_000) < Math.floor(time / 1_000)) this.#sequencer.emit(usageTopic, true);
     totals.refusedAt = time;
+    totals.refusedWith = totals.bytes;
     this.store.commit();
   }
 

@@ -17,6 +17,7 @@ export const noTotals = (quota: number): Totals => ({
   forgotten: 0,
   forgottenAt: 0,
   refusedAt: 0,
+  refusedWith: 0,
   announced: 0,
   recent: [],
 });

@@ -35,6 +35,7 @@ const schema = v.strictObject({
       forgotten: count,
       forgottenAt: count,
       refusedAt: count,
+      refusedWith: count,
       announced: count,
       recent: v.array(v.strictTuple([count, knownNode, v.string(), v.string(), count, count])),
     }),

@@ -29,6 +29,8 @@ export const usageSchema = v.object({
   /** The agreed times of the last of those, and of the last command that did not fit; 0 if there was none. */
   forgottenAt: v.number(),
   refusedAt: v.number(),
+  /** The bytes that were in use at that refusal. */
+  refusedWith: whole(),
   /** The largest first. The node '' stands for maps that an earlier release wrote. */
   byNode: v.array(v.tuple([knownNode, whole()])),
   /** [reducer, queue or workflow or map, bytes], the largest first. A sum may leave out nodes that hold little of it. */

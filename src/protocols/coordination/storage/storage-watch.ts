@@ -27,8 +27,10 @@ import type { StorageUsage, StorageUser } from './usage.ts';
 const freshMs = 10_000;
 /** Shorter than the wait for which health blames the validators. */
 const readMs = 3_000;
-/** A refusal keeps the level at `full` for this long, since a large write is refused below the line too. */
+/** A large write is refused below the line too. The level is then `full` for this long, or until space is freed. */
 const refusalMs = 300_000;
+/** A share of the quota that is too small to count as room. */
+const slack = 0.005;
 
 const kinds = new Map<string, StorageUser['kind']>([
   ['tasks', 'queue'],
@@ -42,9 +44,10 @@ const usageArguments = v.object({ ...orderingOptions, scope: v.optional(v.pickli
 
 /** `now` is the time on the wall clock. Pure. */
 function describeUsage(usage: Usage, now: number): StorageUsage {
-  const { bytes: usedBytes, quota, forgotten, forgottenAt, refusedAt, byName, byNode } = usage;
+  const { bytes: usedBytes, quota, forgotten, forgottenAt, refusedAt, refusedWith, byName, byNode } = usage;
+  const isStillRefused = now - refusedAt < refusalMs && usedBytes > refusedWith - quota * slack;
   // Writes stop just short of the line.
-  const isFull = usedBytes >= quota * (commonShare - 0.005) || now - refusedAt < refusalMs;
+  const isFull = usedBytes >= quota * (commonShare - slack) || isStillRefused;
   return {
     usedBytes,
     quotaBytes: quota,
