@@ -151,7 +151,9 @@ export class IndexJob {
     const replies = await Promise.all(
       [...held].map(([agent, batches]) => {
         this.calls += 1;
-        return this.#mesh.call<SearchReply>(agent, { terms, batches }, { method: 'search', signal: this.#signal });
+        // The key lets the call be repeated if its connection breaks, as it can on a busy machine.
+        const options = { method: 'search', signal: this.#signal, idempotencyKey: `search-${this.calls}`, retries: 3 };
+        return this.#mesh.call<SearchReply>(agent, { terms, batches }, options);
       }),
     );
     return {
