@@ -63,7 +63,7 @@ export class Transfers {
     }
   }
 
-  /** Waits for something that other transfers hold up, for as long as any of them makes progress. */
+  /** Waits behind other transfers, for as long as any of them makes progress. */
   behind<T>(promise: Promise<T>, patience: Patience): Promise<T> {
     return this.#watched(
       patience,
