@@ -17,14 +17,11 @@ export type {
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
+export type { Approval, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
 export type {
-  Approval,
-  Flow,
   HistoryOptions,
   ListRunsOptions,
   StartRunOptions,
-  StepContext,
-  StepOptions,
   Workflow,
   WorkflowOptions,
   WorkflowRun,

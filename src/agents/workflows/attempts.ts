@@ -9,11 +9,11 @@ import { ignorePromise } from '../../base/runtime/emitter.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
 import { underLease } from '../../protocols/coordination/client/lease.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { StepContext, StepOptions } from './calls.ts';
 import { encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
 import type { Slots } from './slots.ts';
 import { WideAbort } from './wide-abort.ts';
-import type { StepContext, StepOptions } from './workflows.ts';
 
 export type Tries = Omit<StepOptions<never>, 'undo'>;
 

@@ -17,6 +17,7 @@ import type { OwnContext } from '../../base/runtime/own-context.ts';
 import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { type AttemptParts, Attempts, type Tries } from './attempts.ts';
+import type { StepContext } from './calls.ts';
 import {
   calledInStep,
   causeIn,
@@ -34,7 +35,6 @@ import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { OwnJournal } from './own-journal.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
 import { WideAbort } from './wide-abort.ts';
-import type { StepContext } from './workflows.ts';
 
 export interface ExecutionParts extends AttemptParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'rng' | 'self' | 'telemetry' | 'onError'>;

@@ -9,9 +9,10 @@ import { neverUnhandled } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
 import { givenName } from '../../protocols/coordination/client/arguments.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
+import type { Approval, Flow, StepOptions } from './calls.ts';
 import type { Execution } from './execution.ts';
 import type { Failure } from './failures.ts';
-import type { Approval, Flow, StepOptions, WorkflowRun } from './workflows.ts';
+import type { WorkflowRun } from './workflows.ts';
 
 const isFunction = (given: unknown): boolean => typeof given === 'function';
 const longestMs = 10 * 365 * 24 * 3_600_000;

@@ -14,6 +14,7 @@ import { isExpected, type RetryOptions } from '../../protocols/coordination/clie
 import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
+import type { Flow } from './calls.ts';
 import { Execution } from './execution.ts';
 import { type FlowParts, flowOver } from './flow.ts';
 import { definedSchema, forEver, listSchema, maxNodeName, maxServed } from './journal/commands.ts';
@@ -23,7 +24,6 @@ import { runHandle, statusOf } from './run-handle.ts';
 import { Slots } from './slots.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import type {
-  Flow,
   ListRunsOptions,
   StartRunOptions,
   Workflow,

@@ -19,11 +19,12 @@ import {
 } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Approval } from './calls.ts';
 import { decoded, type Failure, type Obstacle } from './failures.ts';
 import { historyOf, loadIfKept } from './history.ts';
 import { type Control, foundSchema, type Head, questionSchema, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
-import type { Approval, WorkflowRun, WorkflowStatus } from './workflows.ts';
+import type { WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 const sentences: Sentences = {
   NOT_FOUND: ({ id, name, open }) =>

@@ -7,6 +7,7 @@
  */
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import type { Approval, Flow } from './calls.ts';
 
 export interface Workflows {
   /**
@@ -169,13 +170,6 @@ export interface WorkflowRun<Result = Value> {
   approve(name: string, decision: boolean | Approval, options?: Patience): Promise<void>;
 }
 
-export interface Approval {
-  readonly approved: boolean;
-  /** The person who decided. */
-  readonly by?: string | undefined;
-  readonly note?: string | undefined;
-}
-
 export interface WorkflowStatus {
   readonly id: string;
   readonly workflow: string;
@@ -244,103 +238,4 @@ export interface WorkflowEvent {
   readonly value: Value;
   /** The encoded size of the value, if that was left out to keep the history small. */
   readonly omittedBytes?: number;
-}
-
-/**
- * The steps, waits and child runs of a workflow. Each call is recorded by its position, and returns the same result
- * when another node continues the run. It is safe to await these promises later, even if they reject. That is not true
- * of your own async functions: as anywhere in Node.js, await them at once, with `all` for example.
- */
-export interface Flow {
-  /** The id of the run. */
-  readonly id: string;
-  /** The version in which the run began. */
-  readonly version: number;
-  /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
-  readonly now: number;
-  /**
-   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 64
-   * MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs again elsewhere, so send
-   * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed.
-   *
-   * @example
-   * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
-   */
-  step<T>(name: string, run: (context: StepContext) => T | Promise<T>, options?: StepOptions<T>): Promise<T>;
-  /**
-   * Runs functions concurrently, at most `concurrency` (default 10) at once, and resolves with their results in order.
-   */
-  all<const Tasks extends readonly (() => unknown)[]>(
-    tasks: Tasks,
-    options?: ConcurrencyOptions,
-  ): Promise<{ -readonly [Index in keyof Tasks]: Awaited<ReturnType<Tasks[Index]>> }>;
-  /**
-   * Calls `each` for every item, at most `concurrency` (default 10) at once, and resolves with the results in order.
-   *
-   * @example
-   * await flow.map(files, (file) => flow.step(`compile ${file}`, () => compile(file)), { concurrency: 4 });
-   */
-  map<Item, T>(
-    items: readonly Item[],
-    each: (item: Item, index: number) => T | Promise<T>,
-    options?: ConcurrencyOptions,
-  ): Promise<T[]>;
-  /** Waits, even for weeks. Time counts even while no node is running the workflow. */
-  sleep(ms: number): Promise<void>;
-  /** Waits for `run.signal(name, value)`. Rejects with `TIMED_OUT` after `timeoutMs`, if given. */
-  event<T = Value>(name: string, options?: WaitOptions): Promise<T>;
-  /**
-   * Waits for approval through `run.approve(name, …)` or `quorate workflows approve`. Rejects with `NOT_PERMITTED` if
-   * approval is denied, and with `TIMED_OUT` after `timeoutMs`, if given.
-   */
-  approve(name: string, question?: unknown, options?: WaitOptions): Promise<Approval>;
-  /**
-   * Starts another workflow, and resolves with its result. Rejects like a step. If this run fails or is cancelled, the
-   * child is cancelled too, unless it already existed under the same `id`.
-   */
-  child<T = Value>(workflow: string, input?: unknown, options?: { readonly id?: string }): Promise<T>;
-}
-
-export interface ConcurrencyOptions {
-  readonly concurrency?: number;
-}
-
-export interface WaitOptions {
-  /** Ends the wait after this time, and withdraws the question. With `Promise.race` the question would stay open. */
-  readonly timeoutMs?: number;
-}
-
-export interface StepOptions<T> {
-  /** Time limit per attempt, in milliseconds. When it expires, `signal` aborts and the attempt fails. Default: none. */
-  readonly timeoutMs?: number;
-  /**
-   * The number of retries. Default 0. An attempt that throws `RATE_LIMITED` does not count, and is retried when the
-   * limit allows it. A step whose result cannot be stored fails without a retry.
-   */
-  readonly retries?: number;
-  /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */
-  readonly backoffMs?: number;
-  /** The value of `context.key`. Default: unique for each step of each run. */
-  readonly key?: string;
-  /**
-   * Undoes the step when the run fails or is cancelled. It receives the step's result, and has the same retry options.
-   * Steps are undone in reverse order.
-   */
-  readonly undo?: (result: T, context: StepContext) => unknown;
-}
-
-export interface StepContext {
-  /**
-   * An idempotency key for the step's writes: the same in every attempt, on any node. For `undo` it ends in `/undo`.
-   */
-  readonly key: string;
-  /**
-   * A fencing token that rises whenever a node takes over the run. A resource can use it to refuse the previous node
-   * (`TokenGuard`).
-   */
-  readonly token: number;
-  /** Starts at 1, and again at 1 when another node takes over the run. */
-  readonly attempt: number;
-  /** Aborts when the attempt times out, the run fails or is cancelled, or this node loses the run. */
-  readonly signal: AbortSignal;
 }

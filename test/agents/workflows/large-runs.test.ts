@@ -2,9 +2,10 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it, vi } from 'vitest';
+import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
-import type { Flow, WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
+import type { WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
 import { createMesh } from '../../../src/node/mesh.ts';
 import { SharedOrder, settle, type TestTools } from '../../protocols/coordination/local-tools.ts';
 import { outcomeOf, until } from './waiting.ts';

@@ -1,8 +1,8 @@
 /** Workflows whose connection to the validators fails in every way. */
 import { describe, expect, it, vi } from 'vitest';
+import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
-import type { Flow } from '../../../src/agents/workflows/workflows.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
 import { seededRng } from '../../../src/base/runtime/clock.ts';

@@ -1,8 +1,9 @@
 /** Runs when the storage is full, and on validators that are not upgraded yet. */
 import { describe, expect, it } from 'vitest';
+import type { Flow } from '../../../src/agents/workflows/calls.ts';
 import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
 import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
-import type { Flow, WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
+import type { WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
 import { encodePayload } from '../../../src/base/encoding/payload.ts';
 import { JournalReducer as FormerReducer } from '../../../src/node/files/format-5/journal/reducer.ts';
 import { SharedOrder, type TestTools } from '../../protocols/coordination/local-tools.ts';
