@@ -18,6 +18,7 @@ import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { tooOld, version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
+import { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Member, MemberState, Members } from '../protocols/membership/membership.ts';
@@ -227,6 +228,7 @@ class Node<Custom> implements Mesh<Custom> {
   async start(): Promise<void> {
     const telemetry = await this.#ground.telemetry?.(this.#options as ResolvedOptions<unknown>);
     const assembly: Assembly<Custom> = {
+      suspects: new Suspects(this.#faultBoundary.clockOf('node')),
       options: { ...this.#options, logger: this.#log.of('node') },
       version,
       clock: this.#faultBoundary.clockOf('node'),

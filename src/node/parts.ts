@@ -14,6 +14,7 @@ import type { Emitter } from '../base/runtime/emitter.ts';
 import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
 import { Deadline } from '../base/runtime/waiting.ts';
+import type { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
@@ -135,6 +136,7 @@ export interface Assembly<Custom> {
   readonly clock: Clock;
   readonly rng: Rng;
   readonly lifecycle: Lifecycle;
+  readonly suspects: Suspects;
   readonly events: Emitter<MeshEvents>;
   /** Called with the addresses once the network is listening, and awaited before any dial. */
   readonly onListening?: (addresses: readonly string[]) => Promise<void>;

@@ -15,7 +15,7 @@ export type NameOf = CoordinationTools['nameOf'];
 export type Locate = CoordinationTools['locate'];
 
 export function toolsFor<Custom>(
-  { options, clock, rng, telemetry, onError }: Assembly<Custom>,
+  { options, clock, rng, suspects, telemetry, onError }: Assembly<Custom>,
   ordering: Ordering,
   { identity, epoch }: Pick<Host, 'identity' | 'epoch'>,
   nameOf: NameOf,
@@ -32,6 +32,7 @@ export function toolsFor<Custom>(
     client,
     clock,
     rng,
+    suspects,
     timeoutMs,
     locate,
     nameOf,

@@ -12,6 +12,7 @@ import { statementBytes } from '../../../src/protocols/coordination/certificates
 import { CommandClient } from '../../../src/protocols/coordination/client/client.ts';
 import { LocalOrdering } from '../../../src/protocols/coordination/client/local-ordering.ts';
 import type { Ordering, Topics } from '../../../src/protocols/coordination/client/ordering.ts';
+import { Suspects } from '../../../src/protocols/coordination/client/suspects.ts';
 import type { CoordinationTools } from '../../../src/protocols/coordination/client/tools.ts';
 import type { Reducers } from '../../../src/protocols/coordination/machine/machine.ts';
 import { CoordinationMachine, tickCommand } from '../../../src/protocols/coordination/machine/machine.ts';
@@ -97,6 +98,7 @@ export function toolsOver(ordering: Ordering, identity: Identity, clock: Clock, 
     epoch: seeds,
     zone,
     client: new CommandClient({ ...common, ordering }),
+    suspects: new Suspects(clock),
     locate: () => undefined,
     nameOf: String,
     sign: (bytes) => identity.sign(bytes),

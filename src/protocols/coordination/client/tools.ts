@@ -6,6 +6,7 @@ import type { Clock, Rng } from '../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../base/value.ts';
 import type { AgentRecord } from '../../../crdt/registry/record.ts';
 import type { CommandClient } from './client.ts';
+import type { Suspects } from './suspects.ts';
 
 /** An agent as the local registry has it: its whole record, or at least its location. */
 export type KnownAgent = Pick<AgentRecord, 'node' | 'zone'> & Partial<AgentRecord>;
@@ -21,6 +22,7 @@ export interface CoordinationTools {
   readonly client: CommandClient;
   readonly clock: Clock;
   readonly rng: Rng;
+  readonly suspects: Suspects;
   /** The default timeout, in milliseconds. */
   readonly timeoutMs: number;
   /** Looks up an agent in the local registry. */

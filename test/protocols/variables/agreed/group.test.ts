@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { seededRng } from '../../../../src/base/runtime/clock.ts';
 import { HybridClock } from '../../../../src/base/runtime/hlc.ts';
 import { CommandClient } from '../../../../src/protocols/coordination/client/client.ts';
+import { Suspects } from '../../../../src/protocols/coordination/client/suspects.ts';
 import { atomsOver } from '../../../../src/protocols/coordination/primitives/atoms/machine-atoms.ts';
 import { MapReducer } from '../../../../src/protocols/coordination/primitives/atoms/map-reducer.ts';
 import type { Agreed, Proposal } from '../../../../src/protocols/variables/agreed/agreements.ts';
@@ -31,6 +32,7 @@ class Agreeing {
       clock,
       rng: seededRng(1),
       timeoutMs: 10_000,
+      suspects: new Suspects(clock),
       nameOf: String,
       locate: () => undefined,
       sign: (bytes) => identity.sign(bytes),

@@ -4,6 +4,7 @@ import type { NodeId } from '../../../../../src/base/identity/node-id.ts';
 import { seededRng } from '../../../../../src/base/runtime/clock.ts';
 import { proposalConformance } from '../../../../../src/conformance/coordination-proposals.ts';
 import { CommandClient } from '../../../../../src/protocols/coordination/client/client.ts';
+import { Suspects } from '../../../../../src/protocols/coordination/client/suspects.ts';
 import { verifyDecision } from '../../../../../src/protocols/coordination/primitives/proposals/decisions.ts';
 import { OrderedProposals } from '../../../../../src/protocols/coordination/primitives/proposals/ordered-proposals.ts';
 import { ProposalsReducer } from '../../../../../src/protocols/coordination/primitives/proposals/reducer.ts';
@@ -30,6 +31,7 @@ class ProposalGroup {
       clock: network.clock,
       rng: seededRng(id.charCodeAt(20)),
       timeoutMs: 10_000,
+      suspects: new Suspects(clock),
       nameOf: String,
       locate: (agent) => {
         const node = this.homes.get(agent);
