@@ -31,7 +31,7 @@ class ProposalGroup {
       clock: network.clock,
       rng: seededRng(id.charCodeAt(20)),
       timeoutMs: 10_000,
-      suspects: new Suspects(clock),
+      suspects: new Suspects(network.clock),
       nameOf: String,
       locate: (agent) => {
         const node = this.homes.get(agent);
