@@ -33,6 +33,7 @@ export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';
 export type { TraceContext } from './base/reporting/telemetry.ts';
+export { isNonRetryable, NonRetryableError, type Thrown } from './base/thrown.ts';
 export type { AgentId, Value } from './base/value.ts';
 export type {} from './certificates.ts';
 export type { Criteria, CriteriaObject, Criterion } from './crdt/registry/criteria.ts';

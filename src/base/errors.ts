@@ -69,7 +69,7 @@ export type ErrorCode =
 export type ErrorData = Readonly<Record<string, unknown>>;
 
 /**
- * The only error class of the public interface. Branch on `code`. `data` holds the details, and `cause` holds the
+ * The class of all errors that Quorate throws. Branch on `code`. `data` holds the details, and `cause` holds the
  * underlying error, if any.
  *
  * @example
@@ -138,14 +138,23 @@ export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(messageOf(thrown));
 }
 
+/** How many calls within calls `limitedForMs` looks through. It ends the search if causes form a cycle. */
+const maxNestedCalls = 1_000;
+
 /**
- * Returns the milliseconds to wait if a rate limit caused the error, and otherwise undefined. A rate-limited operation
- * did not run, so it does not count as an attempt.
+ * Returns the milliseconds to wait if a rate limit caused the error, here or inside a called agent, and otherwise
+ * undefined. A rate-limited operation did not run, so it does not count as an attempt. The stored failure of a task or
+ * run is never limited: waiting does not change it.
  */
 export function limitedForMs(error: unknown): number | undefined {
-  if (!isQuorateError(error)) return undefined;
-  const { code, data } = error;
+  let inner = error;
+  for (let depth = 0; depth < maxNestedCalls && isFailedCall(inner); depth++) inner = inner.cause;
+  if (!isQuorateError(inner)) return undefined;
+  const { code, data } = inner;
   const isLimited = code === 'RATE_LIMITED' || (code === 'REJECTED' && data['reason'] === 'rate-limited');
   const ms = data['retryAfterMs'];
   return isLimited && typeof ms === 'number' && ms >= 0 ? ms : undefined;
 }
+
+const isFailedCall = (error: unknown): error is QuorateError =>
+  isQuorateError(error, 'HANDLER_FAILED') && 'agent' in error.data && 'method' in error.data;

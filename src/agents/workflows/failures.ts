@@ -3,9 +3,9 @@ import * as v from 'valibot';
 import { decodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { describeThrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { otherVersion } from '../../protocols/coordination/client/answers.ts';
-import { describeThrown } from '../../protocols/messaging/outcome.ts';
 import { maxCalls } from './journal/commands.ts';
 
 /** A thrown error, as stored in the journal. */

@@ -2,9 +2,10 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import { pathOf } from '../../base/checks/schema-issues.ts';
-import { type ErrorCode, type ErrorData, isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
+import { describeThrown } from '../../base/thrown.ts';
 import type { AgentId } from '../../base/value.ts';
 
 /** `data.reason` of `NOT_DELIVERED`: why the message never reached the handler, although it was not rejected. */
@@ -162,7 +163,13 @@ const cut = (text: string): string => (text.length <= maxText ? text : `${text.s
 
 /** Wraps what a handler threw. A remote caller receives its name, message and code, but never its stack. */
 export function handlerFailed(agent: AgentId, method: string, thrown: unknown): QuorateError {
-  const failure = describeThrown(thrown);
+  const { name, message, code, data = {} } = describeThrown(thrown);
+  const failure = {
+    name,
+    message: cut(message),
+    ...(code !== undefined && { code }),
+    ...(isQuorateError(thrown) && { data }),
+  };
   const place = method === '' ? agent : `${agent}.${method}`;
   return new QuorateError(
     'HANDLER_FAILED',
@@ -170,30 +177,6 @@ export function handlerFailed(agent: AgentId, method: string, thrown: unknown): 
     { agent, method, ...failure },
     { cause: thrown },
   );
-}
-
-interface ThrownDescription {
-  readonly name: string;
-  readonly message: string;
-  readonly code?: string;
-  readonly data?: unknown;
-}
-
-/** Describes a thrown value defensively, because its properties may be getters that throw. */
-export function describeThrown(thrown: unknown): ThrownDescription {
-  try {
-    if (isQuorateError(thrown)) {
-      return { name: thrown.name, message: cut(thrown.message), code: thrown.code, data: thrown.data };
-    }
-    if (thrown instanceof Error) {
-      const code = (thrown as { code?: unknown }).code;
-      const base = { name: cut(String(thrown.name)), message: cut(messageOf(thrown)) };
-      return typeof code === 'string' ? { ...base, code: cut(code) } : base;
-    }
-    return { name: 'Error', message: cut(messageOf(thrown)) };
-  } catch (_unreadable) {
-    return { name: 'Error', message: 'it threw something that cannot be read' };
-  }
 }
 
 /** Creates the error for a plain call to a handler that returns a stream. */

@@ -1,0 +1,273 @@
+/** The one form in which a thrown value is sent, stored and shown, and the way back to an `Error`. */
+import { encodePayload } from './encoding/payload.ts';
+import { type ErrorCode, isQuorateError, messageOf, QuorateError } from './errors.ts';
+import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain, readable } from './thrown-fields.ts';
+
+/**
+ * A thrown value as plain data, of at most 16 KiB. It has no stack, no credentials and no instances of classes, such as
+ * sockets. `…` stands where something was cut or withheld.
+ */
+export type Thrown = {
+  readonly name: string;
+  readonly message: string;
+  /** A code that is not a string is in `fields`. */
+  readonly code?: string;
+  /** The class that the error extends, if its name does not tell: a built-in one, or `NonRetryableError`. */
+  readonly base?: string;
+  /** The `data` of a `QuorateError`. */
+  readonly data?: Fields;
+  /** The error's other own, enumerable fields. */
+  readonly fields?: Fields;
+  readonly cause?: Thrown;
+  /** The errors of an `AggregateError`. */
+  readonly errors?: readonly Thrown[];
+};
+
+/**
+ * Throw it, or an instance of a subclass, to fail a step or a task at once, whatever attempts are left. It also has
+ * this effect from inside an agent that the step or task calls.
+ *
+ * @example
+ * if (response.status === 404) throw new NonRetryableError('No such customer', { cause: error });
+ */
+export class NonRetryableError extends Error {
+  override name = 'NonRetryableError';
+}
+
+/** The maximum encoded size of a `Thrown`. */
+export const maxThrownBytes = 16 * 1024;
+/** The maximum number of errors in a `Thrown`. It also keeps the nesting within what can be encoded. */
+const maxErrors = 20;
+const maxSiblings = 8;
+/** How far a chain is followed in search of its end. A getter can make it endless. */
+const maxLinks = 1_000;
+const maxMessage = 4_096;
+const maxName = 256;
+
+/** Reports whether `error` is a `NonRetryableError`, or the failure of a call, step, task or run that one caused. */
+export function isNonRetryable(error: unknown): boolean {
+  for (const link of chainOf(error)) {
+    if (classOf(link) === 'NonRetryableError') return true;
+    if (!isQuorateError(link, 'HANDLER_FAILED') && !isQuorateError(link, 'WORKFLOW_FAILED')) break;
+  }
+  return false;
+}
+
+const classes = new Map<unknown, new (...args: never[]) => Error>(
+  Object.entries({
+    NonRetryableError,
+    QuorateError,
+    AggregateError,
+    DOMException,
+    EvalError,
+    RangeError,
+    ReferenceError,
+    SyntaxError,
+    TypeError,
+    URIError,
+  }),
+);
+
+/** Returns the name of the known class of an error. The name decides for other realms and other copies of Quorate. */
+function classOf(error: unknown): string | undefined {
+  if (!isError(error)) return undefined;
+  for (const [name, known] of classes) if (readable(() => error instanceof known)) return name as string;
+  const name = fieldOf(error, 'name');
+  if (name === 'QuorateError' && typeof fieldOf(error, 'code') !== 'string') return undefined;
+  return classNamed(name);
+}
+
+/** A `DOMException` is named after its cause, such as `AbortError`. */
+const classNamed = (name: unknown): string | undefined =>
+  classes.has(name) && name !== 'DOMException' ? (name as string) : undefined;
+
+/** Returns a thrown value and its causes, each once. */
+function chainOf(thrown: unknown): unknown[] {
+  const chain = new Set([thrown]);
+  for (const link of chain) {
+    const cause = isError(link) || isPlain(link) ? fieldOf(link, 'cause') : undefined;
+    if (cause !== undefined && cause !== null && chain.size < maxLinks) chain.add(cause);
+  }
+  return [...chain];
+}
+
+/** Describes any thrown value. Never throws. To fit, it cuts the largest fields first, and messages last. */
+export function describeThrown(thrown: unknown): Thrown {
+  const whole = describeChain(thrown, { left: maxErrors });
+  if (fits(whole)) return whole;
+  for (const limits of cuts) {
+    const smaller = shrunk(whole, limits);
+    if (fits(smaller)) return smaller;
+  }
+  return shrunk(whole, { fields: 0, data: 0, message: 64, name: 64 });
+}
+
+const fits = (thrown: Thrown): boolean => readable(() => encodePayload(thrown, maxThrownBytes)) !== undefined;
+
+/** The room for each field and each entry of `data` in bytes, and the lengths of texts. */
+type Limits = Readonly<Record<'fields' | 'data' | 'message' | 'name', number>>;
+
+/** Short entries of `data` outlast long messages, because `retryAfterMs` and `reason` decide what a caller does. */
+const cuts: readonly Limits[] = [
+  ...[4_096, 1_024, 256, 64].map((room) => ({ fields: room, data: room, message: maxMessage, name: maxName })),
+  ...[maxMessage, 1_024, 256, 64].map((message) => ({ fields: 0, data: 64, message, name: maxName })),
+];
+
+function shrunk(thrown: Thrown, limits: Limits): Thrown {
+  const { name, message, code, data, fields, cause, errors } = thrown;
+  const within = (all: Fields, room: number): Fields => copyFields(all, room === 0 ? [gap] : Object.keys(all), room);
+  return {
+    ...thrown,
+    name: cutText(name, limits.name),
+    message: cutText(message, limits.message),
+    ...(code !== undefined && { code: cutText(code, limits.name) }),
+    ...(data && { data: within(data, limits.data) }),
+    ...(fields && { fields: within(fields, limits.fields) }),
+    ...(cause && { cause: shrunk(cause, limits) }),
+    ...(errors && { errors: errors.map((error) => shrunk(error, limits)) }),
+  };
+}
+
+/** The number of errors that may still be added. */
+interface Allowance {
+  left: number;
+}
+
+function describeChain(thrown: unknown, allowance: Allowance): Thrown {
+  const chain = chainOf(thrown);
+  // A long chain loses its middle, because the last cause is usually the reason.
+  const head = Math.ceil(allowance.left / 2);
+  const isCut = chain.length > allowance.left;
+  if (isCut) chain.splice(head, chain.length - allowance.left);
+  allowance.left -= chain.length;
+  return chain
+    .map((link, index) => describeLink(link, allowance, isCut && index === head - 1))
+    .reduceRight((cause, link) => ({ ...link, cause }));
+}
+
+/** Names that have a place of their own in `Thrown`, or that would change how a revived error behaves. */
+const isReserved = (name: string): boolean =>
+  name in Object.prototype || ['name', 'message', 'stack', 'cause', 'toJSON'].includes(name);
+
+function describeLink(link: unknown, allowance: Allowance, isCut: boolean): Thrown {
+  if (!isError(link) && !isPlain(link)) {
+    return { name: 'Error', message: cutText(messageOf(link), maxMessage), ...(isCut && { fields: { [gap]: true } }) };
+  }
+  const known = classOf(link);
+  const name = cutText((isError(link) && textOf(link, 'name')) || 'Error', maxName);
+  const code = fieldOf(link, 'code');
+  const members = membersOf(link, known);
+  const errors: Thrown[] = [];
+  for (const member of members?.slice(0, maxSiblings) ?? []) {
+    if (allowance.left > 0) errors.push(describeChain(member, allowance));
+  }
+  const names = new Set(keysOf(link).filter((key) => !isReserved(key)));
+  if (typeof code === 'string') names.delete('code');
+  if (typeof code === 'number') names.add('code');
+  if (members !== undefined) names.delete('errors');
+  if (known === 'QuorateError') names.delete('data');
+  if (isCut || errors.length < (members?.length ?? 0)) names.add(gap);
+  const fields = copyFields(link, [...names], maxThrownBytes);
+  const given = known === 'QuorateError' ? fieldOf(link, 'data') : undefined;
+  const data = copyFields(given, keysOf(given), maxThrownBytes);
+  // Node reports a refused connection to a host with several addresses as an AggregateError without a message.
+  const message =
+    (isError(link) ? textOf(link, 'message') : messageOf(link)) || errors.map((error) => error.message).join('; ');
+  return {
+    name,
+    message: cutText(message, maxMessage),
+    ...(typeof code === 'string' && { code: cutText(code, maxName) }),
+    ...(known !== undefined && known !== classNamed(name) && { base: known }),
+    ...(keysOf(data).length > 0 && { data }),
+    ...(keysOf(fields).length > 0 && { fields }),
+    ...(errors.length > 0 && { errors }),
+  };
+}
+
+const keysOf = (value: unknown): string[] =>
+  (typeof value === 'object' && value !== null && readable(() => Object.keys(value))) || [];
+
+const textOf = (error: Error, name: 'name' | 'message'): string =>
+  readable(() => String(error[name] ?? '')) ?? (name === 'name' ? 'Error' : 'something that cannot be read');
+
+/** Returns the first of the errors that an error gathers. A list of other things named `errors` is an ordinary field. */
+function membersOf(error: unknown, known: string | undefined): unknown[] | undefined {
+  const first = firstOf(fieldOf(error, 'errors'), maxSiblings + 1);
+  if (first === undefined) return undefined;
+  return known === 'AggregateError' || (first.length > 0 && first.every(isError)) ? first : undefined;
+}
+
+const firstOf = (list: unknown, count: number): unknown[] | undefined =>
+  readable(() =>
+    Array.isArray(list) ? Array.from({ length: Math.min(list.length, count) }, (_, at) => list[at]) : undefined,
+  );
+
+/** Reads a `Thrown` that another node wrote, in whatever shape. Never throws. */
+export const thrownIn = (value: unknown): Thrown => describeThrown(revive(value, { left: 2 * maxErrors }));
+
+/**
+ * Returns an error with the described name, message, code, fields and causes. It is an instance of its built-in class,
+ * of `QuorateError` or of `NonRetryableError`, but not of an application's class.
+ */
+export const reviveThrown = (thrown: Thrown): Error => revive(thrown, { left: maxErrors });
+
+function revive(value: unknown, allowance: Allowance): Error {
+  allowance.left -= 1;
+  const text = (key: string): string | undefined => {
+    const found = fieldOf(value, key);
+    return typeof found === 'string' ? found : undefined;
+  };
+  const name = text('name') ?? 'Error';
+  const message = typeof value === 'string' ? value : (text('message') ?? '');
+  const code = text('code');
+  const error = construct(text('base') ?? classNamed(name) ?? 'Error', name, message, code, fieldOf(value, 'data'));
+  const define = (key: string, field: unknown, enumerable: boolean): void => {
+    Object.defineProperty(error, key, { value: field, enumerable, writable: true, configurable: true });
+  };
+  if (error instanceof DOMException) define('code', undefined, false); // The description decides, not the name.
+  const fields = fieldOf(value, 'fields');
+  for (const key of isPlain(fields) ? keysOf(fields) : []) {
+    const isOwn = error instanceof QuorateError && key === 'data';
+    if (!isReserved(key) && !isOwn) define(key, fieldOf(fields, key), true);
+  }
+  if (error.name !== name) define('name', name, false);
+  if (code !== undefined) define('code', code, true);
+  // The frames of this function would point to the wrong place.
+  define('stack', headOf(name, message), false);
+  const cause = fieldOf(value, 'cause');
+  if (cause !== undefined && allowance.left > 0) define('cause', revive(cause, allowance), false);
+  const errors = (firstOf(fieldOf(value, 'errors'), maxSiblings + 1) ?? []).flatMap((member) =>
+    allowance.left > 0 ? [revive(member, allowance)] : [],
+  );
+  if (errors.length > 0) define('errors', errors, false);
+  return error;
+}
+
+function construct(base: string, name: string, message: string, code: string | undefined, data: unknown): Error {
+  if (base === 'AggregateError') return new AggregateError([], message);
+  if (base === 'DOMException') return new DOMException(message, name);
+  if (base !== 'QuorateError') return new ((classes.get(base) ?? Error) as ErrorConstructor)(message);
+  if (code === undefined) return new Error(message);
+  return new QuorateError(code as ErrorCode, message, isPlain(data) ? data : {});
+}
+
+const headOf = (name: string, message: string): string => (message === '' ? name : `${name}: ${message}`);
+
+/**
+ * Returns the chain as one line, for example
+ * `TypeError: fetch failed, caused by Error: certificate has expired (CERT_HAS_EXPIRED)`. It does not repeat a message
+ * that the previous error quotes.
+ */
+export function explainThrown(thrown: Thrown): string {
+  return explain(thrown, '').replace(/\s+/g, ' ');
+}
+
+function explain({ name, message, code, fields, cause, errors = [] }: Thrown, said: string): string {
+  const label = code ?? (typeof fields?.['code'] === 'number' ? String(fields['code']) : undefined);
+  const head = headOf(name, said.endsWith(`: ${message}`) ? '' : message);
+  const coded = label === undefined || message.includes(label) ? head : `${head} (${label})`;
+  const untold = errors.filter((error) => error.cause !== undefined || !message.includes(error.message));
+  const members = untold.length === 0 ? '' : ` [${untold.map((error) => explain(error, '')).join('; ')}]`;
+  const line = coded + members;
+  return cause === undefined ? line : `${line.replace(/\.$/, '')}, caused by ${explain(cause, message)}`;
+}
