@@ -123,7 +123,7 @@ export class Execution {
       onNews: () => void this.#deliver(),
       isUndoing: () => this.#ending.aborted,
       onNoRoom: (entry, error) => {
-        const [call, was] = 'call' in entry ? [entry.call + 1, entry.name] : [0, ''];
+        const [call, was] = 'call' in entry ? [(entry.call ?? -1) + 1, entry.name ?? ''] : [0, ''];
         this.#refuse({ call, was, cause: causeIn(error) });
       },
       onLost: (error) => this.stop(error),
@@ -390,5 +390,5 @@ const isOutcome = ({ kind }: Entry): boolean => kind === 'done' || kind === 'fai
 const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
 /** Returns the key in `outcomes`. A step and its undo have separate keys. */
-const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number }): string =>
+const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
   `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;

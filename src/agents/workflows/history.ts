@@ -30,7 +30,13 @@ export async function historyOf(
       accepted(await client.query(query, options), sentences),
     );
     for (const { kind, at, node, name, tries, value: stored } of page.entries) {
-      const event = { at, what: kind, node: node as NodeId, name: kind === 'started' ? undefined : name, tries };
+      const event = {
+        at,
+        what: kind as WorkflowEvent['what'],
+        node: node as NodeId,
+        name: kind === 'started' ? undefined : name,
+        tries,
+      };
       const bytes = typeof stored === 'object' ? valueBytes(stored) : (stored ?? 0);
       if (typeof stored === 'number' || (isLargeValue(stored) && (bytes > room || !largeValues))) {
         events.push({ ...event, value: undefined, omittedBytes: bytes });

@@ -17,7 +17,7 @@ import { type CoordinationTools, newId } from '../../protocols/coordination/clie
 import type { Flow } from './calls.ts';
 import { Execution } from './execution.ts';
 import { type FlowParts, flowOver } from './flow.ts';
-import { definedSchema, forEver, listSchema, maxNodeName, maxServed } from './journal/commands.ts';
+import { definedSchema, firstTurn, forEver, listSchema, maxNodeName, maxServed } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { type Assignment, OwnedRuns } from './owned-runs.ts';
 import { runHandle, statusOf } from './run-handle.ts';
@@ -249,7 +249,7 @@ export class MeshWorkflows implements Workflows {
     );
     const command = {
       kind: 'journal.attend',
-      session: [epoch, this.#turn],
+      session: [epoch, firstTurn + this.#turn],
       leaseMs,
       serves,
       name: nameOf(self).slice(0, maxNodeName),

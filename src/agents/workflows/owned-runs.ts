@@ -17,6 +17,8 @@ export interface Assignment {
   readonly workflow: string;
   readonly version: number;
   readonly token: number;
+  /** Set if an earlier run may have had this id. It never repeats, and belongs into the keys of the steps. */
+  readonly mark: number | undefined;
 }
 
 export interface OwnedRunsParts {
@@ -109,10 +111,10 @@ export class OwnedRuns {
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = understood(ownedSchema, accepted(answer));
-      for (const [id, workflow, version, token, length, entries] of page.runs) {
+      for (const [id, workflow, version, token, length, entries, mark] of page.runs) {
         this.#highest = Math.max(this.#highest, token);
         const known = this.executions.get(id);
-        if (known?.token !== token) this.#begin({ id, workflow, version, token }, entries);
+        if (known?.token !== token) this.#begin({ id, workflow, version, token, mark }, entries);
         else {
           doubted.delete(known);
           known.readUpTo(length);

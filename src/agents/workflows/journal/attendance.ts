@@ -7,10 +7,11 @@ import { type Answer, done } from '../../../protocols/coordination/machine/conte
 import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import type { JournalCommand, Serves } from './commands.ts';
+import { firstTurn, type JournalCommand, type Serves } from './commands.ts';
 import { assign, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Run } from './run.ts';
+import { offerSlots } from './sharing.ts';
 import { free, owned } from './tables.ts';
 import { asWorker, type Worker } from './workers.ts';
 
@@ -41,15 +42,16 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   change.runs.save();
   const worker = workers.get(node) ?? workers.add(newWorker(node, command.session, lastTokenOf(rows, node)));
   worker.name = command.name;
-  worker.takesLarge = command.large === true;
+  worker.takesLarge = command.large === true || turn >= firstTurn;
   workers.serve(node, command.serves);
+  if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
   takeFree(change, node);
   return done(time);
 }
 
 export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number], floor: number): Worker {
-  return { node, epoch, turn, floor, name: undefined, takesLarge: false, until: 0, load: 0 };
+  return { node, epoch, turn, floor, name: undefined, takesLarge: turn >= firstTurn, until: 0, load: 0 };
 }
 
 const lastTokenOf = (rows: RowReader, node: NodeId): number =>

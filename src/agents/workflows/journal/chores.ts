@@ -1,19 +1,20 @@
 /**
- * The work on a run that grows with its size: cancelling its children, dropping what only an open run needs, and
+ * The work on a run that grows with its size: copying outcomes into it, cancelling its children, dropping what only an open run needs, and
  * deleting the rest once it is forgotten. A change does a portion, and leaves the remainder to a deadline. The head says
  * what is left to do, and commands and queries go by the head, so they never see rows that only wait to be deleted.
  */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
 import { nodeTopic, runTopic } from './commands.ts';
-import { add } from './entries.ts';
+import { add, entryAt } from './entries.ts';
 import { assign } from './owners.ts';
 import { expire } from './retention.ts';
-import { payerOf, type Run } from './run.ts';
-import { children, part, runRows } from './tables.ts';
+import { mayReopen, payerOf, type Run } from './run.ts';
+import { children, mailRows, part, runRows } from './tables.ts';
 
 /** What visiting a child costs, if deleting a row costs 1. */
 const childCost = 4;
+const copyCost = 2;
 
 interface Budget {
   left: number;
@@ -40,10 +41,32 @@ export function doChores(change: Change): void {
   const { chores, context, time } = change;
   const budget = { left: maxRunsAtOnce * childCost };
   for (const run of chores) {
-    const isDone = cancelSome(change, run, budget) && dropSome(change, run, budget);
+    const isDone = copySome(change, run, budget) && cancelSome(change, run, budget) && dropSome(change, run, budget);
     if (!isDone) context.schedule({ at: time, key: run.number, kind: 'timer' }, payerOf(run));
     chores.delete(run);
   }
+}
+
+/**
+ * Returns true if a rerun has all outcomes that it reuses. They keep their order. Every call below `reused` was made
+ * before any later call ended, so the code reaches them without the outcomes that are left out.
+ */
+function copySome(change: Change, run: Run, budget: Budget): boolean {
+  if (run.copying === undefined) return true;
+  const { rows, runs, time } = change;
+  const source = runs.get(run.source as number) as Run;
+  for (; run.copying < source.length && run.settled < run.reused; run.copying += 1) {
+    if (budget.left <= 0) return false;
+    budget.left -= copyCost;
+    const entry = entryAt(rows, source, run.copying);
+    const isOutcome = entry.kind === 'done' || entry.kind === 'failed';
+    // With its former time, the sleeps and timeouts that follow would be over at once.
+    if (isOutcome && (entry.call ?? 0) < run.reused) add(rows, run, { ...entry, at: time });
+  }
+  run.copying = undefined;
+  source.copiers -= 1;
+  assign(change, run);
+  return true;
 }
 
 /** Returns true if no child is left to cancel. A child that is being undone takes care of its own children. */
@@ -64,9 +87,14 @@ function cancelSome(change: Change, run: Run, budget: Budget): boolean {
 
 /** Returns true if no row is left to delete. */
 function dropSome(change: Change, run: Run, budget: Budget): boolean {
-  if (run.ended === undefined) return true;
+  if (run.ended === undefined || mayReopen(run)) return true;
   const { rows, runs } = change;
-  const firstKept = run.isForgotten ? part.head : part.entry;
+  for (const [key] of run.mailbox === undefined ? [] : rows.range(mailRows, [run.mailbox])) {
+    if (budget.left <= 0) return false;
+    rows.delete(mailRows, key);
+    budget.left -= 1;
+  }
+  const firstKept = run.isForgotten ? part.head : part.result;
   for (const [key] of rows.range(runRows, [run.number])) {
     if (key[1] >= firstKept) break;
     if (budget.left <= 0) return false;

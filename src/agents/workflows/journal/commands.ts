@@ -18,6 +18,13 @@ export const maxBatchBytes = 40 * 1024;
 const maxBatchEntries = 128;
 /** A head lists this many waits. */
 export const maxWaitsShown = 16;
+/** The most events that a run can pass on unread when it continues as new. */
+export const maxUnread = 128;
+/**
+ * Nodes of this release number their sessions from here. That tells the validators what a node can execute with its
+ * first command, which must also be valid in format 5.
+ */
+export const firstTurn = 2 ** 32;
 /** The retention that never ends. */
 export const forEver = Number.MAX_SAFE_INTEGER;
 
@@ -25,13 +32,39 @@ export const forEver = Number.MAX_SAFE_INTEGER;
 const label = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength + 16));
 const value = v.optional(bytes(maxValueBytes));
 const call = whole(0, maxCalls - 1);
+const none = v.optional(v.undefined());
+const tookMs = v.optional(whole());
+const flag = v.optional(v.literal(true));
 
 /** Entries that only the owner of a run may write. */
 const written = v.variant('kind', [
-  v.strictObject({ kind: v.picklist(['done', 'failed']), call, name: label, value, tries: v.optional(whole(1)) }),
+  v.strictObject({
+    kind: v.picklist(['done', 'failed']),
+    call,
+    name: label,
+    value,
+    tries: v.optional(whole(1)),
+    tookMs,
+  }),
   /** The call waits for an event or an approval. */
   v.strictObject({ kind: v.literal('waits'), call, name: label, value }),
-  v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value }),
+  v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
+  // Notes: see `isNote`.
+  v.strictObject({ kind: v.literal('began'), call: v.optional(call), name: v.optional(label), value }),
+  v.strictObject({ kind: v.literal('retrying'), call, name: label, tries: whole(), value }),
+  v.strictObject({ kind: v.literal('idle'), value: none }),
+  /** The owner hands the run over: to the node `to` if that serves it, and else preferably to any other. */
+  v.strictObject({ kind: v.literal('left'), to: v.optional(node), value: none }),
+  /**
+   * The id goes on as a fresh run with this input. That gets the events in the `done` entries at the indexes `unread`,
+   * then those that arrived after the owner had `seen` this many entries, and then the buffered ones.
+   */
+  v.strictObject({
+    kind: v.literal('continued'),
+    value: bytes(maxValueBytes),
+    unread: v.pipe(v.array(whole()), v.maxLength(maxUnread)),
+    seen: v.optional(whole()),
+  }),
   /** The workflow threw an error. Its completed steps are now undone. */
   v.strictObject({ kind: v.literal('failing'), value }),
   /**
@@ -43,9 +76,17 @@ const written = v.variant('kind', [
 ]);
 export type Written = v.InferOutput<typeof written>;
 /** The entries with which a run is undone, released or ended. There is always room for them. */
-export const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'ended']);
+export const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'left', 'ended']);
 
-const controls = ['signal', 'approve', 'cancel', 'pause', 'resume'] as const;
+/** A note tells the next owner what this one was doing. It changes nothing else. */
+export const isNote = ({ kind }: { readonly kind: string }): boolean =>
+  kind === 'began' || kind === 'retrying' || kind === 'idle';
+
+/** Returns whether an entry is stored even if the storage is full. */
+export const alwaysFits = (entry: Written): boolean =>
+  lastKinds.has(entry.kind) || (isNote(entry) && entry.value === undefined);
+
+const controls = ['signal', 'approve', 'cancel', 'pause', 'resume', 'undo'] as const;
 export type Control = (typeof controls)[number];
 
 /** [name, oldest version, latest version], and the retention of ended runs if the user chose one. */
@@ -60,6 +101,19 @@ export const journalCommands = v.variant('kind', [
     /** For a child run: the id of the parent run, and the token of the parent's owner. */
     parent: v.optional(v.strictTuple([name, whole(1)])),
     trace: v.optional(trace),
+    /** The library made the id up, so it will not be used again. With this or `undoable`, the answer is `startedSchema`. */
+    generated: flag,
+    /** The parent may undo this child after it has ended. */
+    undoable: flag,
+  }),
+  /** Starts the run `as` with the input of the run `id`, and with the outcomes of its first `reused` calls. */
+  v.strictObject({
+    kind: v.literal('journal.rerun'),
+    id: name,
+    as: name,
+    reused: whole(0, maxCalls),
+    version: v.optional(whole(1)),
+    generated: flag,
   }),
   /** Announces the workflows that this node serves. It must repeat that within `leaseMs`, or its runs move on. */
   v.strictObject({
@@ -71,7 +125,17 @@ export const journalCommands = v.variant('kind', [
     /** The node's display name. It is recorded because another process may later use the same node id. */
     name: v.optional(v.pipe(v.string(), v.maxLength(maxNodeName))),
     /** The node can execute large runs: those with large values, or with more calls than format 5 allowed. */
-    large: v.optional(v.literal(true)),
+    large: flag,
+    /** For each item of `serves`, the number of slots that the node has to spare. */
+    spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
+  }),
+  /** This node has `queued` runs that wait for one of its `slots`. The answer says who takes how many. */
+  v.strictObject({
+    kind: v.literal('journal.share'),
+    workflow: name,
+    version: whole(1),
+    queued: whole(1, 2 ** 24),
+    slots: whole(1),
   }),
   v.strictObject({ kind: v.literal('journal.leave') }),
   v.strictObject({
@@ -90,12 +154,24 @@ export const journalCommands = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.delete'), id: name }),
 ]);
 
+export const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
+
+const reading = {
+  id: name,
+  after: v.optional(whole()),
+  /** Skips all entries but that many. */
+  last: v.optional(whole(1)),
+  /** Shows notes, durations, and the results of a run that has ended. Without it, a note looks like a wait of no call. */
+  details: flag,
+  /** Refuses the query if the id has gone to a new run since this token was granted. */
+  token: v.optional(whole(1)),
+};
+
 export const journalQueries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('journal.get'), id: name }),
-  /** With `last`, it skips all entries but that many. */
-  v.strictObject({ kind: v.literal('journal.read'), id: name, after: v.optional(whole()), last: v.optional(whole(1)) }),
+  v.strictObject({ kind: v.literal('journal.get'), id: name, details: flag }),
+  v.strictObject({ kind: v.literal('journal.read'), ...reading }),
   /** Like `journal.read`, but gives only the size of all but the shortest values. */
-  v.strictObject({ kind: v.literal('journal.outline'), id: name, after: v.optional(whole()) }),
+  v.strictObject({ kind: v.literal('journal.outline'), ...reading }),
   /** The question of one of the waits in a head, counted from 0, if that is still the wait with this name. */
   v.strictObject({ kind: v.literal('journal.question'), id: name, wait: whole(0, maxWaitsShown - 1), name: label }),
   /** A run with a token above `known` comes with its entries if it has only just begun. That saves a round trip. */
@@ -104,9 +180,12 @@ export const journalQueries = v.variant('kind', [
     kind: v.literal('journal.list'),
     workflow: v.optional(name),
     open: v.optional(v.boolean()),
+    state: v.optional(v.picklist(states)),
     after: v.optional(whole()),
+    details: flag,
   }),
   v.strictObject({ kind: v.literal('journal.defined') }),
+  v.strictObject({ kind: v.literal('journal.versions'), workflow: name }),
 ]);
 
 export type JournalCommand = v.InferOutput<typeof journalCommands>;
@@ -129,6 +208,10 @@ const kinds = [
   'notUndone',
   'refused',
   'ended',
+  'began',
+  'retrying',
+  'idle',
+  'continued',
 ] as const;
 export type EntryKind = (typeof kinds)[number];
 
@@ -145,13 +228,15 @@ export interface Entry {
   /** In an outline, a number stands for a value of that many bytes. */
   readonly value?: Uint8Array | number | undefined;
   readonly tries?: number | undefined;
+  /** How long the step or undo took. */
+  readonly tookMs?: number | undefined;
 }
 
 /** Returns whether these bytes only refer to a value. */
 export const isLargeValue = (value: Uint8Array | undefined): boolean =>
   value !== undefined && referenceIn(value) !== undefined;
 
-export const entryRow = row({
+const entryFields = row({
   kind: v.picklist(kinds),
   at: v.number(),
   node: v.string(),
@@ -159,11 +244,19 @@ export const entryRow = row({
   call: v.optional(integer),
   value: v.optional(v.union([bytes(), integer])),
   tries: v.optional(integer),
+  tookMs: v.optional(integer),
 });
+/** Only an answer with `details` has the last field. */
+export const entryRow = {
+  ...entryFields,
+  schema: v.pipe(
+    v.custom<readonly unknown[]>(Array.isArray),
+    v.transform((fields): readonly unknown[] => (fields.length === 7 ? [...fields, undefined] : fields)),
+    entryFields.schema,
+  ),
+};
 
 // Replies to clients.
-
-const states = ['waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'] as const;
 
 export const headSchema = v.strictObject({
   id: v.string(),
@@ -177,20 +270,47 @@ export const headSchema = v.strictObject({
   done: integer,
   /** Each entry is [name, start time, question]. Large questions are left out. */
   waits: v.array(v.tuple([v.string(), v.number(), v.optional(bytes())])),
+  // The rest comes only with `details`.
+  /** The id of each of `waits`, and the size of its question. */
+  asks: v.optional(v.array(v.strictTuple([v.string(), integer]))),
+  parent: v.optional(v.string()),
+  continued: v.optional(integer),
+  rerunOf: v.optional(v.string()),
+  rerunAs: v.optional(v.string()),
 });
 export type Head = v.InferOutput<typeof headSchema>;
 
 /** `outcome` is the result of an ended run, or the reason why the run is stuck. */
 export const foundSchema = v.strictObject({ head: headSchema, outcome: v.optional(bytes()) });
-/** `next` is the cursor for the next page. */
-export const entriesSchema = v.strictObject({ entries: v.array(entryRow.schema), next: v.optional(integer) });
+/** `next` is the cursor for the next page. With `details`, `from` is the index of the first entry. */
+export const entriesSchema = v.strictObject({
+  entries: v.array(entryRow.schema),
+  next: v.optional(integer),
+  from: v.optional(integer),
+});
+/** `isOwn`: the run with this id is a child of the given parent. */
+export const startedSchema = v.optional(v.strictObject({ isOwn: v.boolean() }));
+/** [node, number of runs]. */
+export const sharesSchema = v.array(v.strictTuple([node, integer]));
+/** [oldest version, latest version] of the definitions on live nodes. */
+export const versionsSchema = v.array(v.strictTuple([integer, integer]));
 export const listSchema = v.strictObject({ runs: v.array(headSchema), next: v.optional(integer) });
 export const questionSchema = v.optional(bytes());
 /** The names of the workflows that live nodes define. */
 export const definedSchema = v.array(v.string());
 export const ownedSchema = v.strictObject({
-  /** [id, workflow, version, token, number of entries, entries]. */
-  runs: v.array(v.tuple([v.string(), v.string(), integer, integer, integer, v.optional(v.array(entryRow.schema))])),
+  /** [id, workflow, version, token, number of entries, entries, mark]. */
+  runs: v.array(
+    v.tuple([
+      v.string(),
+      v.string(),
+      integer,
+      integer,
+      integer,
+      v.optional(v.array(entryRow.schema)),
+      v.optional(integer),
+    ]),
+  ),
   next: v.optional(integer),
 });
 export type OwnedPage = v.InferOutput<typeof ownedSchema>;

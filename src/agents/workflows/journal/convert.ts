@@ -44,6 +44,7 @@ export function convert(change: Change, snapshot: Value, deadlines: ReadonlyMap<
     if (worker !== undefined) worker.load += 1;
     if (run.ended === undefined) continue;
     run.waiting = 0;
+    run.spoiled = 0; // Format 5 has dropped the results.
     keep(change, run);
     change.chores.add(run);
   }

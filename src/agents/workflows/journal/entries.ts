@@ -2,7 +2,8 @@
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { type Entry, isLargeValue, type Written } from './commands.ts';
+import { type Entry, isLargeValue, isNote, type Written } from './commands.ts';
+import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, undone, waits } from './tables.ts';
 
@@ -16,20 +17,23 @@ const maxFormerCalls = 10_000;
 
 export const isShort = (value: Uint8Array): boolean => value.length <= maxShortBytes && !isLargeValue(value);
 
-/** Returns whether the value of this entry is dropped when its run ends. Approvals are kept. */
-export const isResult = (kind: string, name: string | undefined): boolean =>
-  kind === 'done' && name?.startsWith('approval ') !== true;
+/** Returns whether the value of this entry is the result of a step or an event. */
+export const isResult = (kind: string, name: string | undefined): boolean => kind === 'done' && !isApproval(name ?? '');
 
 /** Appends an entry, and updates the head and the rows that follow from it. */
 export function add(rows: Rows, run: Run, entry: WholeEntry): void {
-  const { kind, at, node, name, call, value, tries } = entry;
+  const { kind, at, node, name, call, value, tries, tookMs } = entry;
   const { number, length: index } = run;
   const payer = payerOf(run, node);
   const isApart = value !== undefined && !isShort(value) && isResult(kind, name);
   if (isApart) rows.put(results, [number, part.result, index], value, payer);
-  const stored: StoredEntry = [kind, at, node, name, call, isApart ? valueBytes(value) : value, tries];
-  rows.put(entries, [number, part.entry, index], stored, payer);
+  const stored = [kind, at, node, name, call, isApart ? valueBytes(value) : value, tries] as const;
+  rows.put(entries, [number, part.entry, index], tookMs === undefined ? stored : [...stored, tookMs], payer);
   run.length += 1;
+  if (isNote(entry)) {
+    run.notes += 1;
+    return;
+  }
   run.lastAt = at;
   run.isLarge ||= isLargeValue(value) || (call ?? 0) >= maxFormerCalls;
   if (call === undefined) steer(run, entry, index);
@@ -39,7 +43,11 @@ export function add(rows: Rows, run: Run, entry: WholeEntry): void {
     rows.put(waits, [number, part.wait, index], true, payer);
     rows.put(labels, [number, part.label, name ?? '', index], call, payer);
     run.waiting += 1;
-  } else rows.put(undone, [number, part.undone, call], true, payer);
+    if (isApproval(name ?? '')) noteQuestion(rows, run, name ?? '', index);
+  } else {
+    rows.put(undone, [number, part.undone, call], true, payer);
+    run.spoiled = Math.min(call, run.spoiled ?? call);
+  }
 }
 
 function settle(rows: Rows, run: Run, call: number, node: string): void {
@@ -87,16 +95,22 @@ export function isStale(rows: RowReader, run: Run, entry: Written): boolean {
     case 'notUndone':
       return rows.has(undone, [run.number, part.undone, entry.call]);
     case 'failing':
+    case 'continued':
       return run.undoing !== undefined;
     case 'ended':
       return (run.undoing ?? 'done') !== entry.name;
     case 'refused':
+    case 'left':
+    case 'began':
+    case 'retrying':
+    case 'idle':
       return false;
   }
 }
 
-/** Returns an entry that exists, and that is not the result of a step. */
-export function entryAt(rows: RowReader, run: Run, index: number): WholeEntry {
-  const [kind, at, node, name, call, value, tries] = rows.get(entries, [run.number, part.entry, index]) as StoredEntry;
-  return { kind, at, node, name, call, value: value as Uint8Array | undefined, tries };
+/** Returns an entry that exists. */
+export function entryAt(rows: RowReader, { number }: Run, index: number): WholeEntry {
+  const [kind, at, node, name, call, stored, tries] = rows.get(entries, [number, part.entry, index]) as StoredEntry;
+  const value = typeof stored === 'number' ? rows.get(results, [number, part.result, index]) : stored;
+  return { kind, at, node, name, call, value, tries };
 }

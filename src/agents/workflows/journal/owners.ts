@@ -4,8 +4,9 @@ import type { Change } from './change.ts';
 import { nodeTopic, runTopic } from './commands.ts';
 import { add, entryAt, type WholeEntry } from './entries.ts';
 import { keep } from './retention.ts';
-import type { Run } from './run.ts';
+import { mayReopen, type Run } from './run.ts';
 import { children, part } from './tables.ts';
+import type { Wishes } from './workers.ts';
 
 /** Changes of owner are recorded until a run has this many entries besides those of its calls. */
 const maxOtherEntries = 40_000;
@@ -13,10 +14,14 @@ const maxOtherEntries = 40_000;
 /** How a node has lost a run. */
 export type Loss = 'lost' | 'left';
 
-/** Gives an ownerless run to a node that serves it, if there is one. `last` is chosen only if there is no other. */
-export function assign(change: Change, run: Run, last?: NodeId): void {
-  if (endsUnbegun(change, run) || run.refusal !== undefined) return;
-  const chosen = change.workers.choose(run, last);
+/** Gives an ownerless run to a node that serves it, if there is one. */
+export function assign(change: Change, run: Run, wishes: Wishes = {}): void {
+  if (endsUnbegun(change, run) || run.refusal !== undefined || run.copying !== undefined) return;
+  const { workers } = change;
+  // Once a node may have begun a step, the keys must stay as they are.
+  const marking = run.isReused && run.token === 0 ? workers.choose({ ...run, isLarge: true }, wishes) : undefined;
+  if (marking !== undefined) Object.assign(run, { isMarked: true, isLarge: true });
+  const chosen = marking ?? workers.choose(run, wishes);
   if (chosen === undefined) return;
   const { context, time } = change;
   const { worker, version, keepMs } = chosen;
@@ -42,12 +47,13 @@ function endsUnbegun(change: Change, run: Run): boolean {
 }
 
 /** Takes a run from its owner and reassigns it, preferably to another node. */
-export function handOver(change: Change, run: Run): void {
+export function handOver(change: Change, run: Run, how: Loss = 'lost', to?: NodeId): void {
   const { owner } = run;
   if (owner === undefined) return;
-  lose(change, run, 'lost');
-  assign(change, run, owner);
+  lose(change, run, how);
+  assign(change, run, { last: owner, to });
   change.context.emit(nodeTopic(owner), run.id);
+  if (run.owner === undefined) change.context.emit(runTopic(run.id), true);
 }
 
 /** Removes the owner of a run, and records that. */
@@ -70,12 +76,12 @@ export function release({ rows, workers }: Change, run: Run): void {
 /** Completes the `ended` entry of a run. */
 export function end(change: Change, run: Run): void {
   release(change, run);
-  run.waiting = 0;
+  if (!mayReopen(run)) run.waiting = 0;
   keep(change, run);
   change.chores.add(run);
 }
 
 /** Records a change of owner. Correctness does not depend on it, so a run that moves without end stops growing. */
 function addMove({ rows }: Change, run: Run, entry: WholeEntry): void {
-  if (run.length - 3 * (run.settled + run.waiting) < maxOtherEntries) add(rows, run, entry);
+  if (run.length - run.notes - 3 * (run.settled + run.waiting) < maxOtherEntries) add(rows, run, entry);
 }

@@ -4,11 +4,12 @@ import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
-import { type Head, isLargeValue, type JournalQuery, maxWaitsShown } from './commands.ts';
+import { type Head, isLargeValue, isNote, type JournalQuery, maxWaitsShown } from './commands.ts';
 import { entryAt, isResult, isShort, type WholeEntry } from './entries.ts';
+import { waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
-import { findRun, type Run, readRun, unpackRun } from './run.ts';
-import { byWorkflow, entries, offers, open, owned, part, results, runRows, waits } from './tables.ts';
+import { findRun, isHalted, type Run, readRun, stateOf, unpackRun } from './run.ts';
+import { byWorkflow, entries, halted, offers, open, owned, part, results, runRows, waits } from './tables.ts';
 import { readWorker } from './workers.ts';
 
 /** A page ends when it has this many bytes of names and values. Its last item may exceed that. */
@@ -25,23 +26,25 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   if (query.kind === 'journal.list') return done(pageOfRuns(rows, query));
   if (query.kind === 'journal.owned') return done(pageOfOwned(rows, query));
   if (query.kind === 'journal.defined') return done(definedNames(rows));
+  if (query.kind === 'journal.versions') return done(definedVersions(rows, query.workflow));
   const run = findRun(rows, query.id);
   if (run === undefined) return refused('NOT_FOUND', { id: query.id });
   if (query.kind === 'journal.question') {
-    const wait = firstWaits(rows, run)[query.wait];
+    const wait = firstWaits(rows, run)[query.wait]?.[1];
     return done(wait?.name === query.name ? wait.value : undefined);
   }
-  if (query.kind === 'journal.outline') return done(pageOfEntries(rows, run, query.after ?? 0, true));
-  if (query.kind === 'journal.read') {
-    return done(pageOfEntries(rows, run, Math.max(query.after ?? 0, run.length - (query.last ?? run.length)), false));
+  if (query.kind !== 'journal.get') {
+    const { id, token = run.number } = query;
+    return token < run.number ? refused('STALE_TOKEN', { id, token }) : done(pageOfEntries(rows, run, query));
   }
   const last = run.ended === undefined ? run.refusal : run.length - 1;
   const outcome = last === undefined ? undefined : entryAt(rows, run, last).value;
-  return done({ head: headOf(rows, run), ...(outcome !== undefined && { outcome }) });
+  return done({ head: headOf(rows, run, query.details), ...(outcome !== undefined && { outcome }) });
 }
 
-function headOf(rows: RowReader, run: Run): Head {
+function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
   const { id, workflow, version, owner, startedAt, lastAt, settled, ended } = run;
+  const first = firstWaits(rows, run);
   let room = maxQuestionBytes;
   return {
     id,
@@ -52,43 +55,49 @@ function headOf(rows: RowReader, run: Run): Head {
     startedAt,
     ...(ended !== undefined && { endedAt: lastAt }),
     done: settled,
-    waits: firstWaits(rows, run).map(({ name = '', at, value }) => {
+    waits: first.map(([, { name = '', at, value }]) => {
       if (value === undefined || value.length > room || isLargeValue(value)) return [name, at, undefined];
       room -= value.length;
       return [name, at, value];
     }),
+    ...(details && {
+      asks: first.map(([index, { value }]) => [waitIdOf(run, index), value === undefined ? 0 : valueBytes(value)]),
+      parent: run.parent === undefined ? undefined : readRun(rows, run.parent)?.id,
+      continued: run.continued,
+      rerunOf: run.rerunOf,
+      rerunAs: run.rerunAs,
+    }),
   };
 }
 
-function firstWaits(rows: RowReader, run: Run): readonly WholeEntry[] {
-  if (run.waiting === 0) return [];
+function firstWaits(rows: RowReader, run: Run): readonly (readonly [index: number, WholeEntry])[] {
+  if (run.waiting === 0 || run.ended !== undefined) return [];
   const first = rows.range(waits, [run.number, part.wait]).take(maxWaitsShown);
-  return first.map(([[, , index]]) => entryAt(rows, run, index)).toArray();
+  return first.map(([[, , index]]) => [index, entryAt(rows, run, index)] as const).toArray();
 }
 
-function stateOf({ ended, refusal, isPaused, undoing, owner }: Run): Head['state'] {
-  if (ended !== undefined) return ended;
-  if (refusal !== undefined) return 'stuck';
-  if (isPaused) return 'paused';
-  if (owner === undefined) return 'waiting';
-  return undoing === undefined ? 'running' : 'undoing';
-}
+type Reading = JournalQuery & { kind: 'journal.read' | 'journal.outline' };
 
-function pageOfEntries(rows: RowReader, run: Run, after: number, isOutline: boolean): Value {
+function pageOfEntries(rows: RowReader, run: Run, query: Reading): Value {
   const { number, length, ended } = run;
+  const { details, last = length } = query;
+  const isOutline = query.kind === 'journal.outline';
+  const from = Math.max(query.after ?? 0, length - last);
   const page: Value[] = [];
   let room = maxPageBytes;
-  const left = rows.range(entries, [number, part.entry], { from: [number, part.entry, after] });
-  for (const [[, , index], [kind, at, node, name, call, stored, tries]] of left) {
-    let value = ended !== undefined && isResult(kind, name) ? undefined : stored;
+  const left = rows.range(entries, [number, part.entry], { from: [number, part.entry, from] });
+  for (const [[, , index], [kind, at, node, name, call, stored, tries, tookMs]] of left) {
+    let value = !details && ended !== undefined && isResult(kind, name) ? undefined : stored;
     if (typeof value === 'number' && !isOutline) value = rows.get(results, [number, part.result, index]);
     room -= Buffer.byteLength(name ?? '') + (typeof value === 'object' ? value.length : 0);
     if (typeof value === 'object' && isOutline && !isShort(value)) value = valueBytes(value);
-    page.push([kind, at, node, name, call, value, tries]);
+    if (details) page.push([kind, at, node, name, call, value, tries, tookMs]);
+    else if (isNote({ kind })) page.push(['waits', at, node, name, undefined, undefined, undefined]);
+    else page.push([kind, at, node, name, call, value, tries]);
     if (room <= 0 || page.length === maxPageEntries || index === length - 1) break;
   }
-  const end = after + page.length;
-  return { entries: page, next: end < length ? end : undefined };
+  const end = from + page.length;
+  return { entries: page, next: end < length ? end : undefined, ...(details && { from }) };
 }
 
 type Listing = JournalQuery & { kind: 'journal.list' };
@@ -100,25 +109,32 @@ function pageOfRuns(rows: RowReader, query: Listing): Value {
   let next: number | undefined;
   let visited: number | undefined;
   for (const [number, run] of candidates(rows, query)) {
-    const isWanted = run !== undefined && !run.isForgotten && (query.open !== false || run.ended !== undefined);
+    const isWanted = run !== undefined && matches(run, query);
     if (rowsLeft <= 0) return { runs, next: visited };
     if (isWanted && (room <= 0 || runs.length === maxPageRuns)) return { runs, next };
     visited = number;
     rowsLeft -= run === undefined ? 1 : 2;
     if (!isWanted) continue;
-    const head = headOf(rows, run);
+    const head = headOf(rows, run, query.details);
     runs.push(head);
     next = number;
     room -= encodeValue(head).length;
-    rowsLeft -= 2 * head.waits.length;
+    rowsLeft -= 2 * head.waits.length + Number(head.parent !== undefined);
   }
   return { runs, next: undefined };
 }
 
+const matches = (run: Run, { open: isOpen, state }: Listing): boolean =>
+  !run.isForgotten && isOpen !== (run.ended !== undefined) && (state === undefined || state === stateOf(run));
+
 /** Yields the numbers in the index that suits the query, each with its run unless the index rules that out. */
 function* candidates(rows: RowReader, query: Listing): Generator<readonly [number, Run | undefined], void> {
-  const { workflow, after = Number.MAX_SAFE_INTEGER } = query;
-  if (query.open === true) {
+  const { workflow, state, after = Number.MAX_SAFE_INTEGER } = query;
+  if (isHalted(state)) {
+    for (const [[, number], its] of rows.range(halted, [state], { after: [state, after], reverse: true })) {
+      yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
+    }
+  } else if (query.open === true || state === 'running' || state === 'undoing') {
     for (const [[number], its] of rows.range(open, [], { after: [after], reverse: true })) {
       yield [number, (workflow ?? its) === its ? readRun(rows, number) : undefined];
     }
@@ -143,7 +159,7 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
   const runs: Value[] = [];
   let room = maxPageBytes;
   for (const [[, token], number] of rows.range(owned, [node], { after: [node, Math.max(after, floor)] })) {
-    const { id, workflow, version, length } = readRun(rows, number) as Run;
+    const { id, workflow, version, length, isMarked } = readRun(rows, number) as Run;
     const listed: Value[] = [id, workflow, version, token, length];
     room -= Buffer.byteLength(id) + Buffer.byteLength(workflow);
     // It is started and taken.
@@ -152,6 +168,8 @@ function pageOfOwned(rows: RowReader, query: JournalQuery & { kind: 'journal.own
       listed.push(first);
       room -= encodeValue(first).length;
     }
+    // Only nodes of this release own such a run.
+    if (isMarked) listed.splice(5, 1, listed[5], number);
     runs.push(listed);
     if (room <= 0 || runs.length === maxPageRuns) return { runs, next: token };
   }
@@ -168,4 +186,13 @@ function definedNames(rows: RowReader): readonly string[] {
     found = rows.first(offers, [], { after: [workflow] });
   }
   return names;
+}
+
+function definedVersions(rows: RowReader, workflow: string): Value {
+  const offered = rows
+    .range(offers, [workflow])
+    .take(maxPageRows)
+    .flatMap(([, all]) => all);
+  const ranges = new Map(offered.map(([since, latest]) => [`${since} ${latest}`, [since, latest]]));
+  return ranges.values().take(maxPageNames).toArray();
 }

@@ -8,7 +8,7 @@
  * Invariants:
  * - A run has at most one owner, which serves the run's workflow and version. The first step fixes that version.
  * - Each call has at most one outcome.
- * - A journal is append-only until its run ends.
+ * - A journal is append-only. Only the `ended` entry of a child is replaced, when its parent undoes it.
  * - A run that is being undone, or was undone, has cancelled its children, or a deadline is due that goes on with that.
  * - No command, query or deadline touches more rows because there are more runs, or because a run is longer.
  */
@@ -24,28 +24,31 @@ import type {
 } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { isStoredValue } from '../../../protocols/coordination/machine/shapes.ts';
+import { approve } from './approvals.ts';
 import { attend, dismiss, onTimer } from './attendance.ts';
 import { Change } from './change.ts';
 import { cancel, cancelChildren, doChores } from './chores.ts';
 import {
+  alwaysFits,
   isLargeValue,
   type JournalCommand,
   type JournalQuery,
   journalCommands,
   journalQueries,
-  lastKinds,
   nodeTopic,
   runTopic,
+  type Written,
 } from './commands.ts';
 import { convert } from './convert.ts';
-import { add, entryAt, isStale } from './entries.ts';
+import { add, isStale } from './entries.ts';
 import { assign, end, handOver, release } from './owners.ts';
 import { answerTo } from './queries.ts';
 import { refused, tooMany } from './refusals.ts';
-import { expire, forget, isAwaited } from './retention.ts';
-import { newRun, payerOf, type Run } from './run.ts';
-import { answer, answerFromBuffer, buffer, bufferedFrom, pendingApprovals } from './signals.ts';
-import { children, part } from './tables.ts';
+import { expire, forget, isAwaited, unschedule } from './retention.ts';
+import type { Run } from './run.ts';
+import { share } from './sharing.ts';
+import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
+import { continueAsNew, rerun, spoilSources, start } from './starts.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -57,7 +60,7 @@ const maxSignals = 1_000;
 /** A repeated cancel or resume takes a run from its owner if nothing was written for this long. Equals the lease. */
 const silentMs = 10_000;
 /** Entries that notify the watchers of a run. Steps do not, because there are too many. */
-const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'ended']);
+const news: ReadonlySet<string> = new Set(['waits', 'failing', 'refused', 'continued', 'ended']);
 
 export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> {
   readonly name = 'journal';
@@ -68,10 +71,16 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
     switch (command.kind) {
       case 'journal.start':
         return command.parent === undefined ? 'new' : 'open';
+      case 'journal.rerun':
+        return 'new';
       case 'journal.append':
-        return command.entries.every(({ kind }) => lastKinds.has(kind)) ? 'end' : 'open';
+        return command.entries.every(alwaysFits) ? 'end' : 'open';
       case 'journal.tell':
-        return command.what === 'signal' ? 'new' : command.what === 'cancel' ? 'end' : 'open';
+        return command.what === 'signal'
+          ? 'new'
+          : command.what === 'cancel' || command.what === 'undo'
+            ? 'end'
+            : 'open';
       default:
         // That includes `attend`: no run is undone without a node.
         return 'end';
@@ -127,6 +136,7 @@ function valuesIn(command: JournalCommand): readonly (Uint8Array | undefined)[] 
 function perform(change: Change, node: NodeId, command: JournalCommand): Answer {
   if (command.kind === 'journal.start') return start(change, node, command);
   if (command.kind === 'journal.attend') return attend(change, node, command);
+  if (command.kind === 'journal.share') return done(share(change.rows, node, command));
   if (command.kind === 'journal.leave') {
     dismiss(change, node, 'left');
     return done();
@@ -136,31 +146,11 @@ function perform(change: Change, node: NodeId, command: JournalCommand): Answer 
   if (run === undefined) return refused('NOT_FOUND', { id });
   if (command.kind === 'journal.append') return append(change, node, run, command);
   if (command.kind === 'journal.delete') return remove(change, run);
-  if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
+  if (command.kind === 'journal.rerun') return rerun(change, node, run, command);
   const { what } = command;
+  if (what === 'undo') return undo(change, node, run);
+  if (run.ended !== undefined) return refused('NOT_PERMITTED', { id, reason: 'ended', state: run.ended });
   return what === 'signal' || what === 'approve' ? signal(change, node, run, command) : steer(change, node, run, what);
-}
-
-function start(change: Change, node: NodeId, command: Command<'start'>): Answer {
-  const { rows, runs, context, time } = change;
-  const { id, workflow, input, trace } = command;
-  const known = runs.find(id);
-  if (known !== undefined) {
-    const isSame = known.workflow === workflow && Buffer.compare(entryAt(rows, known, 0).value ?? input, input) === 0;
-    return isSame ? done() : refused('ALREADY_EXISTS', { id, workflow: known.workflow });
-  }
-  const [parentId, token] = command.parent ?? [];
-  const parent = parentId === undefined ? undefined : runs.find(parentId);
-  // The child would outlive a parent that has ended or is being undone.
-  const isOrphan = parent?.owner !== node || parent.token !== token || parent.undoing !== undefined;
-  if (parentId !== undefined && isOrphan) return refused('STALE_TOKEN', { id: parentId, token: token ?? 0 });
-  const number = context.nextToken();
-  const run = newRun({ number, id, workflow, starter: node, parent: parent?.number, startedAt: time });
-  runs.add(run);
-  if (parent !== undefined) rows.put(children, [parent.number, part.child, number], true, payerOf(run));
-  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
-  assign(change, run);
-  return done();
 }
 
 function append(change: Change, node: NodeId, run: Run, { id, token, entries }: Command<'append'>): Answer {
@@ -171,18 +161,21 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries }: 
     if (run.token !== token || run.owner !== node) break;
     if (isStale(rows, run, entry)) continue;
     if (entry.kind === 'refused') refuse(change, node, run, entry);
+    else if (entry.kind === 'left') handOver(change, run, 'left', entry.to);
+    else if (entry.kind === 'continued') continueAsNew(change, run, entry);
     else add(rows, run, { ...entry, at: time, node });
     if (entry.kind === 'waits') answerFromBuffer(change, run, entry.name);
     else if (entry.kind === 'failing') cancelChildren(change, run);
     else if (entry.kind === 'ended') end(change, run);
+    else if (entry.kind === 'undone' || entry.kind === 'notUndone') spoilSources(change, run, entry.call);
   }
   doChores(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
   return done([from, run.length, time]);
 }
 
-function refuse(change: Change, node: NodeId, run: Run, entry: Command<'append'>['entries'][number]): void {
-  const holds = 'holds' in entry && entry.holds === true;
+function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind: 'refused' }): void {
+  const holds = entry.holds === true;
   // The owner had not heard of the cancellation yet. Undoing needs no room, so it begins again at once.
   const goesOn = holds && run.undoing !== undefined;
   if (!goesOn) add(change.rows, run, { kind: 'refused', at: change.time, node, value: entry.value });
@@ -193,9 +186,11 @@ function refuse(change: Change, node: NodeId, run: Run, entry: Command<'append'>
 
 function signal(change: Change, node: NodeId, run: Run, { id, what, name, value }: Command<'tell'>): Answer {
   const { rows, workers } = change;
-  const sent = { name: `${what === 'signal' ? 'event' : 'approval'} ${name}`, node, value };
-  if (!answer(change, run, sent)) {
-    if (what === 'approve') return refused('NOT_FOUND', { id, name, open: pendingApprovals(rows, run) });
+  const sent = { name: `event ${name}`, node, value };
+  if (what === 'approve') {
+    const approved = approve(change, run, { name: `${name}`, node, value });
+    if (!approved.ok) return approved;
+  } else if (!answer(change, run, sent)) {
     if (bufferedFrom(rows, run, node) >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
     buffer(rows, run, sent);
   }
@@ -213,12 +208,25 @@ function steer(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' 
     return done();
   }
   if (what === 'cancel') {
+    if (run.copying !== undefined) return refused('NOT_PERMITTED', { id: run.id, reason: 'copying' });
     cancel(change, run, node);
     return done();
   }
   add(rows, run, { kind: what, at: time, node });
   if (run.owner === undefined) assign(change, run);
   return announce(change, run);
+}
+
+/** Cancels a child for its parent, even if it has ended. */
+function undo(change: Change, node: NodeId, run: Run): Answer {
+  if (run.undoing !== undefined) return done();
+  if (!run.isUndoable) return refused('NOT_PERMITTED', { id: run.id, reason: 'not-undoable' });
+  if (run.ended !== undefined) {
+    unschedule(change, run);
+    Object.assign(run, { ended: undefined, isOverdue: false, length: run.length - 1 });
+  }
+  cancel(change, run, node);
+  return done();
 }
 
 function announce({ context }: Change, { id, owner }: Run): Answer {
@@ -230,6 +238,7 @@ function announce({ context }: Change, { id, owner }: Run): Answer {
 function remove(change: Change, run: Run): Answer {
   const { id } = run;
   if (run.ended === undefined) return refused('NOT_PERMITTED', { id, reason: 'open' });
+  if (run.copiers > 0) return refused('NOT_PERMITTED', { id, reason: 'copying' });
   if (isAwaited(change, run)) {
     return refused('NOT_PERMITTED', { id, reason: 'awaited', parent: change.runs.get(run.parent as number)?.id });
   }

@@ -11,5 +11,5 @@ export const { accepted, refused, tooMany } = defineRefusals({
   reasons: {
     'later-session': 'a later session of this node has begun',
   },
-  handled: ['ended', 'open', 'awaited'],
+  handled: ['ended', 'open', 'awaited', 'copying', 'not-undoable', 'spoiled', 'asked-again', 'closed'],
 });

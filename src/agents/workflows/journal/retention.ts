@@ -2,8 +2,9 @@
 import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { Change } from './change.ts';
 import { forEver } from './commands.ts';
-import { payerOf, type Run } from './run.ts';
+import { mayReopen, payerOf, type Run } from './run.ts';
 import { children, part } from './tables.ts';
+import { rememberId } from './used-ids.ts';
 
 /** The default retention, in milliseconds of agreed time. It ends earlier if the space is needed. */
 const keptMs = 7 * 24 * 3_600_000;
@@ -11,6 +12,8 @@ const keptMs = 7 * 24 * 3_600_000;
 const readMs = 60_000;
 /** The time that a running parent gets to store the result of its child. */
 const collectMs = 3_600_000;
+/** An undoable run with more undoable ancestors than this is kept until one of them is forgotten. */
+const maxAncestors = 16;
 
 const expiryOf = ({ number, keepMs, isOverdue }: Run, at: number): RowDeadline => ({
   at,
@@ -28,8 +31,22 @@ export function keep(change: Change, run: Run): void {
   if (run.keepMs !== forEver) keepUntil(change, run, Math.min(forEver, run.lastAt + (run.keepMs ?? keptMs)));
 }
 
+/** Returns whether an open run may still undo this one, itself or through the runs between them. */
+export function mayBeUndone({ runs }: Change, run: Run): boolean {
+  let child = run;
+  for (let depth = 0; depth < maxAncestors; depth++) {
+    const parent = child.isUndoable && child.parent !== undefined ? runs.get(child.parent) : undefined;
+    if (parent === undefined || parent.ended === undefined) return parent !== undefined;
+    if (!mayReopen(parent)) return false;
+    child = parent;
+  }
+  return true;
+}
+
 /** Returns whether the parent of an ended run may still need its result. If the run were gone, it would start again. */
-export function isAwaited({ runs, time }: Change, run: Run): boolean {
+export function isAwaited(change: Change, run: Run): boolean {
+  if (mayBeUndone(change, run)) return true;
+  const { runs, time } = change;
   const parent = run.parent === undefined ? undefined : runs.get(run.parent);
   if (parent === undefined || parent.ended !== undefined) return false;
   const isRunning = parent.owner !== undefined && !parent.isPaused;
@@ -40,7 +57,7 @@ export function isAwaited({ runs, time }: Change, run: Run): boolean {
 export function expire(change: Change, run: Run): void {
   const { time } = change;
   const readBy = run.keepMs === undefined ? run.lastAt + readMs : time;
-  const until = isAwaited(change, run) ? time + collectMs : readBy;
+  const until = run.copiers > 0 || isAwaited(change, run) ? time + collectMs : readBy;
   if (until <= time) forget(change, run);
   else {
     unschedule(change, run);
@@ -49,13 +66,14 @@ export function expire(change: Change, run: Run): void {
   }
 }
 
-function unschedule({ context }: Change, run: Run): void {
+export function unschedule({ context }: Change, run: Run): void {
   if (run.expiresAt !== undefined) context.unschedule(expiryOf(run, run.expiresAt));
   run.expiresAt = undefined;
 }
 
 /** Hides an ended run at once, and frees its id. Its rows are deleted as a chore. */
 export function forget(change: Change, run: Run): void {
+  if (!run.isGenerated) rememberId(change.rows, run);
   unschedule(change, run);
   if (run.parent !== undefined) change.rows.delete(children, [run.parent, part.child, run.number]);
   run.isForgotten = true;

@@ -2,6 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Payer, RowReader } from '../../../protocols/coordination/machine/rows.ts';
+import type { Head } from './commands.ts';
 import { heads, numbers, part } from './tables.ts';
 
 export interface Run {
@@ -13,6 +14,7 @@ export interface Run {
   readonly starter: NodeId;
   /** The number of the run that started this one as a child. It matters only while that run is open. */
   readonly parent: number | undefined;
+  /** For a run that has continued as new, the start of the first. */
   readonly startedAt: number;
   /** The workflow version, fixed by the first step. It is 0 while the run has neither steps nor an owner. */
   version: number;
@@ -57,6 +59,35 @@ export interface Run {
   isOverdue: boolean;
   /** No command or query finds the run any more. Its rows are being deleted. */
   isForgotten: boolean;
+  /** How many of the entries are notes. */
+  notes: number;
+  /** The library made the id up, so nobody needs to remember it. */
+  isGenerated: boolean;
+  /** An earlier run may have had this id. */
+  isReused: boolean;
+  /** The keys of its steps contain its number, to set them apart from those of that run. */
+  isMarked: boolean;
+  /** Its parent may undo it after it has ended. */
+  isUndoable: boolean;
+  /** How often it has continued as new. */
+  continued: number;
+  /** If it has: the digest of the first input. */
+  firstInput: string | undefined;
+  /** The key of its mailbox, if that has or had rows. */
+  mailbox: number | undefined;
+  /** How many unread events were put back into the mailbox. */
+  returned: number;
+  /** The lowest call whose outcome no rerun may use, because it was undone or is not stored. */
+  spoiled: number | undefined;
+  /** For a rerun: the number and id of the original, and the number of calls whose outcomes it takes from there. */
+  source: number | undefined;
+  rerunOf: string | undefined;
+  reused: number;
+  /** While those are being copied: the index of the original's next entry. */
+  copying: number | undefined;
+  /** For an original: the id of its latest rerun, and how many reruns are still copying. */
+  rerunAs: string | undefined;
+  copiers: number;
 }
 
 export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter' | 'parent' | 'startedAt'>): Run => ({
@@ -89,6 +120,22 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   expiresAt: undefined,
   isOverdue: false,
   isForgotten: false,
+  notes: 0,
+  isGenerated: false,
+  isReused: false,
+  isMarked: false,
+  isUndoable: false,
+  continued: 0,
+  firstInput: undefined,
+  mailbox: undefined,
+  returned: 0,
+  spoiled: undefined,
+  source: undefined,
+  rerunOf: undefined,
+  reused: 0,
+  copying: undefined,
+  rerunAs: undefined,
+  copiers: 0,
 });
 
 // Both name each field, because a loop over their names would be the slowest part of a step. Only append fields.
@@ -99,6 +146,9 @@ export const packRun = (run: Run): readonly Value[] => [
   run.owner, run.length, run.lastAt, run.runningSince, run.taken, run.settled, run.inOrder,
   run.waiting, run.signalled, run.isPaused, run.isLarge, run.refusal, run.holder, run.undoing,
   run.undoneBy, run.cancelledUpTo, run.ended, run.keepMs, run.expiresAt, run.isOverdue, run.isForgotten,
+  run.notes, run.isGenerated, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
+  run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
+  run.rerunAs, run.copiers,
 ];
 
 // biome-ignore format: a table
@@ -109,7 +159,10 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   runningSince: at[10], taken: at[11], settled: at[12], inOrder: at[13], waiting: at[14],
   signalled: at[15], isPaused: at[16], isLarge: at[17], refusal: at[18], holder: at[19],
   undoing: at[20], undoneBy: at[21], cancelledUpTo: at[22], ended: at[23], keepMs: at[24],
-  expiresAt: at[25], isOverdue: at[26], isForgotten: at[27],
+  expiresAt: at[25], isOverdue: at[26], isForgotten: at[27], notes: at[28], isGenerated: at[29],
+  isReused: at[30], isMarked: at[31], isUndoable: at[32], continued: at[33], firstInput: at[34],
+  mailbox: at[35], returned: at[36], spoiled: at[37], source: at[38], rerunOf: at[39],
+  reused: at[40], copying: at[41], rerunAs: at[42], copiers: at[43],
 }) as Run;
 
 export function readRun(rows: RowReader, number: number): Run | undefined {
@@ -121,6 +174,27 @@ export function findRun(rows: RowReader, id: string): Run | undefined {
   const number = rows.get(numbers, [id]);
   return number === undefined ? undefined : readRun(rows, number);
 }
+
+export function stateOf({ ended, refusal, isPaused, undoing, owner }: Run): Head['state'] {
+  if (ended !== undefined) return ended;
+  if (refusal !== undefined) return 'stuck';
+  if (isPaused) return 'paused';
+  if (owner === undefined) return 'waiting';
+  return undoing === undefined ? 'running' : 'undoing';
+}
+
+/** Runs in these states are few among many, and wait for a person. So they have an index. */
+export const isHalted = (state: Head['state'] | undefined): state is 'waiting' | 'paused' | 'stuck' =>
+  state === 'waiting' || state === 'paused' || state === 'stuck';
+
+/** Returns the key of the run's mailbox, for writing to it. */
+export function mailboxOf(run: Run): number {
+  run.mailbox ??= run.number;
+  return run.mailbox;
+}
+
+/** Returns whether a run has ended in a way that its parent can take back. It keeps all its rows for that. */
+export const mayReopen = (run: Run): boolean => run.isUndoable && run.ended === 'done' && !run.isForgotten;
 
 /** Returns the payer of a row of this run that `node` caused. */
 export const payerOf = (run: Run, node: string = run.starter): Payer => ({ node: node as NodeId, name: run.workflow });

@@ -1,25 +1,29 @@
 /** The runs that one command or deadline touches. Each head is read once and written once, with its indexes. */
 import type { Value } from '../../../base/value.ts';
 import type { Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { packRun, payerOf, type Run, unpackRun } from './run.ts';
-import { byWorkflow, free, heads, numbers, open, owned, part } from './tables.ts';
+import { isHalted, packRun, payerOf, type Run, stateOf, unpackRun } from './run.ts';
+import { byWorkflow, free, halted, heads, numbers, open, owned, part } from './tables.ts';
 
 /** The indexes in which a head appears. */
 interface Places {
   readonly isKnown: boolean;
   readonly isOpen: boolean;
+  readonly halted: [state: string, run: number] | undefined;
   readonly owned: [owner: string, token: number] | undefined;
   readonly free: [workflow: string, large: number, version: number, run: number] | undefined;
 }
 
-const nowhere: Places = { isKnown: false, isOpen: false, owned: undefined, free: undefined };
+const nowhere: Places = { isKnown: false, isOpen: false, halted: undefined, owned: undefined, free: undefined };
 
-function placesOf({ number, workflow, version, owner, token, ended, refusal, isLarge, isForgotten }: Run): Places {
+function placesOf(run: Run): Places {
+  const { number, workflow, version, owner, token, ended, refusal, isLarge, isForgotten, copying } = run;
   // A stuck run waits until it is resumed.
-  const isFree = owner === undefined && ended === undefined && refusal === undefined;
+  const isFree = owner === undefined && ended === undefined && refusal === undefined && copying === undefined;
+  const state = stateOf(run);
   return {
     isKnown: !isForgotten,
     isOpen: ended === undefined,
+    halted: isHalted(state) ? [state, number] : undefined,
     owned: owner === undefined ? undefined : [owner, token],
     free: isFree ? [workflow, Number(isLarge), version, number] : undefined,
   };
@@ -96,6 +100,10 @@ export class Runs {
     }
     if (now.isOpen && !before.isOpen) rows.put(open, [number], workflow, payer);
     else if (before.isOpen && !now.isOpen) rows.delete(open, [number]);
+    if (!isSame(before.halted, now.halted)) {
+      if (before.halted !== undefined) rows.delete(halted, before.halted);
+      if (now.halted !== undefined) rows.put(halted, now.halted, workflow, payer);
+    }
     if (!isSame(before.owned, now.owned)) {
       if (before.owned !== undefined) rows.delete(owned, before.owned);
       if (now.owned !== undefined) rows.put(owned, now.owned, number, payer);

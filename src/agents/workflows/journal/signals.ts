@@ -1,22 +1,18 @@
-/** Signals and approvals: they answer a wait, or are buffered until the run waits for them. */
+/** Signals: they answer a wait, or are buffered until the run waits for them. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
 import type { Change } from './change.ts';
-import { isLargeValue, maxWaitsShown } from './commands.ts';
-import { add } from './entries.ts';
-import { payerOf, type Run } from './run.ts';
-import { labels, part, senders, signals } from './tables.ts';
+import { isLargeValue, maxUnread, type Written } from './commands.ts';
+import { add, entryAt } from './entries.ts';
+import { mailboxOf, payerOf, type Run } from './run.ts';
+import { labels, mail, part, senders, signals } from './tables.ts';
 
 export interface Signal {
-  /** `event <name>` or `approval <name>`. */
+  /** `event <name>`. */
   readonly name: string;
   readonly node: NodeId;
   readonly value?: Uint8Array | undefined;
 }
-
-const approval = 'approval ';
-/** The pending approvals in a refusal are the oldest among this many. */
-const maxApprovalsRead = 256;
 
 /** Answers the first call that waits for this signal. Returns false if there is none. */
 export function answer({ rows, time }: Change, run: Run, { name, node, value }: Signal): boolean {
@@ -25,20 +21,43 @@ export function answer({ rows, time }: Change, run: Run, { name, node, value }: 
   return call !== undefined;
 }
 
-export const bufferedFrom = (rows: RowReader, run: Run, node: NodeId): number =>
-  rows.get(senders, [run.number, part.sender, node]) ?? 0;
+export const bufferedFrom = (rows: RowReader, { mailbox }: Run, node: NodeId): number =>
+  mailbox === undefined ? 0 : (rows.get(senders, [mailbox, mail.sender, node]) ?? 0);
 
-export function buffer(rows: Rows, run: Run, { name, node, value }: Signal): void {
-  rows.put(signals, [run.number, part.signal, name, run.signalled], [node, value], payerOf(run, node));
+export function buffer(rows: Rows, run: Run, signal: Signal): void {
+  store(rows, run, signal, run.signalled);
   run.signalled += 1;
+}
+
+function store(rows: Rows, run: Run, { name, node, value }: Signal, turn: number): void {
+  rows.put(signals, [mailboxOf(run), mail.signal, name, turn], [node, value], payerOf(run, node));
   run.isLarge ||= isLargeValue(value);
   count(rows, run, node, 1);
+}
+
+/** Puts the events that the code has not used back into the mailbox, before all others. */
+export function putBack(rows: Rows, run: Run, { unread, seen = run.length }: Written & { kind: 'continued' }): void {
+  const unseen = Array.from({ length: Math.min(run.length - seen, maxUnread) }, (_, more) => seen + more);
+  const indexes = [...new Set([...unread, ...unseen])].filter((index) => index < run.length);
+  for (const index of indexes.sort((a, b) => b - a)) {
+    const { kind, name = '', node, value } = entryAt(rows, run, index);
+    if (kind !== 'done' || !name.startsWith('event ')) continue;
+    run.returned += 1;
+    store(rows, run, { name, node: node as NodeId, value }, -run.returned);
+  }
+}
+
+/** Moves the mailbox of a run to the run that takes its place. */
+export function passMail(from: Run, to: Run): void {
+  const { mailbox, signalled, returned } = from;
+  Object.assign(to, { mailbox, signalled, returned });
+  from.mailbox = undefined;
 }
 
 /** Answers a new wait with the oldest buffered signal of this name, if there is one. */
 export function answerFromBuffer(change: Change, run: Run, name: string): void {
   const { rows } = change;
-  const found = run.signalled > 0 ? rows.first(signals, [run.number, part.signal, name]) : undefined;
+  const found = run.mailbox === undefined ? undefined : rows.first(signals, [run.mailbox, mail.signal, name]);
   if (found === undefined) return;
   const [key, [node, value]] = found;
   answer(change, run, { name, node, value });
@@ -48,18 +67,6 @@ export function answerFromBuffer(change: Change, run: Run, name: string): void {
 
 function count(rows: Rows, run: Run, node: NodeId, more: number): void {
   const now = bufferedFrom(rows, run, node) + more;
-  if (now === 0) rows.delete(senders, [run.number, part.sender, node]);
-  else rows.put(senders, [run.number, part.sender, node], now, payerOf(run, node));
-}
-
-/** Returns the names of some approvals that the run waits for, oldest first. */
-export function pendingApprovals(rows: RowReader, { number }: Run): readonly string[] {
-  return rows
-    .range(labels, [number, part.label], { from: [number, part.label, approval] })
-    .take(maxApprovalsRead)
-    .filter(([[, , label]]) => label.startsWith(approval))
-    .toArray()
-    .sort(([a], [b]) => a[3] - b[3])
-    .slice(0, maxWaitsShown)
-    .map(([[, , label]]) => label.slice(approval.length));
+  if (now === 0) rows.delete(senders, [mailboxOf(run), mail.sender, node]);
+  else rows.put(senders, [mailboxOf(run), mail.sender, node], now, payerOf(run, node));
 }

@@ -7,18 +7,17 @@ import type { Value } from '../../../base/value.ts';
 import { table } from '../../../protocols/coordination/machine/rows.ts';
 import type { EntryKind, Serves } from './commands.ts';
 
-/** The parts before `entry` are needed only while the run is open. The head comes last, so it is deleted last. */
+/** The parts before `result` are needed only while the run is open. The head comes last, so it is deleted last. */
 export const part = {
   child: 0,
   call: 1,
   wait: 2,
   label: 3,
-  signal: 4,
-  sender: 5,
-  undone: 6,
-  result: 7,
-  entry: 8,
-  head: 9,
+  asked: 4,
+  undone: 5,
+  result: 6,
+  entry: 7,
+  head: 8,
 } as const;
 type Part = typeof part;
 
@@ -33,13 +32,14 @@ export type StoredEntry = readonly [
   call: number | undefined,
   value: Uint8Array | number | undefined,
   tries: number | undefined,
+  tookMs?: number,
 ];
 
 /** All parts of all runs. */
 export const runRows = table<[run: number, part: number], Value>(ofRuns);
 export const heads = table<[run: number, Part['head']], readonly Value[]>(ofRuns);
 export const entries = table<[run: number, Part['entry'], index: number], StoredEntry>(ofRuns);
-/** The values of `done` entries that are too long to outlast the run. */
+/** The values of `done` entries that an outline leaves out. */
 export const results = table<[run: number, Part['result'], index: number], Uint8Array>(ofRuns);
 export const children = table<[run: number, Part['child'], child: number]>(ofRuns);
 /** `true` for a call that has ended, unless `Run.inOrder` covers it. For a call that waits, its entry and label. */
@@ -50,14 +50,29 @@ export const calls = table<[run: number, Part['call'], call: number], true | rea
 export const waits = table<[run: number, Part['wait'], index: number]>(ofRuns);
 /** The same by label. The value is the call. */
 export const labels = table<[run: number, Part['label'], label: string, index: number], number>(ofRuns);
+/** The labels of all approvals so far. The value is the index of the one wait that a name alone may answer, or -1. */
+export const asked = table<[run: number, Part['asked'], label: string], number>(ofRuns);
+export const undone = table<[run: number, Part['undone'], call: number]>(ofRuns);
+
+// Mailboxes: what a run passes on when it continues as new. Their keys begin with `mailboxOf(run)`.
+
+export const mail = { signal: 0, sender: 1, asked: 2 } as const;
+type Mail = typeof mail;
+const ofMailboxes = 'journal.mail';
+
+export const mailRows = table<[mailbox: number, part: number], Value>(ofMailboxes);
 /** Signals that arrived before the run waited for them. */
 export const signals = table<
-  [run: number, Part['signal'], label: string, turn: number],
+  [mailbox: number, Mail['signal'], label: string, turn: number],
   readonly [sender: NodeId, value: Uint8Array | undefined]
->(ofRuns);
+>(ofMailboxes);
 /** How many of those signals each node has sent. */
-export const senders = table<[run: number, Part['sender'], node: string], number>(ofRuns);
-export const undone = table<[run: number, Part['undone'], call: number]>(ofRuns);
+export const senders = table<[mailbox: number, Mail['sender'], node: string], number>(ofMailboxes);
+/** A Bloom filter of the labels of approvals. */
+export const everAsked = table<[mailbox: number, Mail['asked'], block: number], readonly number[]>(ofMailboxes);
+
+/** A Bloom filter of the ids of forgotten runs. */
+export const usedIds = table<[block: number], readonly number[]>('journal.used');
 
 // Indexes of runs. `Runs` derives them from the heads.
 
@@ -65,6 +80,8 @@ export const numbers = table<[id: string], number>('journal.id');
 export const byWorkflow = table<[workflow: string, run: number]>('journal.workflow');
 /** The value is the workflow. */
 export const open = table<[run: number], string>('journal.open');
+/** See `isHalted`. The value is the workflow. */
+export const halted = table<[state: string, run: number], string>('journal.halted');
 export const owned = table<[owner: string, token: number], number>('journal.owned');
 /** Runs that wait for an owner. `large` is 0 or 1. */
 export const free = table<[workflow: string, large: number, version: number, run: number]>('journal.free');
@@ -76,3 +93,7 @@ export const served = table<[node: string], Serves>('journal.serves');
 export type Offer = readonly [since: number, latest: number, keepMs: number | undefined];
 /** An index of `served`. */
 export const offers = table<[workflow: string, node: NodeId], readonly Offer[]>('journal.offer');
+/** The slots that nodes have to spare, until they are promised to a node with too many runs. */
+export const spare = table<[workflow: string, node: NodeId, since: number], readonly [latest: number, slots: number]>(
+  'journal.spare',
+);

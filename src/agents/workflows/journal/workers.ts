@@ -4,7 +4,7 @@ import type { Payer, RowReader, Rows } from '../../../protocols/coordination/mac
 import type { Serves } from './commands.ts';
 import type { Run } from './run.ts';
 import { isSame } from './runs.ts';
-import { type Offer, offers, served, workers } from './tables.ts';
+import { type Offer, offers, served, spare, workers } from './tables.ts';
 
 export interface Worker {
   readonly node: NodeId;
@@ -43,6 +43,13 @@ export interface Choice {
   readonly worker: Worker;
   readonly version: number;
   readonly keepMs: number | undefined;
+}
+
+export interface Wishes {
+  /** This node is chosen only if there is no other. */
+  readonly last?: NodeId | undefined;
+  /** This node is chosen if it serves the run. */
+  readonly to?: NodeId | undefined;
 }
 
 export class Workers {
@@ -84,7 +91,10 @@ export class Workers {
     const before = this.servedBy(node);
     this.#candidates.clear();
     if (before.length === serves.length && before.every((one, at) => isSame(one, serves[at]))) return;
-    for (const [workflow] of before) rows.delete(offers, [workflow, node]);
+    for (const [workflow, since] of before) {
+      rows.delete(offers, [workflow, node]);
+      rows.delete(spare, [workflow, node, since]);
+    }
     for (const [workflow, same] of Map.groupBy(serves, ([name]) => name)) {
       const offered = same.map(([, since, latest, keepMs]): Offer => [since, latest, keepMs]);
       rows.put(offers, [workflow, node], offered, { node, name: workflow });
@@ -93,19 +103,16 @@ export class Workers {
     else rows.put(served, [node], serves, asWorker(node));
   }
 
-  /**
-   * Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs.
-   * The node `last` is chosen only if there is no other.
-   */
-  choose(run: Run, last: NodeId | undefined): Choice | undefined {
+  /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
+  choose(run: Run, { last, to = run.holder }: Wishes): Choice | undefined {
     const able = this.#candidatesFor(run.workflow).filter(({ worker }) => worker.takesLarge || !run.isLarge);
-    const version = run.version || firstVersion(able, run.starter);
+    const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
     let least = 0;
     for (const { worker, offers: offered } of able) {
       const offer = offered.find(([since, latest]) => version >= since && version <= latest);
       if (offer === undefined) continue;
-      const rank = worker.node === run.holder ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : worker.load;
+      const rank = worker.node === to ? -1 : worker.node === last ? Number.POSITIVE_INFINITY : worker.load;
       if (best !== undefined && rank >= least) continue;
       best = { worker, version, keepMs: offer[2] };
       least = rank;
@@ -136,15 +143,18 @@ export class Workers {
 
 /**
  * Returns the version for a new run: the latest one of the starting node, or else the most common latest version. Using
- * the highest version would let one node take all runs by announcing a high number.
+ * the highest version would let one node take all runs by announcing a high number. A run that continues or
+ * repeats another takes the higher of the two, so that it does not stay behind with its starter.
  */
-function firstVersion(candidates: readonly Candidate[], starter: NodeId): number {
+function firstVersion(candidates: readonly Candidate[], { starter, continued, source }: Run): number {
+  let own = 0;
   const counts = new Map<number, number>();
   for (const { worker, offers: offered } of candidates) {
     const version = Math.max(...offered.map(([, latest]) => latest));
-    if (worker.node === starter) return version;
+    if (worker.node === starter) own = version;
+    if (own > 0 && continued === 0 && source === undefined) return own;
     counts.set(version, (counts.get(version) ?? 0) + 1);
   }
   const [[usual] = [0]] = [...counts].sort(([a, nodes], [b, others]) => others - nodes || b - a);
-  return usual;
+  return Math.max(own, usual);
 }

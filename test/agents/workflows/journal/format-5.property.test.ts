@@ -28,6 +28,13 @@ function seenIn(journals: Journals): unknown {
   };
 }
 
+/** The one difference: in format 5, a name also answers a later question. */
+function isAskedAgain(model: Journals, said: { kind: string; id?: string; what?: string; name?: string }): boolean {
+  if (said.what !== 'approve' || !model.ids().has(said.id ?? '')) return false;
+  const entries = model.all<Value[]>({ kind: 'journal.read', id: said.id }, 'entries');
+  return entries.filter(([kind, , , name]) => kind === 'waits' && name === `approval ${said.name}`).length > 1;
+}
+
 it('gives the same answers and events as format 5, and leaves nothing behind', () => {
   fc.assert(
     fc.property(scripts([4_000, 11_000]), fc.nat(), (script, point) => {
@@ -50,7 +57,7 @@ it('gives the same answers and events as format 5, and leaves nothing behind', (
           upgrading.upgrade();
           compare();
         }
-        say(...resolved(model, client, said), afterMs);
+        if (!isAskedAgain(model, said)) say(...resolved(model, client, said), afterMs);
         if (index % 8 === 0) compare();
       }
       compare();

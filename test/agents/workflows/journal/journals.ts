@@ -5,7 +5,7 @@ import { decodePayload, encodePayload } from '../../../../src/base/encoding/payl
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { JournalReducer as FormerReducer } from '../../../../src/node/files/format-5/journal/reducer.ts';
-import { CoordinationMachine, rowsRootOf } from '../../../../src/protocols/coordination/machine/machine.ts';
+import { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
 import type { Usage } from '../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
 
@@ -113,6 +113,13 @@ export class Journals {
     expect(Buffer.compare(this.machine.snapshot(), snapshot)).toBe(0);
   }
 
+  keys(): string[] {
+    const { tree } = this.machine;
+    const keys: string[] = [];
+    for (let row = tree.ceiling(''); row !== undefined; row = tree.ceiling(`${row[0]}\0`)) keys.push(row[0]);
+    return keys;
+  }
+
   /** Cancels and ends all runs, and lets every lease and retention expire. */
   expectNothingLeftInTheEnd(): void {
     const serves = ['release', 'build'].map((workflow) => [workflow, 1, 9]);
@@ -125,8 +132,9 @@ export class Journals {
     const entries = ['failed', 'cancelled'].map((name) => ({ kind: 'ended', name }));
     for (const [id, , , token] of this.owned(0)) this.say(0, { kind: 'journal.append', id, token, entries });
     this.catchUp(8 * day);
-    expect(this.usage).toMatchObject({ bytes: 0, byNode: [], byName: [] });
-    expect([this.machine.nextDeadline(), rowsRootOf(this.machine.snapshot())]).toEqual([undefined, undefined]);
+    expect(this.machine.nextDeadline()).toBeUndefined();
+    // Only the filter of used ids stays, and the account of its bytes.
+    expect(this.keys().filter((key) => !/^(journal\.used|storage\.\w+) /.test(key))).toEqual([]);
   }
 }
 

@@ -122,14 +122,14 @@ describe('a long run', () => {
     }
     return journals;
   }
-  const valuesIn = (journals: Journals, kind: string) =>
+  const valuesIn = (journals: Journals, kind: string, more = {}) =>
     new Set(
       journals
-        .all<Value[]>({ kind, id: 'long' }, 'entries')
+        .all<Value[]>({ kind, id: 'long', ...more }, 'entries')
         .flatMap(([what, ...rest]) => (what === 'done' ? [String(rest[4])] : [])),
     );
 
-  it('has an outline, and shows no result from the moment when it ends', () => {
+  it('has an outline, and keeps its results, which only a reader that asks for details sees once it has ended', () => {
     const journals = longRun();
     expect(valuesIn(journals, 'journal.read')).toEqual(new Set([String(value)]));
     expect(valuesIn(journals, 'journal.outline')).toEqual(new Set([String(value.length)]));
@@ -137,7 +137,7 @@ describe('a long run', () => {
     expect(journals.usage.bytes).toBeGreaterThan(4_000_000);
     expect(valuesIn(journals, 'journal.read')).toEqual(new Set(['undefined']));
     journals.catchUp();
-    expect(journals.usage.bytes).toBeLessThan(400_000);
+    expect(valuesIn(journals, 'journal.read', { details: true })).toEqual(new Set([String(value)]));
     expect(journals.kindsIn('long')).toHaveLength(4_003);
     journals.expectNothingLeftInTheEnd();
   });

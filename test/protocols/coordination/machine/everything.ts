@@ -347,14 +347,23 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     entries: fc.array(
       fc.oneof(
         fc.record({ kind: fc.constantFrom('done', 'failed'), call: whole(3), name, value: stored }),
-        fc.record({ kind: fc.constant('waits'), call: whole(3), name: fc.constant('event a') }),
+        fc.record({ kind: fc.constant('waits'), call: whole(3), name: fc.constantFrom('event a', 'approval a') }),
+        fc.record({ kind: fc.constantFrom('began', 'idle', 'left') }),
+        fc.record({ kind: fc.constant('continued'), value: stored, unread: fc.array(whole(4), { maxLength: 2 }) }),
         fc.record({ kind: fc.constantFrom('failing', 'refused'), value: stored }),
         fc.record({ kind: fc.constant('ended'), name: fc.constantFrom('done', 'failed'), value: stored }),
       ),
       { minLength: 1, maxLength: 3 },
     ),
   }),
-  make('journal.tell', { id: name, what: fc.constantFrom('signal', 'cancel', 'pause', 'resume'), name, value: stored }),
+  make('journal.tell', {
+    id: name,
+    what: fc.constantFrom('signal', 'approve', 'cancel', 'pause', 'resume', 'undo'),
+    name,
+    value: stored,
+  }),
+  make('journal.rerun', { id: name, as: name, reused: whole(3) }),
+  make('journal.share', { workflow: name, version: fc.constant(1), queued: fc.constant(3), slots: fc.constant(1) }),
   make('tasks.add', {
     queue: name,
     tasks: fc
@@ -416,7 +425,9 @@ export const queries = (of: string): Value[] => [
   { kind: 'journal.read', id: of },
   { kind: 'journal.outline', id: of },
   { kind: 'journal.list' },
+  { kind: 'journal.list', state: 'waiting', details: true },
   { kind: 'journal.defined' },
+  { kind: 'journal.versions', workflow: of },
   { kind: 'machines.query', name: 'notes', version: 1, query: encodePayload(of, 1_000) },
   { kind: 'machines.query', name: 'texts', version: 1, query: encodePayload(of, 1_000) },
 ];

@@ -1,0 +1,148 @@
+/** The three ways in which a run begins: it is started, it continues another as new, or it repeats another. */
+import { createHash } from 'node:crypto';
+import type { NodeId } from '../../../base/identity/node-id.ts';
+import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
+import type { Change } from './change.ts';
+import { cancelChildren } from './chores.ts';
+import { type JournalCommand, nodeTopic, runTopic, type Written } from './commands.ts';
+import { add, entryAt } from './entries.ts';
+import { assign, end, release } from './owners.ts';
+import { refused } from './refusals.ts';
+import { mayBeUndone } from './retention.ts';
+import { newRun, payerOf, type Run } from './run.ts';
+import { passMail, putBack } from './signals.ts';
+import { children, part } from './tables.ts';
+import { mayHaveBeenUsed } from './used-ids.ts';
+
+/** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
+const maxSources = 4;
+
+const digestOf = (input: Uint8Array): string => createHash('sha256').update(input).digest('base64');
+
+function create(
+  { runs, rows, context, time }: Change,
+  given: Pick<Run, 'id' | 'workflow' | 'starter' | 'parent' | 'isGenerated'>,
+): Run {
+  const run = newRun({ ...given, number: context.nextToken(), startedAt: time });
+  run.isGenerated = given.isGenerated;
+  run.isReused = !given.isGenerated && mayHaveBeenUsed(rows, given.id);
+  runs.add(run);
+  return run;
+}
+
+export function start(change: Change, node: NodeId, command: JournalCommand & { kind: 'journal.start' }): Answer {
+  const { rows, runs, time } = change;
+  const { id, workflow, input, trace, generated, undoable } = command;
+  const [parentId, token] = command.parent ?? [];
+  const parent = parentId === undefined ? undefined : runs.find(parentId);
+  const answer = (isOwn: boolean): Answer => done(generated || undoable ? { isOwn } : undefined);
+  const known = runs.find(id);
+  if (known !== undefined) {
+    if (known.workflow !== workflow || !beganWith(change, known, input)) {
+      return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
+    }
+    const isOwn = parent !== undefined && known.parent === parent.number;
+    // An owner of an earlier release may have started it.
+    if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
+    return answer(isOwn);
+  }
+  // The child would outlive a parent that has ended or is being undone.
+  const isOrphan = parent?.owner !== node || parent.token !== token || parent.undoing !== undefined;
+  if (parentId !== undefined && isOrphan) return refused('STALE_TOKEN', { id: parentId, token: token ?? 0 });
+  const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
+  if (parent !== undefined) {
+    run.isUndoable = undoable === true;
+    rows.put(children, [parent.number, part.child, run.number], true, payerOf(run));
+  }
+  add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
+  assign(change, run);
+  return answer(parent !== undefined);
+}
+
+function beganWith({ rows }: Change, run: Run, input: Uint8Array): boolean {
+  if (run.firstInput !== undefined) return run.firstInput === digestOf(input);
+  return Buffer.compare(entryAt(rows, run, 0).value ?? input, input) === 0;
+}
+
+/** Gives the id of a run to a fresh one, and drops the former. */
+export function continueAsNew(change: Change, former: Run, entry: Written & { kind: 'continued' }): void {
+  const { rows, runs, context, time } = change;
+  const { parent, isGenerated, isUndoable } = former;
+  const node = former.owner as NodeId;
+  const first = entryAt(rows, former, 0);
+  const run = newRun({ ...former, number: context.nextToken() });
+  // A node that knows only format 5 would repeat the keys.
+  Object.assign(run, { isGenerated, isUndoable, isReused: true, isLarge: true, continued: former.continued + 1 });
+  run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
+  run.rerunOf = former.rerunOf;
+  runs.add(run);
+  putBack(rows, former, entry);
+  passMail(former, run);
+  if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
+    rows.put(children, [parent, part.child, run.number], true, payerOf(run));
+  }
+  add(rows, run, { kind: 'started', at: time, node, name: first.name, value: entry.value });
+  if (former.isPaused) add(rows, run, { kind: 'pause', at: time, node });
+
+  release(change, former);
+  // Nobody can read the entry, but the owner learns from the length that it was accepted.
+  Object.assign(former, { length: former.length + 1, ended: 'done', isForgotten: true });
+  change.chores.add(former);
+  assign(change, run);
+  if (run.owner !== node) context.emit(nodeTopic(node), run.id);
+}
+
+/** Starts a run that reuses outcomes of one that has ended or is stuck. It is assigned once a chore has copied them. */
+export function rerun(
+  change: Change,
+  node: NodeId,
+  source: Run,
+  { id, as, reused, version = 0, generated }: JournalCommand & { kind: 'journal.rerun' },
+): Answer {
+  const { rows, runs, time } = change;
+  const known = runs.find(as);
+  if (known !== undefined) {
+    const isSame = known.rerunOf === id && (known.continued > 0 || known.source === source.number);
+    return isSame ? done() : refused('ALREADY_EXISTS', { id: as, workflow: known.workflow });
+  }
+  const isOpen = source.ended === undefined;
+  if (isOpen && (source.refusal === undefined || source.undoing !== undefined)) {
+    return refused('NOT_PERMITTED', { id, reason: 'open' });
+  }
+  const parent = source.parent === undefined ? undefined : runs.get(source.parent);
+  if (isOpen ? parent !== undefined && parent.ended === undefined : mayBeUndone(change, source)) {
+    return refused('NOT_PERMITTED', { id, reason: 'awaited', parent: parent?.id });
+  }
+  if (reused > (source.spoiled ?? reused)) {
+    return refused('NOT_PERMITTED', { id, reason: 'spoiled', step: (source.spoiled ?? 0) + 1 });
+  }
+  const { workflow } = source;
+  const run = create(change, { id: as, workflow, starter: node, parent: undefined, isGenerated: generated === true });
+  Object.assign(run, { version, source: source.number, rerunOf: id, reused, copying: 1 });
+  add(rows, run, { kind: 'started', at: time, node, value: entryAt(rows, source, 0).value });
+  source.rerunAs = as;
+  source.copiers += 1;
+  change.chores.add(run);
+  if (isOpen) replace(change, node, source, run);
+  return done();
+}
+
+/** Ends a stuck run without undoing its steps, since its rerun builds on them. */
+function replace(change: Change, node: NodeId, stuck: Run, run: Run): void {
+  passMail(stuck, run);
+  run.isLarge ||= stuck.isLarge;
+  Object.assign(stuck, { undoing: 'cancelled', undoneBy: node, refusal: undefined });
+  add(change.rows, stuck, { kind: 'ended', at: change.time, node, name: 'cancelled' });
+  cancelChildren(change, stuck);
+  end(change, stuck);
+  change.context.emit(runTopic(stuck.id), true);
+}
+
+/** Call it when a run has undone a call. If the outcome came from another run, no further rerun may take it from there. */
+export function spoilSources({ runs }: Change, run: Run, call: number): void {
+  let copy: Run | undefined = run;
+  for (let depth = 0; depth < maxSources && copy?.source !== undefined && call < copy.reused; depth++) {
+    copy = runs.get(copy.source);
+    if (copy !== undefined) copy.spoiled = Math.min(call, copy.spoiled ?? call);
+  }
+}
