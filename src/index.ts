@@ -21,6 +21,8 @@ export type { Approval, Flow, StepContext, StepOptions } from './agents/workflow
 export type {
   HistoryOptions,
   ListRunsOptions,
+  RerunOptions,
+  RunStatusOptions,
   StartRunOptions,
   Workflow,
   WorkflowOptions,

@@ -191,7 +191,7 @@ export async function assemble<Custom>(
   platform.keep();
   // Stopped before messaging, so that agents can move to other nodes while calls still work.
   lifecycle.add('agents', () => supervised.close());
-  const workflows = new MeshWorkflows(coordination.tools);
+  const workflows = new MeshWorkflows(coordination.tools, (text) => of('coordination').options.logger.warn(text));
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });

@@ -1,42 +1,42 @@
 /** Reads the history of a run, with as many of its values as is reasonable to hold in memory. */
+import type * as v from 'valibot';
 import { valueBytes } from '../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
-import type { CommandClient } from '../../protocols/coordination/client/client.ts';
+import type { CommandClient, Sent } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { decoded } from './failures.ts';
-import { type Entry, entriesSchema, isLargeValue } from './journal/commands.ts';
+import { type Entry, entriesSchema, isLargeValue, isNote } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import type { HistoryOptions, WorkflowEvent } from './workflows.ts';
 
 /** The most bytes of values in a history. No run in format 5 has more, so that is never asked for an outline. */
 const maxHistoryBytes = 16 << 20;
 
+type Page = v.InferOutput<typeof entriesSchema>;
+type Read = (query: Sent) => Promise<Page>;
+
 export async function historyOf(
   client: CommandClient,
   id: string,
   sentences: Sentences,
-  { last, largeValues = true, ...options }: HistoryOptions,
+  { first, last, largeValues = true, ...options }: HistoryOptions,
 ): Promise<readonly WorkflowEvent[]> {
-  // Format 5 cannot skip entries, but its runs are small.
-  const skip = last !== undefined && (await client.isUpgraded(options)) && { last };
+  const details = (await client.isUpgraded(options)) && { details: true };
+  const read: Read = async (query) =>
+    understood(entriesSchema, accepted(await client.query({ id, ...details, ...query }, options), sentences));
   const events: WorkflowEvent[] = [];
   let room = maxHistoryBytes;
-  for (let after: number | undefined = 0; after !== undefined; ) {
-    const query = { kind: room > 0 ? 'journal.read' : 'journal.outline', id, after, ...(after === 0 && skip) };
-    const page: { entries: Entry[]; next?: number | undefined } = understood(
-      entriesSchema,
-      accepted(await client.query(query, options), sentences),
-    );
-    for (const { kind, at, node, name, tries, value: stored } of page.entries) {
-      const event = {
-        at,
-        what: kind as WorkflowEvent['what'],
-        node: node as NodeId,
-        name: kind === 'started' ? undefined : name,
-        tries,
-      };
+  // Format 5 cannot skip entries, but its runs are small.
+  let after: number | undefined =
+    last !== undefined && first === undefined && details ? await startOfLast(read, last) : 0;
+  while (after !== undefined && events.length !== first) {
+    const page: Page = await read({ kind: room > 0 ? 'journal.read' : 'journal.outline', after });
+    for (const { kind, at, node, name, tries, value: stored } of page.entries.filter((entry) => !isNote(entry))) {
+      if (events.length === first) break;
+      const what = kind as WorkflowEvent['what'];
+      const event = { at, what, node: node as NodeId, name: kind === 'started' ? undefined : name, tries };
       const bytes = typeof stored === 'object' ? valueBytes(stored) : (stored ?? 0);
       if (typeof stored === 'number' || (isLargeValue(stored) && (bytes > room || !largeValues))) {
         events.push({ ...event, value: undefined, omittedBytes: bytes });
@@ -49,6 +49,35 @@ export async function historyOf(
     after = page.next;
   }
   return last === undefined ? events : events.slice(-last);
+}
+
+/** Returns the index from which the journal has `count` entries that are not notes, or 0 if it has fewer. */
+async function startOfLast(read: Read, count: number): Promise<number> {
+  for (let last = count; ; last = Math.min(4 * last, Number.MAX_SAFE_INTEGER)) {
+    const indexes: number[] = [];
+    let page = await read({ kind: 'journal.outline', last });
+    const isWhole = page.from === 0;
+    for (;;) {
+      for (const [at, entry] of page.entries.entries()) if (!isNote(entry)) indexes.push((page.from ?? 0) + at);
+      if (page.next === undefined) break;
+      page = await read({ kind: 'journal.outline', after: page.next });
+    }
+    if (isWhole || indexes.length >= count) return indexes.at(-count) ?? 0;
+  }
+}
+
+/** Yields the entries of a run, in order. */
+export async function* entriesOf(
+  client: CommandClient,
+  query: Sent & { readonly id: string },
+  sentences: Sentences,
+  options: OrderingOptions | undefined,
+): AsyncGenerator<Entry, void> {
+  for (let after: number | undefined = 0; after !== undefined; ) {
+    const page: Page = understood(entriesSchema, accepted(await client.query({ ...query, after }, options), sentences));
+    yield* page.entries;
+    after = page.next;
+  }
 }
 
 /** Loads a value. Returns undefined if its run has dropped it since it was read. */

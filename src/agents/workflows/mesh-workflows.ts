@@ -17,10 +17,11 @@ import { type CoordinationTools, newId } from '../../protocols/coordination/clie
 import type { Flow } from './calls.ts';
 import { Execution } from './execution.ts';
 import { type FlowParts, flowOver } from './flow.ts';
-import { definedSchema, firstTurn, forEver, listSchema, maxNodeName, maxServed } from './journal/commands.ts';
+import { firstTurn, forEver, maxNodeName, maxServed, states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { type Assignment, OwnedRuns } from './owned-runs.ts';
-import { runHandle, statusOf } from './run-handle.ts';
+import { type HandleParts, runHandle } from './run-handle.ts';
+import { RunReader } from './run-reader.ts';
 import { Slots } from './slots.ts';
 import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
 import type {
@@ -65,12 +66,14 @@ const startArguments = v.object({ workflow: givenName, id: v.optional(givenName)
 const listArguments = v.object({
   workflow: v.optional(givenName),
   open: v.optional(v.boolean('must be true or false')),
+  state: v.optional(v.picklist(states, `must be one of ${states.join(', ')}`)),
   limit: v.optional(wholeFrom(1, 100_000), 100),
   ...orderingOptions,
 });
 
 export class MeshWorkflows implements Workflows {
   readonly #tools: CoordinationTools;
+  readonly #handles: HandleParts;
   readonly #definitions: Definition[] = [];
   readonly #outcomes = new UnwrittenOutcomes();
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
@@ -90,8 +93,14 @@ export class MeshWorkflows implements Workflows {
   /** The last agreed time received, and the local time of its receipt. */
   #agreed = { time: 0, heardAt: 0 };
 
-  constructor(tools: CoordinationTools) {
+  constructor(tools: CoordinationTools, warn: (message: string) => void = () => undefined) {
     this.#tools = tools;
+    this.#handles = {
+      tools,
+      reader: new RunReader(tools, warn),
+      stopping: this.#stopping.signal,
+      newId: (workflow) => this.#nextId(workflow),
+    };
   }
 
   define<Input = Value, Result = Value>(
@@ -127,14 +136,14 @@ export class MeshWorkflows implements Workflows {
     options: StartRunOptions = {},
   ): Promise<WorkflowRun<Result>> {
     checkCall('start', startArguments, options, { workflow });
-    const { id = `${workflow.slice(0, 200).toWellFormed()}-${this.#nextId()}`, ...patience } = options;
+    const { id = this.#nextId(workflow), ...patience } = options;
     return this.#start(workflow, input, id, patience);
   }
 
   /** Counts up from a random number, so that the runs of one process are neighbours in the index of ids. */
-  #nextId(): string {
+  #nextId(workflow: string): string {
     this.#lastId = ((this.#lastId ?? Number.parseInt(newId(this.#tools).slice(0, 12), 16)) + 1) % 16 ** 12;
-    return this.#lastId.toString(16).padStart(12, '0');
+    return `${workflow.slice(0, 200).toWellFormed()}-${this.#lastId.toString(16).padStart(12, '0')}`;
   }
 
   async #start<Result>(
@@ -159,24 +168,16 @@ export class MeshWorkflows implements Workflows {
   }
 
   get<Result = Value>(id: string): WorkflowRun<Result> {
-    return runHandle<Result>(this.#tools, id, this.#stopping.signal);
+    return runHandle<Result>(this.#handles, id);
   }
 
   async list(options: ListRunsOptions = {}): Promise<readonly WorkflowStatus[]> {
-    const { workflow, open, limit, ...patience } = checkCall('list', listArguments, options);
-    const wanted = { ...(workflow !== undefined && { workflow }), ...(open !== undefined && { open }) };
-    const found: WorkflowStatus[] = [];
-    const query = { kind: 'journal.list', ...wanted };
-    for await (const { runs } of this.#tools.client.pages(query, listSchema, ({ next }) => next, patience)) {
-      found.push(...runs.map(statusOf));
-      if (found.length >= limit) break;
-    }
-    return found.slice(0, limit);
+    return this.#handles.reader.list(checkCall('list', listArguments, options));
   }
 
   async defined(options?: OrderingOptions): Promise<readonly string[]> {
     checkCall('defined', orderingArguments, options);
-    return understood(definedSchema, accepted(await this.#tools.client.query({ kind: 'journal.defined' }, options)));
+    return this.#handles.reader.defined(options);
   }
 
   /** Lets running steps finish, and hands the runs over to other nodes. */
@@ -253,7 +254,6 @@ export class MeshWorkflows implements Workflows {
       leaseMs,
       serves,
       name: nameOf(self).slice(0, maxNodeName),
-      ...(this.#isUpgraded && { large: true }),
     };
     const answer = await client.submit(command, options).catch((error: unknown) => {
       // This node may follow another group by now.

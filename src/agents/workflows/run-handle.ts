@@ -3,16 +3,15 @@
 import * as v from 'valibot';
 import { checkCall, checked, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
-import { maxLargeValueBytes, valueBytes } from '../../base/encoding/value-reference.ts';
-import { QuorateError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/identity/node-id.ts';
+import { type ErrorData, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
 import { closable, endsNormally } from '../../base/runtime/closable.ts';
 import { firstOf } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
-import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import type { Sentences } from '../../protocols/coordination/client/answers.ts';
 import {
   checkNames,
+  givenName,
   orderingArguments,
   orderingOptions,
   signalArguments,
@@ -20,40 +19,58 @@ import {
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Approval } from './calls.ts';
-import { decoded, type Failure, type Obstacle } from './failures.ts';
-import { historyOf, loadIfKept } from './history.ts';
-import { type Control, foundSchema, type Head, questionSchema, runTopic } from './journal/commands.ts';
+import { decoded } from './failures.ts';
+import { entriesOf, historyOf } from './history.ts';
+import { type Control, type Head, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
-import type { WorkflowRun, WorkflowStatus } from './workflows.ts';
+import { RerunPlan } from './rerun.ts';
+import { answerQuestion } from './run-approval.ts';
+import { noSuchRun, type RunReader } from './run-reader.ts';
+import { resultOf } from './run-result.ts';
+import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
+
+export interface HandleParts {
+  readonly tools: Pick<CoordinationTools, 'client' | 'clock'>;
+  readonly reader: RunReader;
+  readonly stopping: AbortSignal;
+  readonly newId: (workflow: string) => string;
+}
+
+/** A caller of `result` is warned when no node has had the run for this long, in milliseconds. */
+const unservedMs = 10_000;
 
 const sentences: Sentences = {
-  NOT_FOUND: ({ id, name, open }) =>
-    name === undefined
-      ? `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`
-      : `Run '${id}' is not waiting for the approval '${name}'. Pending approvals: ${(open as string[]).join(', ') || 'nothing'}.`,
+  NOT_FOUND: ({ id }) => noSuchRun(id),
   NOT_PERMITTED: ({ id, reason, state, parent }) => {
     if (reason === 'open') return `Run '${id}' has not ended. Cancel it, or wait for its result, and then delete it.`;
     if (reason === 'ended') return `Run '${id}' has already ended: ${state}.`;
+    if (reason === 'copying') return `The results of run '${id}' are being copied for a rerun. Try again in a moment.`;
     return `Run '${id}' is a child of '${parent}', which may still need its result. Delete it when that run has ended.`;
   },
 };
 
+const yesOrNo = v.optional(v.boolean('must be true or false'));
+const positive = wholeFrom(1, Number.MAX_SAFE_INTEGER);
+const statusArguments = v.object({ largeValues: yesOrNo, ...orderingOptions });
+const rerunArguments = v.object({
+  from: v.optional(v.union([v.string(), positive], 'must be the name of a step, or its number counted from 1')),
+  id: v.optional(givenName),
+  version: v.optional(positive),
+  ...orderingOptions,
+});
 const historyArguments = v.object({
-  last: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
-  largeValues: v.optional(v.boolean('must be true or false')),
+  first: v.optional(positive),
+  last: v.optional(positive),
+  largeValues: yesOrNo,
   ...orderingOptions,
 });
 const optional = v.optional(v.string('must be text'));
 const approvalSchema = v.strictObject({ approved: v.boolean('must be true or false'), by: optional, note: optional });
 
-export function runHandle<Result>(
-  { client }: Pick<CoordinationTools, 'client'>,
-  id: string,
-  stopping: AbortSignal,
-): WorkflowRun<Result> {
+export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<Result> {
   checkNames({ id });
-  const find = async (options: OrderingOptions | undefined): Promise<v.InferOutput<typeof foundSchema>> =>
-    understood(foundSchema, accepted(await client.query({ kind: 'journal.get', id }, options), sentences));
+  const { reader } = parts;
+  const { client } = parts.tools;
 
   async function control(what: Control, options: OrderingOptions | undefined, name?: string, value?: unknown) {
     checkCall(what, orderingArguments, options);
@@ -64,73 +81,20 @@ export function runHandle<Result>(
     accepted(await client.submit({ kind: 'journal.tell', id, what, ...payload }, { ...options, ...how }), sentences);
   }
 
-  /** Returns a copy of a head with the questions that did not fit into it, up to the size of one value in all. */
-  async function withQuestions(head: Head, options: OrderingOptions | undefined): Promise<Head> {
-    const waits = [...head.waits];
-    let room = maxLargeValueBytes;
-    for (const [index, [name, since, question]] of head.waits.entries()) {
-      if (question !== undefined || !name.startsWith('approval ') || !(await client.isUpgraded(options))) continue;
-      const answer = await client.query({ kind: 'journal.question', id, wait: index, name }, options);
-      const stored = understood(questionSchema, accepted(answer, sentences));
-      if (stored === undefined || valueBytes(stored) > room) continue;
-      room -= valueBytes(stored);
-      waits[index] = [name, since, await loadIfKept(client, stored, options)];
-    }
-    return { ...head, waits };
-  }
-
   return {
     id,
     async result(options = {}) {
       checkCall('result', orderingArguments, options);
-      const { signal, timeoutMs } = options;
-      const late = (): Error =>
-        new QuorateError(
-          'TIMED_OUT',
-          `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. Raise timeoutMs, or check its status.`,
-          {
-            id,
-            afterMs: timeoutMs,
-          },
-        );
-      const found = await client.until({
-        topic: runTopic(id),
-        signal: firstOf(stopping, signal),
-        deadline: timeoutMs === undefined ? undefined : { afterMs: timeoutMs, error: late },
-        async read(within) {
-          const { head, outcome } = await find({ signal: within });
-          if (head.endedAt === undefined && head.state !== 'stuck') return undefined;
-          return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
-        },
-      });
-      return resultOf(found.head, decoded(found.outcome)) as Result;
+      return (await awaitResult(parts, id, options)) as Result;
     },
     async status(options) {
-      checkCall('status', orderingArguments, options);
-      return statusOf(await withQuestions((await find(options)).head, options));
+      const { largeValues = true, ...patience } = checkCall('status', statusArguments, options);
+      return reader.statusOf(await reader.find(id, patience), largeValues, patience);
     },
     watch(options = {}) {
       checkCall('watch', signalArguments, options);
       client.assertRunning();
-      return closable(options.signal, async function* (signal) {
-        const states = client.watch({
-          topic: runTopic(id),
-          read: async (within) => (await find({ signal: within })).head,
-          isNews: (now, last) => isUnlike({ ...now, done: 0 }, { ...last, done: 0 }),
-          signal,
-        });
-        for await (const head of states) {
-          const patience = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
-          const whole = await client
-            .retry((within) => withQuestions(head, within), patience)
-            .catch((error) => {
-              if (!endsNormally(error, signal)) throw error;
-            });
-          if (whole === undefined) return;
-          yield statusOf(whole);
-          if (head.endedAt !== undefined) return;
-        }
-      });
+      return closable(options.signal, (signal) => statusesOf(parts, id, signal));
     },
     async history(options = {}) {
       checkCall('history', historyArguments, options);
@@ -147,61 +111,101 @@ export function runHandle<Result>(
       checkNames({ event });
       await control('signal', options, event, value);
     },
-    async approve(name, decision, options) {
+    async approve(question, decision, options) {
+      const name = typeof question === 'object' && question !== null ? question.id : question;
       checkNames({ name });
+      checkCall('approve', orderingArguments, options);
       const approval: Approval = typeof decision === 'boolean' ? { approved: decision } : decision;
-      await control('approve', options, name, checked(approvalSchema, approval));
+      const value = checked(approvalSchema, approval);
+      const send = (to: string): Promise<void> => control('approve', options, to, value);
+      await answerQuestion(reader, { id, name, send, isUpgraded: await client.isUpgraded(options) }, options);
+    },
+    async rerun(options = {}) {
+      checkCall('rerun', rerunArguments, options);
+      return runHandle(parts, await rerun(parts, id, options));
     },
   };
 }
 
-const isUnlike = (a: Head, b: Head): boolean => Buffer.compare(encodeValue(a), encodeValue(b)) !== 0;
-
-export function statusOf({
-  id,
-  workflow,
-  version,
-  state,
-  node,
-  startedAt,
-  endedAt,
-  done,
-  waits,
-}: Head): WorkflowStatus {
-  const waitsFor = waits.map(([label, since, question]) => {
-    const [kind, name] = [label.split(' ', 1)[0], label.slice(label.indexOf(' ') + 1)];
-    return { kind: kind as 'event' | 'approval', name, since, question: decoded(question) };
+async function awaitResult(parts: HandleParts, id: string, { signal, timeoutMs }: OrderingOptions): Promise<Value> {
+  const { tools, reader, stopping } = parts;
+  const { client, clock } = tools;
+  let unserved: { readonly since: number; reason?: string | undefined } | undefined;
+  const late = (): Error => {
+    const advice = unserved?.reason ?? 'Raise timeoutMs, or check its status.';
+    const text = `Run '${id}' has not ended within ${duration(timeoutMs ?? 0)}. ${advice}`;
+    return new QuorateError('TIMED_OUT', text, { id, afterMs: timeoutMs });
+  };
+  const found = await client.until({
+    topic: runTopic(id),
+    signal: firstOf(stopping, signal),
+    deadline: timeoutMs === undefined ? undefined : { afterMs: timeoutMs, error: late },
+    async read(within) {
+      const { head, outcome } = await reader.glance(id, { signal: within });
+      if (head.endedAt !== undefined || head.state === 'stuck') {
+        return { head, outcome: outcome && (await client.load(outcome, { signal: within })) };
+      }
+      unserved = head.state === 'waiting' ? (unserved ?? { since: clock.now() }) : undefined;
+      if (unserved === undefined) return undefined;
+      const isLong = clock.now() - unserved.since >= unservedMs;
+      if (isLong || timeoutMs !== undefined) unserved.reason ??= await reader.reasonFor({ head }, { signal: within });
+      if (isLong && unserved.reason !== undefined) reader.warn(id, unserved.reason);
+      return undefined;
+    },
   });
-  return { id, workflow, version, state, node: node as NodeId | undefined, startedAt, endedAt, steps: done, waitsFor };
+  return resultOf(found.head, decoded(found.outcome));
 }
 
-/** Returns the result of a run, or throws an error that explains why there is none. */
-function resultOf({ id, workflow, state }: Head, outcome: Value): Value {
-  if (state === 'done') return outcome;
-  if (state === 'stuck') {
-    const { call, was, is, losses, cause } = { ...(outcome as object) } as Partial<Obstacle>;
-    if (cause !== undefined) {
-      const { what, message } = { ...cause };
-      const place = call === 0 ? 'its result' : `its step ${call}, '${was}',`;
-      const text = `Run '${id}' is stuck, because ${place} cannot be stored. Resume it when there is room, or cancel it. ${message}`;
-      const data = { id, workflow, state, call, was };
-      if (what === undefined) throw new QuorateError('WRONG_VERSION', text, { ...data, reason: 'not-upgraded' });
-      throw new QuorateError('LIMIT_EXCEEDED', text, { ...data, what });
-    }
-    if (losses !== undefined) {
-      const text = `Run '${id}' cannot continue: ${losses} processes in a row have ended while they worked on its step ${call}, '${was}'. Fix the step, or give it more memory, and resume the run.`;
-      throw new QuorateError('WORKFLOW_FAILED', text, { id, workflow, state, call, was, losses });
-    }
-    const now = is === undefined ? 'the code has no such step any more' : `the code has '${is}' there`;
-    const text = `Run '${id}' cannot continue: its step ${call} was '${was}', and ${now}. Define workflow '${workflow}' as it was, or the new code under another version, and resume the run.`;
-    throw new QuorateError('DEFINITION_CONFLICT', text, { id, workflow, call, was, is });
-  }
-  const failure = outcome as unknown as Failure | undefined;
-  const why = state === 'cancelled' ? 'was cancelled' : `failed: ${failure?.message}`;
-  throw new QuorateError('WORKFLOW_FAILED', `Run '${id}' of workflow '${workflow}' ${why}`, {
-    id,
-    workflow,
-    state,
-    error: failure,
+async function* statusesOf(parts: HandleParts, id: string, signal: AbortSignal): AsyncGenerator<WorkflowStatus, void> {
+  const { reader } = parts;
+  const { client } = parts.tools;
+  const states = client.watch({
+    topic: runTopic(id),
+    read: (within) => reader.find(id, { signal: within }),
+    isNews: (now, last) => Buffer.compare(newsIn(now.head), newsIn(last.head)) !== 0,
+    signal,
   });
+  for await (const found of states) {
+    const patience = { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    const status = await client
+      .retry((within) => reader.statusOf(found, true, within), patience)
+      .catch((error) => {
+        if (!endsNormally(error, signal)) throw error;
+      });
+    if (status === undefined) return;
+    yield status;
+    if (status.endedAt !== undefined) return;
+  }
+}
+
+/** The same before and after the group is upgraded. */
+const newsIn = ({ version, state, node, startedAt, continued = 0, asks = [] }: Head): Uint8Array =>
+  encodeValue([version, state, node, startedAt, continued, asks.map(([id]) => id)]);
+
+/** Returns the id of the new run. */
+async function rerun(parts: HandleParts, id: string, options: RerunOptions): Promise<string> {
+  const { from, id: given, version, ...patience } = options;
+  const { client } = parts.tools;
+  const { head, outcome } = await parts.reader.find(id, patience);
+  const isNeeded = outcome !== undefined && head.state !== 'done';
+  const plan = new RerunPlan(head, isNeeded ? await client.loadValue(outcome, patience) : undefined);
+  const outline = { kind: 'journal.outline', id, details: true };
+  for await (const entry of entriesOf(client, outline, sentences, patience)) plan.learn(entry);
+  const as = given ?? parts.newId(head.workflow);
+  // The validators refuse an open run, whatever the step.
+  const reused = head.endedAt === undefined && head.state !== 'stuck' ? 0 : plan.reusedBefore(from);
+  const command = { kind: 'journal.rerun', id, as, reused, version, generated: given === undefined || undefined };
+  const whyNot = ({ reason, parent, step }: ErrorData): string => {
+    if (reason === 'open')
+      return `Run '${id}' has not ended, and is not stuck. Wait for its result, or cancel it, and then run it again.`;
+    if (reason === 'awaited')
+      return `Run '${id}' is a child of '${parent}', which still depends on it. Resume the child, or run the parent again.`;
+    return `The result of step ${step} of run '${id}', '${plan.nameOf(Number(step))}', cannot be reused: the step was undone, or an earlier release has dropped its result. Run it again too, with from: ${step}.`;
+  };
+  accepted(await client.repeat(command, patience), {
+    ...sentences,
+    NOT_PERMITTED: whyNot,
+    ALREADY_EXISTS: () => `Run '${as}' already exists, and is no rerun of '${id}'. Use another id.`,
+  });
+  return as;
 }

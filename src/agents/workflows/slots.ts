@@ -1,14 +1,49 @@
 /** A semaphore. Waiting callers get a slot in order of arrival. */
 import { untilAborted } from '../../base/runtime/waiting.ts';
 
+export interface SlotsWatcher {
+  now(): number;
+  /** Called when a caller has to wait, and is the only one. */
+  onLine(): void;
+}
+
+/** Slots are spare only after one has been free for this long. A shorter gap is the pause between two steps of a run. */
+const restMs = 250;
+
 export class Slots {
+  #count: number;
+  /** Negative while more slots are held than there are. */
   #free: number;
+  /** When the last free slot was last held. */
+  #fullAt = Number.NEGATIVE_INFINITY;
+  readonly #watcher: SlotsWatcher | undefined;
   readonly #line = new Set<() => void>();
   /** A new iterator would pass all deleted places again. This one never ends: it is used only if somebody waits. */
   readonly #first = this.#line.values();
 
-  constructor(count: number) {
+  constructor(count: number, watcher?: SlotsWatcher) {
+    this.#count = count;
     this.#free = count;
+    this.#watcher = watcher;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  get hasLine(): boolean {
+    return this.#line.size > 0;
+  }
+
+  /** The number of slots that more work could use. */
+  get spare(): number {
+    return (this.#watcher?.now() ?? 0) - this.#fullAt < restMs ? 0 : Math.max(0, this.#free);
+  }
+
+  resize(count: number): void {
+    this.#free += count - this.#count;
+    this.#count = count;
+    this.#grant();
   }
 
   /** Resolves when the caller holds a slot. Release it with `leave`. */
@@ -18,7 +53,7 @@ export class Slots {
       return;
     }
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#line.add(resolve);
+    if (this.#line.add(resolve).size === 1) this.#watcher?.onLine();
     try {
       await untilAborted(promise, signal);
     } catch (error) {
@@ -28,9 +63,14 @@ export class Slots {
   }
 
   leave(): void {
-    const next = this.#line.size > 0 ? this.#first.next().value : undefined;
-    if (next === undefined) this.#free += 1;
-    else {
+    this.#free += 1;
+    this.#grant();
+    if (this.#free === 1) this.#fullAt = this.#watcher?.now() ?? this.#fullAt;
+  }
+
+  #grant(): void {
+    for (; this.#free > 0 && this.#line.size > 0; this.#free -= 1) {
+      const next = this.#first.next().value as () => void;
       this.#line.delete(next);
       next();
     }

@@ -100,11 +100,32 @@ export interface ListRunsOptions extends Patience {
   readonly workflow?: string | undefined;
   /** `true` lists only runs that have not ended, `false` only runs that have. */
   readonly open?: boolean | undefined;
+  /** Lists only the runs in this state. It is fast for `waiting`, `paused` and `stuck`, however many others there are. */
+  readonly state?: WorkflowStatus['state'] | undefined;
   /** Default 100. */
   readonly limit?: number | undefined;
 }
 
+export interface RunStatusOptions extends Patience {
+  /** `false` leaves out the questions above 32 KiB. Default `true`. */
+  readonly largeValues?: boolean | undefined;
+}
+
+export interface RerunOptions extends Patience {
+  /**
+   * The first step to run again: its name, or its number counted from 1. Default: where the run is stuck, or else the
+   * first step that failed or was undone.
+   */
+  readonly from?: string | number | undefined;
+  /** The id of the new run. Default: as for `start`. Repeating the call with the same id returns the same run. */
+  readonly id?: string | undefined;
+  /** The version of the new run. Default: the latest one of this node or of most nodes, whichever is higher. */
+  readonly version?: number | undefined;
+}
+
 export interface HistoryOptions extends Patience {
+  /** Returns only this many events, the earliest. The first one has the input. Default: all. */
+  readonly first?: number | undefined;
   /** Returns only this many events, the latest. Default: all. */
   readonly last?: number | undefined;
   /** `false` leaves out the values above 32 KiB. Default `true`. */
@@ -117,13 +138,14 @@ export interface WorkflowRun<Result = Value> {
   /**
    * Resolves with the return value of the workflow. By default it waits until the run ends or `signal` aborts.
    *
-   * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. If the run is
+   * Rejects with `WORKFLOW_FAILED` if the run failed or was cancelled, after its steps were undone. Its `cause`
+   * is what the workflow threw. If the run is
    * `stuck`, rejects with `DEFINITION_CONFLICT` (the code has changed), `WORKFLOW_FAILED` (a step keeps crashing its
    * process), `LIMIT_EXCEEDED` (the storage is full) or `WRONG_VERSION` (the validators must be upgraded for its size).
    * Rejects with `TIMED_OUT` after `timeoutMs`.
    */
   result(options?: Patience): Promise<Result>;
-  status(options?: Patience): Promise<WorkflowStatus>;
+  status(options?: RunStatusOptions): Promise<WorkflowStatus>;
   /**
    * Yields the current status, and a new one whenever the run begins to wait, changes state or moves to another node.
    * Ends with the run, or when `signal` aborts or the mesh stops.
@@ -132,10 +154,7 @@ export interface WorkflowRun<Result = Value> {
    * for await (const { waitsFor } of run.watch()) for (const { name, question } of waitsFor) ask(name, question);
    */
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<WorkflowStatus>;
-  /**
-   * Returns the events of the run so far, in order, with the first 16 MiB of their values. Step results are dropped when
-   * the run ends; approvals are kept.
-   */
+  /** Returns the events of the run so far, in order, with the first 16 MiB of their values. */
   history(options?: HistoryOptions): Promise<readonly WorkflowEvent[]>;
   /** Lets running steps finish, and starts no new ones until `resume`. */
   pause(options?: Patience): Promise<void>;
@@ -156,18 +175,30 @@ export interface WorkflowRun<Result = Value> {
    */
   delete(options?: Patience): Promise<void>;
   /**
+   * Starts a new run with the same input, which reuses the outcomes of the steps before `from`. This run must have ended
+   * or be stuck. A stuck one ends as `cancelled`, without undoing anything, because the new run builds on its steps.
+   *
+   * Throws `NOT_PERMITTED` if a step before `from` was undone, and `NOT_FOUND` if the run has no such step.
+   *
+   * @example
+   * const again = await mesh.workflows.get('release-2.0.0').rerun({ from: 'publish' });
+   */
+  rerun(options?: RerunOptions): Promise<WorkflowRun<Result>>;
+  /**
    * Sends a value to `flow.event(event)`, even if the run is not waiting for it yet. Throws `NOT_PERMITTED` when the
    * run has ended.
    */
   signal(event: string, value?: unknown, options?: Patience): Promise<void>;
   /**
-   * Answers `flow.approve(name)`. Throws `NOT_FOUND` if the run is not waiting for this approval; `data.open` lists the
-   * pending ones.
+   * Answers a `flow.approve`. Pass the wait that the person has seen, or its id. A name alone answers only the first
+   * question that the run asks under that name. Throws `NOT_FOUND` if the question is not open; `data.waits` then lists
+   * the open ones.
    *
    * @example
-   * await mesh.workflows.get('release-2.0.0').approve('publish', { approved: true, by: 'ada' });
+   * const [wait] = (await run.status()).waitsFor;
+   * await run.approve(wait, { approved: true, by: 'ada' });
    */
-  approve(name: string, decision: boolean | Approval, options?: Patience): Promise<void>;
+  approve(question: string | Pick<WorkflowWait, 'id'>, decision: boolean | Approval, options?: Patience): Promise<void>;
 }
 
 export interface WorkflowStatus {
@@ -182,6 +213,8 @@ export interface WorkflowStatus {
    * - `undoing`: the run failed or was cancelled, and its steps are being undone.
    */
   readonly state: 'waiting' | 'running' | 'paused' | 'stuck' | 'undoing' | 'done' | 'failed' | 'cancelled';
+  /** For a run that is `waiting` or `stuck`: why, and what to do about it. */
+  readonly reason: string | undefined;
   /** The node that executes the run. */
   readonly node: NodeId | undefined;
   /** Milliseconds since 1970, like all times of a run. */
@@ -191,20 +224,32 @@ export interface WorkflowStatus {
   readonly steps: number;
   /** The first 16 events and approvals that the run waits for. */
   readonly waitsFor: readonly WorkflowWait[];
+  /** The id of the run that started this one with `flow.child`, as long as that is kept. */
+  readonly parent: string | undefined;
+  /** How often the run has continued as new. `startedAt` is its first start, and `steps` counts from the latest. */
+  readonly continued: number;
+  /** The id of the run whose `rerun` started this one. */
+  readonly rerunOf: string | undefined;
+  /** The id of this run's latest rerun. */
+  readonly rerunAs: string | undefined;
 }
 
 export interface WorkflowWait {
+  /** Identifies this one question, and never repeats. For example `q7-3fa9c1d2e4b0`. */
+  readonly id: string;
   readonly kind: 'event' | 'approval';
   readonly name: string;
   readonly since: number;
   /** The question for the approver. */
   readonly question: Value;
+  /** The encoded size of the question, if that was left out. */
+  readonly omittedBytes?: number;
 }
 
 export interface WorkflowEvent {
   readonly at: number;
   /**
-   * - `taken`, `lost`, `left`: `node` took the run, lost it, or released it at shutdown.
+   * - `taken`, `lost`, `left`: `node` took the run, lost it, or handed it over.
    * - `done`, `failed`: a step, wait or child run ended. An event or approval appears as the `done` of its wait.
    * - `waits`: the run waits for an event or an approval.
    * - `failing`: the workflow threw an error, so its steps are being undone.

@@ -63,6 +63,7 @@ describe.each([20_000, 100_000])('with results of %i bytes and a quota of 1 MiB'
     await expect(run.signal('news', textOf(0, bytes))).rejects.toMatchObject(full);
     await run.approve('end', true);
     expect(await mesh.resultOf(run)).toBe(true);
+    await run.delete(); // Its results are kept as long as it is.
     expect(await mesh.resultOf(await mesh.workflows.start('fill'))).toBe('done');
     expect(mesh.errors).toEqual([]);
   });

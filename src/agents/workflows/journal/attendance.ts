@@ -7,13 +7,13 @@ import { type Answer, done } from '../../../protocols/coordination/machine/conte
 import type { RowDeadline } from '../../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { type Change, maxRunsAtOnce } from './change.ts';
-import { firstTurn, type JournalCommand, type Serves } from './commands.ts';
+import type { JournalCommand, Serves } from './commands.ts';
 import { assign, type Loss, lose } from './owners.ts';
 import { refused } from './refusals.ts';
 import type { Run } from './run.ts';
 import { offerSlots } from './sharing.ts';
 import { free, owned } from './tables.ts';
-import { asWorker, type Worker } from './workers.ts';
+import { asWorker, takesLarge, type Worker } from './workers.ts';
 
 /** What a node's deadline is for: the end of its lease, or the next portion of runs to take or to lose. */
 type Purpose = 'lease' | 'takes' | Loss;
@@ -42,7 +42,6 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
   change.runs.save();
   const worker = workers.get(node) ?? workers.add(newWorker(node, command.session, lastTokenOf(rows, node)));
   worker.name = command.name;
-  worker.takesLarge = command.large === true || turn >= firstTurn;
   workers.serve(node, command.serves);
   if (command.spare !== undefined) offerSlots(rows, node, command.serves, command.spare);
   lease(change, worker, time + command.leaseMs);
@@ -51,7 +50,7 @@ export function attend(change: Change, node: NodeId, command: JournalCommand & {
 }
 
 export function newWorker(node: NodeId, [epoch, turn]: readonly [number, number], floor: number): Worker {
-  return { node, epoch, turn, floor, name: undefined, takesLarge: turn >= firstTurn, until: 0, load: 0 };
+  return { node, epoch, turn, floor, name: undefined, until: 0, load: 0 };
 }
 
 const lastTokenOf = (rows: RowReader, node: NodeId): number =>
@@ -92,7 +91,7 @@ function takeFree(change: Change, node: NodeId): void {
   const worker = workers.get(node);
   if (worker === undefined) return;
   const found = new Set<number>();
-  for (const number of freeFor(rows, workers.servedBy(node), worker.takesLarge)) {
+  for (const number of freeFor(rows, workers.servedBy(node), takesLarge(worker))) {
     if (found.add(number).size === maxRunsAtOnce) break;
   }
   for (const number of [...found].sort((a, b) => a - b)) assign(change, runs.get(number) as Run);

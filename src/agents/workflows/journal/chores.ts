@@ -59,7 +59,9 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     if (budget.left <= 0) return false;
     budget.left -= copyCost;
     const entry = entryAt(rows, source, run.copying);
-    const isOutcome = entry.kind === 'done' || entry.kind === 'failed';
+    // What fails during the undoing, such as a child, has probably been cancelled by it.
+    const isOutcome =
+      entry.kind === 'done' || (entry.kind === 'failed' && run.copying < (source.undoingFrom ?? source.length));
     // With its former time, the sleeps and timeouts that follow would be over at once.
     if (isOutcome && (entry.call ?? 0) < run.reused) add(rows, run, { ...entry, at: time });
   }

@@ -21,8 +21,8 @@ export const maxWaitsShown = 16;
 /** The most events that a run can pass on unread when it continues as new. */
 export const maxUnread = 128;
 /**
- * Nodes of this release number their sessions from here. That tells the validators what a node can execute with its
- * first command, which must also be valid in format 5.
+ * Nodes of this release number their sessions from here. That tells the validators that a node can execute large
+ * runs with its first command, which must also be valid in format 5.
  */
 export const firstTurn = 2 ** 32;
 /** The retention that never ends. */
@@ -46,8 +46,8 @@ const written = v.variant('kind', [
     tries: v.optional(whole(1)),
     tookMs,
   }),
-  /** The call waits for an event or an approval. */
-  v.strictObject({ kind: v.literal('waits'), call, name: label, value }),
+  /** The call waits for an event or an approval. The validators fail it after `timeoutMs`. */
+  v.strictObject({ kind: v.literal('waits'), call, name: label, value, timeoutMs: v.optional(whole(0, 2 ** 48)) }),
   v.strictObject({ kind: v.picklist(['undone', 'notUndone']), call, name: label, value, tookMs }),
   // Notes: see `isNote`.
   v.strictObject({ kind: v.literal('began'), call: v.optional(call), name: v.optional(label), value }),
@@ -57,13 +57,12 @@ const written = v.variant('kind', [
   v.strictObject({ kind: v.literal('left'), to: v.optional(node), value: none }),
   /**
    * The id goes on as a fresh run with this input. That gets the events in the `done` entries at the indexes `unread`,
-   * then those that arrived after the owner had `seen` this many entries, and then the buffered ones.
+   * and then the buffered ones.
    */
   v.strictObject({
     kind: v.literal('continued'),
     value: bytes(maxValueBytes),
     unread: v.pipe(v.array(whole()), v.maxLength(maxUnread)),
-    seen: v.optional(whole()),
   }),
   /** The workflow threw an error. Its completed steps are now undone. */
   v.strictObject({ kind: v.literal('failing'), value }),
@@ -101,7 +100,7 @@ export const journalCommands = v.variant('kind', [
     /** For a child run: the id of the parent run, and the token of the parent's owner. */
     parent: v.optional(v.strictTuple([name, whole(1)])),
     trace: v.optional(trace),
-    /** The library made the id up, so it will not be used again. With this or `undoable`, the answer is `startedSchema`. */
+    /** The library made the id up, so it will not be used again. */
     generated: flag,
     /** The parent may undo this child after it has ended. */
     undoable: flag,
@@ -124,8 +123,6 @@ export const journalCommands = v.variant('kind', [
     serves: v.pipe(v.array(served), v.maxLength(maxServed)),
     /** The node's display name. It is recorded because another process may later use the same node id. */
     name: v.optional(v.pipe(v.string(), v.maxLength(maxNodeName))),
-    /** The node can execute large runs: those with large values, or with more calls than format 5 allowed. */
-    large: flag,
     /** For each item of `serves`, the number of slots that the node has to spare. */
     spare: v.optional(v.pipe(v.array(whole()), v.maxLength(maxServed))),
   }),
@@ -172,8 +169,8 @@ export const journalQueries = v.variant('kind', [
   v.strictObject({ kind: v.literal('journal.read'), ...reading }),
   /** Like `journal.read`, but gives only the size of all but the shortest values. */
   v.strictObject({ kind: v.literal('journal.outline'), ...reading }),
-  /** The question of one of the waits in a head, counted from 0, if that is still the wait with this name. */
-  v.strictObject({ kind: v.literal('journal.question'), id: name, wait: whole(0, maxWaitsShown - 1), name: label }),
+  /** The question of the wait with this id, if the run still has it. */
+  v.strictObject({ kind: v.literal('journal.question'), id: name, wait: name }),
   /** A run with a token above `known` comes with its entries if it has only just begun. That saves a round trip. */
   v.strictObject({ kind: v.literal('journal.owned'), node, after: v.optional(whole()), known: v.optional(whole()) }),
   v.strictObject({
@@ -288,8 +285,6 @@ export const entriesSchema = v.strictObject({
   next: v.optional(integer),
   from: v.optional(integer),
 });
-/** `isOwn`: the run with this id is a child of the given parent. */
-export const startedSchema = v.optional(v.strictObject({ isOwn: v.boolean() }));
 /** [node, number of runs]. */
 export const sharesSchema = v.array(v.strictTuple([node, integer]));
 /** [oldest version, latest version] of the definitions on live nodes. */

@@ -5,7 +5,7 @@ import type { RowReader, Rows } from '../../../protocols/coordination/machine/ro
 import { type Entry, isLargeValue, isNote, type Written } from './commands.ts';
 import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
-import { calls, entries, labels, part, results, type StoredEntry, undone, waits } from './tables.ts';
+import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
 
 /** An entry with its value, and not with the size of that. */
 export type WholeEntry = Entry & { readonly value?: Uint8Array | undefined };
@@ -21,7 +21,7 @@ export const isShort = (value: Uint8Array): boolean => value.length <= maxShortB
 export const isResult = (kind: string, name: string | undefined): boolean => kind === 'done' && !isApproval(name ?? '');
 
 /** Appends an entry, and updates the head and the rows that follow from it. */
-export function add(rows: Rows, run: Run, entry: WholeEntry): void {
+export function add(rows: Rows, run: Run, entry: WholeEntry & { readonly timeoutMs?: number | undefined }): void {
   const { kind, at, node, name, call, value, tries, tookMs } = entry;
   const { number, length: index } = run;
   const payer = payerOf(run, node);
@@ -39,7 +39,9 @@ export function add(rows: Rows, run: Run, entry: WholeEntry): void {
   if (call === undefined) steer(run, entry, index);
   else if (kind === 'done' || kind === 'failed') settle(rows, run, call, node);
   else if (kind === 'waits') {
-    rows.put(calls, [number, part.call, call], [index, name ?? ''], payer);
+    const until = entry.timeoutMs === undefined ? ([] as const) : ([at + entry.timeoutMs] as const);
+    rows.put(calls, [number, part.call, call], [index, name ?? '', ...until], payer);
+    for (const time of until) rows.put(timeouts, [number, part.timeout, time, index], true, payer);
     rows.put(waits, [number, part.wait, index], true, payer);
     rows.put(labels, [number, part.label, name ?? '', index], call, payer);
     run.waiting += 1;
@@ -54,7 +56,8 @@ function settle(rows: Rows, run: Run, call: number, node: string): void {
   const { number } = run;
   const wait = run.waiting > 0 ? rows.get(calls, [number, part.call, call]) : undefined;
   if (wait !== undefined && wait !== true) {
-    const [index, label] = wait;
+    const [index, label, until] = wait;
+    if (until !== undefined) rows.delete(timeouts, [number, part.timeout, until, index]);
     rows.delete(calls, [number, part.call, call]);
     rows.delete(waits, [number, part.wait, index]);
     rows.delete(labels, [number, part.label, label, index]);
@@ -76,6 +79,7 @@ function steer(run: Run, { kind, at, node, name }: Entry, index: number): void {
   if ((kind === 'cancel' || kind === 'failing') && run.undoing === undefined) {
     run.undoing = kind === 'cancel' ? 'cancelled' : 'failed';
     run.undoneBy = node as NodeId;
+    run.undoingFrom = index;
   }
 }
 

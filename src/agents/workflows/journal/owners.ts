@@ -6,6 +6,7 @@ import { add, entryAt, type WholeEntry } from './entries.ts';
 import { keep } from './retention.ts';
 import { mayReopen, type Run } from './run.ts';
 import { children, part } from './tables.ts';
+import { watchTimeouts } from './timeouts.ts';
 import type { Wishes } from './workers.ts';
 
 /** Changes of owner are recorded until a run has this many entries besides those of its calls. */
@@ -77,6 +78,7 @@ export function release({ rows, workers }: Change, run: Run): void {
 export function end(change: Change, run: Run): void {
   release(change, run);
   if (!mayReopen(run)) run.waiting = 0;
+  watchTimeouts(change, run);
   keep(change, run);
   change.chores.add(run);
 }

@@ -6,7 +6,7 @@ import { type Answer, done } from '../../../protocols/coordination/machine/conte
 import type { RowReader } from '../../../protocols/coordination/machine/rows.ts';
 import { type Head, isLargeValue, isNote, type JournalQuery, maxWaitsShown } from './commands.ts';
 import { entryAt, isResult, isShort, type WholeEntry } from './entries.ts';
-import { waitIdOf } from './questions.ts';
+import { indexIn, waitIdOf } from './questions.ts';
 import { refused } from './refusals.ts';
 import { findRun, isHalted, type Run, readRun, stateOf, unpackRun } from './run.ts';
 import { byWorkflow, entries, halted, offers, open, owned, part, results, runRows, waits } from './tables.ts';
@@ -30,8 +30,10 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
   const run = findRun(rows, query.id);
   if (run === undefined) return refused('NOT_FOUND', { id: query.id });
   if (query.kind === 'journal.question') {
-    const wait = firstWaits(rows, run)[query.wait]?.[1];
-    return done(wait?.name === query.name ? wait.value : undefined);
+    const index = indexIn(query.wait) ?? run.length;
+    return done(
+      index < run.length && waitIdOf(run, index) === query.wait ? entryAt(rows, run, index).value : undefined,
+    );
   }
   if (query.kind !== 'journal.get') {
     const { id, token = run.number } = query;
@@ -45,6 +47,7 @@ export function answerTo(query: JournalQuery, rows: RowReader): Answer {
 function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
   const { id, workflow, version, owner, startedAt, lastAt, settled, ended } = run;
   const first = firstWaits(rows, run);
+  const parent = details && run.parent !== undefined ? readRun(rows, run.parent) : undefined;
   let room = maxQuestionBytes;
   return {
     id,
@@ -62,7 +65,7 @@ function headOf(rows: RowReader, run: Run, details: boolean | undefined): Head {
     }),
     ...(details && {
       asks: first.map(([index, { value }]) => [waitIdOf(run, index), value === undefined ? 0 : valueBytes(value)]),
-      parent: run.parent === undefined ? undefined : readRun(rows, run.parent)?.id,
+      parent: parent?.isForgotten ? undefined : parent?.id,
       continued: run.continued,
       rerunOf: run.rerunOf,
       rerunAs: run.rerunAs,

@@ -49,6 +49,8 @@ import type { Run } from './run.ts';
 import { share } from './sharing.ts';
 import { answer, answerFromBuffer, buffer, bufferedFrom } from './signals.ts';
 import { continueAsNew, rerun, spoilSources, start } from './starts.ts';
+import { timeOut, timeoutPrefix, watchTimeouts } from './timeouts.ts';
+import { takesLarge } from './workers.ts';
 
 type Command<Verb extends string> = JournalCommand & { kind: `journal.${Verb}` };
 
@@ -103,13 +105,14 @@ export class JournalReducer implements RowReducer<JournalCommand, JournalQuery> 
     });
   }
 
-  /** The key of a deadline is text for a node, and a number for a run. */
+  /** The key of a deadline is a number for a run, and text for a node or for the waits of a run. */
   expire({ key, kind }: RowDeadline, context: RowContext): void {
     changing(context, (change) => {
-      if (typeof key === 'string') return onTimer(change, key);
-      const run = change.runs.get(key);
+      if (typeof key === 'string' && !key.startsWith(timeoutPrefix)) return onTimer(change, key);
+      const run = change.runs.get(typeof key === 'string' ? Number(key.slice(timeoutPrefix.length)) : key);
       if (run === undefined) return;
-      if (kind === 'timer') change.chores.add(run);
+      if (typeof key === 'string') timeOut(change, run);
+      else if (kind === 'timer') change.chores.add(run);
       else expire(change, run);
     });
   }
@@ -169,6 +172,7 @@ function append(change: Change, node: NodeId, run: Run, { id, token, entries }: 
     else if (entry.kind === 'ended') end(change, run);
     else if (entry.kind === 'undone' || entry.kind === 'notUndone') spoilSources(change, run, entry.call);
   }
+  if (entries.some((entry) => 'timeoutMs' in entry)) watchTimeouts(change, run);
   doChores(change); // Those who watch this run should find its children cancelled.
   if (entries.some(({ kind }) => news.has(kind))) context.emit(runTopic(id), true);
   return done([from, run.length, time]);
@@ -186,6 +190,7 @@ function refuse(change: Change, node: NodeId, run: Run, entry: Written & { kind:
 
 function signal(change: Change, node: NodeId, run: Run, { id, what, name, value }: Command<'tell'>): Answer {
   const { rows, workers } = change;
+  timeOut(change, run); // Its deadline may be late.
   const sent = { name: `event ${name}`, node, value };
   if (what === 'approve') {
     const approved = approve(change, run, { name: `${name}`, node, value });
@@ -194,7 +199,7 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value 
     if (bufferedFrom(rows, run, node) >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
     buffer(rows, run, sent);
   }
-  if (isLargeValue(value) && run.owner !== undefined && !workers.get(run.owner)?.takesLarge) handOver(change, run);
+  if (isLargeValue(value) && run.owner !== undefined && !takesLarge(workers.get(run.owner))) handOver(change, run);
   return announce(change, run);
 }
 
@@ -220,7 +225,7 @@ function steer(change: Change, node: NodeId, run: Run, what: 'cancel' | 'pause' 
 /** Cancels a child for its parent, even if it has ended. */
 function undo(change: Change, node: NodeId, run: Run): Answer {
   if (run.undoing !== undefined) return done();
-  if (!run.isUndoable) return refused('NOT_PERMITTED', { id: run.id, reason: 'not-undoable' });
+  if (!run.isUndoable) return refused('INVALID_ARGUMENT', { id: run.id, reason: 'not-undoable' });
   if (run.ended !== undefined) {
     unschedule(change, run);
     Object.assign(run, { ended: undefined, isOverdue: false, length: run.length - 1 });

@@ -10,6 +10,7 @@ export const { accepted, refused, tooMany } = defineRefusals({
   },
   reasons: {
     'later-session': 'a later session of this node has begun',
+    'not-undoable': 'the run was not started as a child that can be undone',
   },
-  handled: ['ended', 'open', 'awaited', 'copying', 'not-undoable', 'spoiled', 'asked-again', 'closed'],
+  handled: ['ended', 'open', 'awaited', 'copying', 'spoiled', 'asked-again', 'closed'],
 });

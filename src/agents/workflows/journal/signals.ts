@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
 import type { Change } from './change.ts';
-import { isLargeValue, maxUnread, type Written } from './commands.ts';
+import { isLargeValue } from './commands.ts';
 import { add, entryAt } from './entries.ts';
 import { mailboxOf, payerOf, type Run } from './run.ts';
 import { labels, mail, part, senders, signals } from './tables.ts';
@@ -36,9 +36,8 @@ function store(rows: Rows, run: Run, { name, node, value }: Signal, turn: number
 }
 
 /** Puts the events that the code has not used back into the mailbox, before all others. */
-export function putBack(rows: Rows, run: Run, { unread, seen = run.length }: Written & { kind: 'continued' }): void {
-  const unseen = Array.from({ length: Math.min(run.length - seen, maxUnread) }, (_, more) => seen + more);
-  const indexes = [...new Set([...unread, ...unseen])].filter((index) => index < run.length);
+export function putBack(rows: Rows, run: Run, unread: readonly number[]): void {
+  const indexes = [...new Set(unread)].filter((index) => index < run.length);
   for (const index of indexes.sort((a, b) => b - a)) {
     const { kind, name = '', node, value } = entryAt(rows, run, index);
     if (kind !== 'done' || !name.startsWith('event ')) continue;

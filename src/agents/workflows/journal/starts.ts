@@ -12,6 +12,7 @@ import { mayBeUndone } from './retention.ts';
 import { newRun, payerOf, type Run } from './run.ts';
 import { passMail, putBack } from './signals.ts';
 import { children, part } from './tables.ts';
+import { watchTimeouts } from './timeouts.ts';
 import { mayHaveBeenUsed } from './used-ids.ts';
 
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
@@ -35,7 +36,6 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   const { id, workflow, input, trace, generated, undoable } = command;
   const [parentId, token] = command.parent ?? [];
   const parent = parentId === undefined ? undefined : runs.find(parentId);
-  const answer = (isOwn: boolean): Answer => done(generated || undoable ? { isOwn } : undefined);
   const known = runs.find(id);
   if (known !== undefined) {
     if (known.workflow !== workflow || !beganWith(change, known, input)) {
@@ -44,7 +44,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
     const isOwn = parent !== undefined && known.parent === parent.number;
     // An owner of an earlier release may have started it.
     if (isOwn && undoable && known.ended === undefined) known.isUndoable = true;
-    return answer(isOwn);
+    return done();
   }
   // The child would outlive a parent that has ended or is being undone.
   const isOrphan = parent?.owner !== node || parent.token !== token || parent.undoing !== undefined;
@@ -56,7 +56,7 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   }
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
   assign(change, run);
-  return answer(parent !== undefined);
+  return done();
 }
 
 function beganWith({ rows }: Change, run: Run, input: Uint8Array): boolean {
@@ -76,7 +76,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   run.firstInput = former.firstInput ?? digestOf(first.value as Uint8Array);
   run.rerunOf = former.rerunOf;
   runs.add(run);
-  putBack(rows, former, entry);
+  putBack(rows, former, entry.unread);
   passMail(former, run);
   if (parent !== undefined && rows.delete(children, [parent, part.child, former.number])) {
     rows.put(children, [parent, part.child, run.number], true, payerOf(run));
@@ -87,6 +87,7 @@ export function continueAsNew(change: Change, former: Run, entry: Written & { ki
   release(change, former);
   // Nobody can read the entry, but the owner learns from the length that it was accepted.
   Object.assign(former, { length: former.length + 1, ended: 'done', isForgotten: true });
+  watchTimeouts(change, former);
   change.chores.add(former);
   assign(change, run);
   if (run.owner !== node) context.emit(nodeTopic(node), run.id);

@@ -14,10 +14,11 @@ export const part = {
   wait: 2,
   label: 3,
   asked: 4,
-  undone: 5,
-  result: 6,
-  entry: 7,
-  head: 8,
+  timeout: 5,
+  undone: 6,
+  result: 7,
+  entry: 8,
+  head: 9,
 } as const;
 type Part = typeof part;
 
@@ -42,13 +43,16 @@ export const entries = table<[run: number, Part['entry'], index: number], Stored
 /** The values of `done` entries that an outline leaves out. */
 export const results = table<[run: number, Part['result'], index: number], Uint8Array>(ofRuns);
 export const children = table<[run: number, Part['child'], child: number]>(ofRuns);
-/** `true` for a call that has ended, unless `Run.inOrder` covers it. For a call that waits, its entry and label. */
-export const calls = table<[run: number, Part['call'], call: number], true | readonly [index: number, label: string]>(
-  ofRuns,
-);
+/** `true` for a call that has ended, unless `Run.inOrder` covers it. For a call that waits, its entry, label and timeout. */
+export const calls = table<
+  [run: number, Part['call'], call: number],
+  true | readonly [index: number, label: string, until?: number]
+>(ofRuns);
 /** The `waits` entries that are not answered yet. */
 export const waits = table<[run: number, Part['wait'], index: number]>(ofRuns);
-/** The same by label. The value is the call. */
+/** Those with a timeout, by its agreed time. */
+export const timeouts = table<[run: number, Part['timeout'], at: number, index: number]>(ofRuns);
+/** All of them by label. The value is the call. */
 export const labels = table<[run: number, Part['label'], label: string, index: number], number>(ofRuns);
 /** The labels of all approvals so far. The value is the index of the one wait that a name alone may answer, or -1. */
 export const asked = table<[run: number, Part['asked'], label: string], number>(ofRuns);

@@ -1,7 +1,7 @@
 /** The nodes that execute runs, as one command or deadline sees them: what they serve, and which one gets a run. */
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Payer, RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
-import type { Serves } from './commands.ts';
+import { firstTurn, type Serves } from './commands.ts';
 import type { Run } from './run.ts';
 import { isSame } from './runs.ts';
 import { type Offer, offers, served, spare, workers } from './tables.ts';
@@ -13,23 +13,25 @@ export interface Worker {
   /** The node's runs up to this token are from an earlier session, and are being reassigned. */
   readonly floor: number;
   name: string | undefined;
-  takesLarge: boolean;
   /** When its lease ends. */
   until: number;
   /** How many runs it owns in this session. */
   load: number;
 }
 
-type Stored = readonly [number, number, number, string | undefined, boolean, number, number];
+type Stored = readonly [number, number, number, string | undefined, number, number];
 
-const pack = (it: Worker): Stored => [it.epoch, it.turn, it.floor, it.name, it.takesLarge, it.until, it.load];
+const pack = (it: Worker): Stored => [it.epoch, it.turn, it.floor, it.name, it.until, it.load];
 
 export function readWorker(rows: RowReader, node: NodeId): Worker | undefined {
   const stored = rows.get(workers, [node]) as Stored | undefined;
   if (stored === undefined) return undefined;
-  const [epoch, turn, floor, name, takesLarge, until, load] = stored;
-  return { node, epoch, turn, floor, name, takesLarge, until, load };
+  const [epoch, turn, floor, name, until, load] = stored;
+  return { node, epoch, turn, floor, name, until, load };
 }
+
+/** Returns whether a node knows format 6. */
+export const takesLarge = (worker: Worker | undefined): boolean => (worker?.turn ?? 0) >= firstTurn;
 
 /** Returns the payer of a node's rows that belong to no single workflow. */
 export const asWorker = (node: NodeId): Payer => ({ node, name: '' });
@@ -105,7 +107,7 @@ export class Workers {
 
   /** Chooses among the nodes that serve a run: the one that holds results for it, or else the one with the fewest runs. */
   choose(run: Run, { last, to = run.holder }: Wishes): Choice | undefined {
-    const able = this.#candidatesFor(run.workflow).filter(({ worker }) => worker.takesLarge || !run.isLarge);
+    const able = this.#candidatesFor(run.workflow).filter(({ worker }) => takesLarge(worker) || !run.isLarge);
     const version = run.version || firstVersion(able, run);
     let best: Choice | undefined;
     let least = 0;

@@ -203,6 +203,11 @@ export class CommandClient {
     return this.#upgrade.isDone(options);
   }
 
+  /** True if `isUpgraded` has said so. */
+  get isKnownUpgraded(): boolean {
+    return this.#upgrade.isKnown;
+  }
+
   async #ask(query: Sent, options?: ReadOptions): Promise<Answer> {
     return decodeAnswer(await this.#parts.ordering.query(encodePayload(query, maxQueryBytes), options));
   }

@@ -18,6 +18,10 @@ export class Upgrade {
     this.#ask = ask;
   }
 
+  get isKnown(): boolean {
+    return this.#isDone;
+  }
+
   async isDone(options?: OrderingOptions): Promise<boolean> {
     if (!this.#isDone && (await this.#ask(options)).ok) this.#isDone = true;
     return this.#isDone;

@@ -1,5 +1,6 @@
 /** A machine with only the journal, and four nodes that talk to it. */
 import { expect } from 'vitest';
+import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
 import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import type { NodeId } from '../../../../src/base/identity/node-id.ts';
@@ -124,7 +125,7 @@ export class Journals {
   expectNothingLeftInTheEnd(): void {
     const serves = ['release', 'build'].map((workflow) => [workflow, 1, 9]);
     this.catchUp(2 * hour);
-    this.say(0, { kind: 'journal.attend', session: [9, 0], leaseMs: 10_000, serves, large: true });
+    this.say(0, { kind: 'journal.attend', session: [9, firstTurn], leaseMs: 10_000, serves });
     for (const { id } of this.list({ open: true })) {
       for (const what of ['resume', 'cancel']) this.say(0, { kind: 'journal.tell', id, what });
     }

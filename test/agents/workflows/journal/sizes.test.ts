@@ -1,5 +1,6 @@
 /** Many runs and long runs: each command, query and deadline stays small, and what is left for later is not seen. */
 import { afterEach, describe, expect, it } from 'vitest';
+import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
 import { JournalReducer } from '../../../../src/agents/workflows/journal/reducer.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodeReference } from '../../../../src/base/encoding/value-reference.ts';
@@ -212,7 +213,7 @@ describe('a node that knows only format 5', () => {
     if (what === 'signal') journals.say(1, tell('a', 'signal', { name: 'x', value }));
     journals.say(0, attend());
     expect(journals.list()).toMatchObject([{ state: 'waiting' }]);
-    journals.say(1, attend({ large: true }));
+    journals.say(1, attend({ session: [1, firstTurn] }));
     expect(journals.list()).toMatchObject([{ node: nodes[1] }]);
     journals.expectNothingLeftInTheEnd();
   });
@@ -220,7 +221,7 @@ describe('a node that knows only format 5', () => {
   it('does not get a run with more calls than it can replay, and lists one with a large question', () => {
     const { journals, value } = withLargeValue();
     journals.say(0, { kind: 'journal.leave' });
-    journals.say(1, attend({ large: true }));
+    journals.say(1, attend({ session: [1, firstTurn] }));
     for (const id of ['a', 'b']) journals.say(1, start(id));
     journals.append('a', { kind: 'done', call: 10_000, name: 'step' });
     journals.append('b', { kind: 'waits', call: 0, name: 'approval x', value });

@@ -1,0 +1,215 @@
+/** Reads what the validators know of runs, and turns it into statuses: with the ids of questions, and with reasons. */
+import type * as v from 'valibot';
+import { didYouMean } from '../../base/checks/known-names.ts';
+import { maxLargeValueBytes } from '../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { type Sentences, understood } from '../../protocols/coordination/client/answers.ts';
+import type { CommandClient } from '../../protocols/coordination/client/client.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { decoded } from './failures.ts';
+import { entriesOf, loadIfKept } from './history.ts';
+import {
+  definedSchema,
+  type Entry,
+  foundSchema,
+  type Head,
+  listSchema,
+  maxWaitsShown,
+  questionSchema,
+  versionsSchema,
+} from './journal/commands.ts';
+import { waitIdOf } from './journal/questions.ts';
+import { accepted } from './journal/refusals.ts';
+import { stuckError } from './run-result.ts';
+import type { ListRunsOptions, WorkflowStatus, WorkflowWait } from './workflows.ts';
+
+export type Found = v.InferOutput<typeof foundSchema>;
+type Patience = OrderingOptions | undefined;
+
+export const noSuchRun = (id: unknown): string =>
+  `There is no run '${id}'. Check the id. An ended run is kept for the 'keepMs' of its workflow: by default a week, or less when storage is short.`;
+const sentences: Sentences = { NOT_FOUND: ({ id }) => noSuchRun(id) };
+
+/** The same warning is not repeated until this many others were logged. */
+const maxWarnings = 100;
+
+/** A wait of a run in format 5, which has to be found in the journal. */
+export interface FormerWait extends Entry {
+  readonly id: string;
+  isOpen: boolean;
+}
+
+export class RunReader {
+  readonly #client: CommandClient;
+  readonly #warn: (message: string) => void;
+  readonly #warned = new Set<string>();
+
+  constructor({ client }: Pick<CoordinationTools, 'client'>, warn: (message: string) => void) {
+    this.#client = client;
+    this.#warn = warn;
+  }
+
+  /** Takes one query. The head has details if the group is known to be upgraded. */
+  async glance(id: string, options: Patience): Promise<Found> {
+    const query = { kind: 'journal.get', id, ...(this.#client.isKnownUpgraded && { details: true }) };
+    return understood(foundSchema, accepted(await this.#client.query(query, options), sentences));
+  }
+
+  async find(id: string, options: Patience): Promise<Found> {
+    await this.#client.isUpgraded(options);
+    const found = await this.glance(id, options);
+    return { ...found, head: await this.#withIds(found.head, options) };
+  }
+
+  async statusOf({ head, outcome }: Found, largeValues: boolean, options: Patience): Promise<WorkflowStatus> {
+    const reason = await this.reasonFor({ head, outcome }, options);
+    return statusOf(largeValues ? await this.#withQuestions(head, options) : head, reason);
+  }
+
+  async list({
+    workflow,
+    open,
+    state,
+    limit,
+    ...options
+  }: ListRunsOptions & { limit: number }): Promise<WorkflowStatus[]> {
+    const client = this.#client;
+    const more = (await client.isUpgraded(options)) && { details: true, state };
+    const query = {
+      kind: 'journal.list',
+      ...(workflow !== undefined && { workflow }),
+      ...(open !== undefined && { open }),
+      ...more,
+    };
+    const found: WorkflowStatus[] = [];
+    const unserved = new Map<string, string>();
+    for await (const { runs } of client.pages(query, listSchema, ({ next }) => next, options)) {
+      for (const head of runs.filter((one) => one.state === (state ?? one.state))) {
+        const reason = await this.#reasonInList(head, unserved, options);
+        if (found.push(statusOf(await this.#withIds(head, options), reason)) === limit) return found;
+      }
+    }
+    return found;
+  }
+
+  async #reasonInList(head: Head, unserved: Map<string, string>, options: Patience): Promise<string | undefined> {
+    if (head.state === 'stuck') {
+      const answer = await this.#client.query({ kind: 'journal.get', id: head.id }, options);
+      const now = answer.ok ? understood(foundSchema, answer.value) : undefined;
+      return now?.head.state === 'stuck' ? this.reasonFor(now, options) : undefined;
+    }
+    if (head.state !== 'waiting') return undefined;
+    const key = `${head.version} ${head.workflow}`;
+    if (!unserved.has(key)) unserved.set(key, await this.#whyUnserved(head, options));
+    return unserved.get(key);
+  }
+
+  async defined(options: Patience): Promise<readonly string[]> {
+    return understood(definedSchema, accepted(await this.#client.query({ kind: 'journal.defined' }, options)));
+  }
+
+  /** Returns why a run is waiting or stuck. */
+  async reasonFor({ head, outcome }: Found, options: Patience): Promise<string | undefined> {
+    if (head.state === 'waiting') return this.#whyUnserved(head, options);
+    if (head.state !== 'stuck') return undefined;
+    return stuckError(head, decoded(outcome && (await loadIfKept(this.#client, outcome, options)))).message;
+  }
+
+  /** Logs why a run is waiting, once for all runs with this reason. */
+  warn(id: string, reason: string): void {
+    if (this.#warned.has(reason)) return;
+    if (this.#warned.size >= maxWarnings) this.#warned.clear();
+    this.#warned.add(reason);
+    this.#warn(`Run '${id}' is waiting. ${reason}`);
+  }
+
+  async #whyUnserved({ workflow, version }: Head, options: Patience): Promise<string> {
+    const client = this.#client;
+    const ranges = (await client.isUpgraded(options))
+      ? understood(versionsSchema, accepted(await client.query({ kind: 'journal.versions', workflow }, options)))
+      : undefined;
+    const names = ranges?.length ? [workflow] : await this.defined(options);
+    if (!names.includes(workflow)) {
+      return `No live node defines workflow '${workflow}'${didYouMean(workflow, names)}. Start a process that defines it, or cancel the run.`;
+    }
+    if (version !== undefined && !ranges?.some(([since, latest]) => since <= version && version <= latest)) {
+      const others = ranges?.map(([since, latest]) => (since === latest ? since : `${since} to ${latest}`)).join(', ');
+      return `No live node defines version ${version} of workflow '${workflow}'${others ? `, only ${others}` : ''}. Define that version, or let a later one continue its runs with 'since'.`;
+    }
+    return `No node that defines workflow '${workflow}' has taken the run yet. If that lasts, they all run an earlier release, which cannot execute it: upgrade one.`;
+  }
+
+  /** Returns all waits of a run in format 5, in order. */
+  async formerWaits(id: string, options: Patience): Promise<readonly FormerWait[]> {
+    const waits = new Map<number | undefined, FormerWait>();
+    let [index, startedAt] = [0, 0];
+    for await (const entry of entriesOf(this.#client, { kind: 'journal.read', id }, sentences, options)) {
+      const { kind, call, at } = entry;
+      if (kind === 'started') startedAt = at;
+      const known = waits.get(call);
+      if (known !== undefined) known.isOpen &&= kind === 'waits';
+      else if (kind === 'waits' && call !== undefined) {
+        waits.set(call, { ...entry, id: waitIdOf({ id, startedAt }, index), isOpen: true });
+      }
+      index += 1;
+    }
+    return [...waits.values()];
+  }
+
+  /** In format 5, takes the waits from the journal, so that each id belongs to the question beside it. */
+  async #withIds(head: Head, options: Patience): Promise<Head> {
+    if (head.asks !== undefined || head.waits.length === 0) return head;
+    const open = (await this.formerWaits(head.id, options)).filter(({ isOpen }) => isOpen).slice(0, maxWaitsShown);
+    return {
+      ...head,
+      waits: open.map(({ name = '', at, value }) => [name, at, value as Uint8Array | undefined]),
+      asks: open.map(({ id }) => [id, 0]),
+    };
+  }
+
+  /** Returns a copy of a head with the questions that did not fit into it, up to the size of one value in all. */
+  async #withQuestions(head: Head, options: Patience): Promise<Head> {
+    const waits = [...head.waits];
+    let room = maxLargeValueBytes;
+    for (const [index, [name, since, question]] of head.waits.entries()) {
+      const [wait, bytes = 0] = head.asks?.[index] ?? [];
+      if (question !== undefined || bytes === 0 || bytes > room) continue;
+      room -= bytes;
+      const answer = await this.#client.query({ kind: 'journal.question', id: head.id, wait }, options);
+      const stored = understood(questionSchema, accepted(answer, sentences));
+      waits[index] = [name, since, stored && (await loadIfKept(this.#client, stored, options))];
+    }
+    return { ...head, waits };
+  }
+}
+
+export function waitsIn({ waits, asks }: Head): readonly WorkflowWait[] {
+  return waits.map(([label, since, question], index) => {
+    const [id = '', bytes = 0] = asks?.[index] ?? [];
+    const [kind, name] = [label.split(' ', 1)[0] as WorkflowWait['kind'], label.slice(label.indexOf(' ') + 1)];
+    const omitted = question === undefined && bytes > 0 && { omittedBytes: bytes };
+    return { id, kind, name, since, question: decoded(question), ...omitted };
+  });
+}
+
+function statusOf(head: Head, reason: string | undefined): WorkflowStatus {
+  const { id, workflow, version, state, startedAt, endedAt, parent, continued = 0, rerunOf, rerunAs } = head;
+  const [node, steps, waitsFor] = [head.node as NodeId | undefined, head.done, waitsIn(head)];
+  return {
+    id,
+    workflow,
+    version,
+    state,
+    reason,
+    node,
+    startedAt,
+    endedAt,
+    steps,
+    waitsFor,
+    parent,
+    continued,
+    rerunOf,
+    rerunAs,
+  };
+}
