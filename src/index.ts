@@ -17,7 +17,8 @@ export type {
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
-export type { Approval, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
+export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
+export type { StepsOptions, WorkflowStep } from './agents/workflows/steps.ts';
 export type {
   HistoryOptions,
   ListRunsOptions,

@@ -14,22 +14,16 @@ import {
   suite,
   wrongFields,
 } from './suite.ts';
+import { begin, codeCases } from './workflow-code.ts';
 
 export interface WorkflowsNode {
   readonly workflows: Workflows;
 }
 type Subject = MeshSubject<WorkflowsNode>;
-type Code = (flow: Flow, input: never) => unknown;
 
 const patient = { timeoutMs: generousMs };
 /** Its pages are never touched, so it takes no memory. */
 const tooLarge = (): Uint8Array => new Uint8Array((64 << 20) + 1);
-
-/** Defines it on one node and starts it on another. */
-async function begin<Result>(subject: Subject, code: Code, input?: unknown): Promise<WorkflowRun<Result>> {
-  nodeAt(subject, 1).workflows.define('work', code);
-  return subject.nodes[0].workflows.start<Result>('work', input, patient);
-}
 
 async function waitsFor(run: WorkflowRun<unknown>, name: string): Promise<void> {
   for await (const status of run.watch()) if (status.waitsFor.some((wait) => wait.name === name)) return;
@@ -365,4 +359,4 @@ const cases: Cases<Subject> = {
   },
 };
 
-export const workflowsConformance = suite<Subject>(cases);
+export const workflowsConformance = suite<Subject>({ ...cases, ...codeCases });

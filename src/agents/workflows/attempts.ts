@@ -6,16 +6,19 @@ import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { ignorePromise } from '../../base/runtime/emitter.ts';
+import type { Turns } from '../../base/runtime/turns.ts';
 import { Deadline, firstOf, hasLeft, untilAborted } from '../../base/runtime/waiting.ts';
+import { isNonRetryable } from '../../base/thrown.ts';
 import { underLease } from '../../protocols/coordination/client/lease.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { StepContext, StepOptions } from './calls.ts';
 import { encodeFailure, tooLate } from './failures.ts';
 import type { OwnJournal } from './own-journal.ts';
+import type { Failures } from './progress.ts';
 import type { Slots } from './slots.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export type Tries = Omit<StepOptions<never>, 'undo'>;
+export type Tries = Omit<StepOptions<never>, 'undo' | 'input'>;
 
 export interface AttemptParts {
   readonly tools: Pick<CoordinationTools, 'clock' | 'rng' | 'telemetry' | 'onError'>;
@@ -24,16 +27,26 @@ export interface AttemptParts {
   readonly token: number;
   /** Limits the concurrent steps of all runs of this definition on this node. */
   readonly slots: Slots;
+  /** Shared by all runs of this node. */
+  readonly turns: Turns;
   /** How long this node keeps its runs without renewing its lease. */
   readonly leaseMs: number;
+  /** Returns this node's estimate of agreed time. */
+  readonly agreedNow: () => number;
 }
 
 export interface Job extends Tries {
+  readonly call: number;
   readonly key: string;
   readonly name: string;
   readonly run: (context: StepContext) => unknown;
   /** It only waits for a child run. That takes no slot, because the child may need it. */
   readonly isChild: boolean;
+  readonly isUndo: boolean;
+  /** The attempts of earlier owners. */
+  readonly earlier: Failures | undefined;
+  /** Called before each attempt. The attempt waits for a promise that it returns. */
+  readonly onBegin: () => Promise<void> | undefined;
 }
 
 export interface Tried {
@@ -42,6 +55,9 @@ export interface Tried {
   readonly tries: number;
   readonly error?: unknown;
 }
+
+/** The job has no outcome on this node. */
+export class Abandoned extends Error {}
 
 const longestBackoffMs = 60_000;
 
@@ -56,12 +72,18 @@ export class Attempts {
   readonly #journal: OwnJournal;
   /** Aborts when this node stops executing the run. */
   readonly #over: AbortSignal;
-  /** Aborts at shutdown. A step that waits for a retry is left to another node. */
+  /** Aborts when the run is handed over. A step that waits for a retry is left to another node. */
   readonly #leaving = new WideAbort();
-  /** Each with `isChild`. */
+  /** Aborts together with `#leaving`, or earlier when the run starts to be undone. */
+  readonly #halted = new WideAbort();
+  /** Each with `isDetached`. */
   readonly #running = new Map<Promise<void>, boolean>();
   /** Resolved while steps may start. */
   #unpaused = Promise.withResolvers<void>();
+  #isPaused = false;
+  /** How many jobs wait for a slot, and how many hold one. */
+  #queued = 0;
+  #placed = 0;
 
   constructor(parts: AttemptParts, journal: OwnJournal, over: AbortSignal) {
     this.#parts = parts;
@@ -74,24 +96,43 @@ export class Attempts {
     return inStep.getStore() === this;
   }
 
+  get isQueued(): boolean {
+    return this.#queued > 0 && this.#placed === 0;
+  }
+
+  /** No step runs, or is about to. */
+  get isResting(): boolean {
+    return this.#isPaused ? this.#placed === 0 : this.#steps().length === 0;
+  }
+
   /** Blocks new steps until `resume`. */
   hold(): void {
+    if (this.#isPaused) return;
+    this.#isPaused = true;
     this.#unpaused = Promise.withResolvers();
     ignorePromise(this.#unpaused.promise);
   }
 
   resume(): void {
+    this.#isPaused = false;
     this.#unpaused.resolve();
+  }
+
+  /** Abandons the steps that wait for their turn. Undos and the waits for children go on. */
+  halt(reason: unknown): void {
+    this.#halted.abort(reason);
   }
 
   /** Starts no more steps, and resolves when the running ones have ended. Child runs continue without this node. */
   async drain(): Promise<void> {
-    this.#leaving.abort(stopped());
-    this.#unpaused.reject(stopped()); // The steps of a paused run are waiting on this promise.
-    this.hold();
-    this.#unpaused.reject(stopped());
-    const steps = (): Promise<void>[] => [...this.#running].flatMap(([one, isChild]) => (isChild ? [] : [one]));
-    for (let left = steps(); left.length > 0; left = steps()) await Promise.all(left);
+    const reason = stopped();
+    this.#leaving.abort(reason);
+    this.halt(reason);
+    for (let left = this.#steps(); left.length > 0; left = this.#steps()) await Promise.all(left);
+  }
+
+  #steps(): Promise<void>[] {
+    return [...this.#running].flatMap(([one, isDetached]) => (isDetached ? [] : [one]));
   }
 
   /** Resolves when nothing is running. */
@@ -99,58 +140,83 @@ export class Attempts {
     while (this.#running.size > 0) await Promise.all(this.#running.keys());
   }
 
-  /** Counts a step or an undo as running until it has settled. */
-  track(work: Promise<void>, isChild = false): void {
+  /** Counts a step or an undo as running until it has settled. `drain` does not wait for work that `isDetached`. */
+  track(work: Promise<void>, isDetached = false): void {
     const running = work.catch(() => undefined).finally(() => this.#running.delete(running));
-    this.#running.set(running, isChild);
+    this.#running.set(running, isDetached);
   }
 
   /** Runs a job until it succeeds or has no attempts left. Rejects if it is abandoned. */
   async try(job: Job, unwanted: AbortSignal): Promise<Tried> {
-    const { retries = 0, backoffMs = 1_000, timeoutMs, key, name, run } = job;
-    const { tools, id, token, leaseMs } = this.#parts;
-    const { clock, rng } = tools;
-    const slots = job.isChild ? undefined : this.#parts.slots;
-    const backoff = new Backoff(rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
-    for (let attempt = 1; ; attempt++) {
-      await this.#enter(slots, unwanted);
-      let blocked: QuorateError | undefined;
-      let limitedMs: number | undefined;
-      let hasReturned = false;
-      try {
-        using late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
-        const signal = firstOf(unwanted, late?.signal);
-        const work = (): Promise<unknown> =>
-          inStep.run(this, () =>
-            during(
-              tools.telemetry,
-              () => this.#workOn(name, key),
-              async () => run({ key, token, attempt, signal }),
-            ),
-          );
-        const running = underLease(work, `Step '${name}'`, leaseMs, tools, (error) => {
-          blocked = error;
-          tools.onError(error, `workflow run '${id}'`);
-        });
-        const tried = untilAborted(running, late?.signal);
-        void hasLeft(clock, tried, unwanted).then(() => slots?.leave());
-        const result = await tried;
-        hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
-        return { kind: 'done', value: encodeLarge('The result of a step', result), tries: attempt };
-      } catch (error) {
-        // The step blocked the event loop until the lease was lost. A retry would do the same.
-        if (blocked !== undefined && this.#over.aborted) {
-          return { kind: 'failed', value: encodeFailure(blocked), tries: attempt };
-        }
-        unwanted.throwIfAborted();
-        limitedMs = limitedForMs(error);
-        if (limitedMs !== undefined) attempt -= 1;
-        else if (attempt > retries || hasReturned || isQuorateError(error, 'PAYLOAD_TOO_LARGE')) {
-          return { kind: 'failed', value: encodeFailure(error), tries: attempt, error };
-        }
+    const { retries = 0, backoffMs = 1_000, call, name, earlier } = job;
+    const { tools, agreedNow } = this.#parts;
+    const backoff = new Backoff(tools.rng, backoffMs, Math.max(backoffMs, longestBackoffMs));
+    const needless = job.isChild || job.isUndo ? firstOf(this.#over, this.#leaving.share()) : this.#halted.share();
+    let waitMs = 0;
+    for (let past = Math.min(earlier?.tries ?? 0, 32); past > 0; past--) waitMs = backoff.next();
+    if (earlier !== undefined) waitMs += earlier.at - agreedNow();
+    for (let attempt = (earlier?.tries ?? 0) + 1; ; ) {
+      if (waitMs > 0) await pause(tools.clock, waitMs, needless);
+      const tried = await this.#attempt(job, attempt, unwanted, needless);
+      if (tried.isFinal) return tried;
+      const { error, value } = tried;
+      if (error instanceof Abandoned || (this.#leaving.aborted && isShutdown(error))) throw error;
+      const limitedMs = limitedForMs(error);
+      const counts = limitedMs === undefined && !lacksQuorum(error);
+      if (counts && (attempt > retries || isHopeless(error))) return tried;
+      if (counts && this.#journal.isUpgraded) {
+        await this.#journal.write({ kind: 'retrying', call, name, tries: attempt, value });
       }
-      const waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
-      await pause(clock, waitMs, firstOf(unwanted, this.#leaving.share()));
+      if (counts) attempt += 1;
+      waitMs = limitedMs === undefined ? backoff.next() : Math.max(limitedMs, backoffMs);
+      await tried.left; // An attempt that timed out may still be running.
+    }
+  }
+
+  async #attempt(
+    job: Job,
+    attempt: number,
+    unwanted: AbortSignal,
+    needless: AbortSignal,
+  ): Promise<Tried & { readonly isFinal: boolean; readonly left: Promise<void> }> {
+    const { timeoutMs, key, name, run } = job;
+    const { tools, id, token, leaseMs, turns } = this.#parts;
+    const { clock } = tools;
+    const leave = await this.#enter(job, needless);
+    const noted = job.onBegin();
+    if (noted !== undefined) await noted;
+    for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
+    if (needless.aborted) leave();
+    needless.throwIfAborted();
+    using late = timeoutMs === undefined ? undefined : new Deadline(clock, timeoutMs, () => tooLate(timeoutMs));
+    const signal = firstOf(unwanted, late?.signal);
+    const work = async (): Promise<unknown> => run({ key, token, attempt, signal });
+    let blocked: QuorateError | undefined;
+    const running = underLease(
+      () => inStep.run(this, () => during(tools.telemetry, () => this.#workOn(name, key), work)),
+      `Step '${name}'`,
+      leaseMs,
+      tools,
+      (error) => {
+        blocked = error;
+        tools.onError(error, `workflow run '${id}'`);
+      },
+    );
+    const left = hasLeft(clock, running, signal).then(leave);
+    const ended = { tries: attempt, left };
+    let hasReturned = false;
+    try {
+      const result = await untilAborted(running, late?.signal);
+      hasReturned = true; // The work is done. If its result cannot be stored, a retry would do it twice.
+      return { ...ended, kind: 'done', value: encodeLarge('The result of a step', result), isFinal: true };
+    } catch (error) {
+      if (late?.signal.aborted) this.track(left, true);
+      // The step blocked the event loop until the lease was lost. A retry would do the same.
+      if (blocked !== undefined && this.#over.aborted) {
+        return { ...ended, kind: 'failed', value: encodeFailure(blocked), isFinal: true };
+      }
+      unwanted.throwIfAborted();
+      return { ...ended, kind: 'failed', value: encodeFailure(error), error, isFinal: hasReturned };
     }
   }
 
@@ -168,16 +234,42 @@ export class Attempts {
     };
   }
 
-  /** Waits until the run is not paused, a slot is free, and the results of earlier steps do not pile up. */
-  async #enter(slots: Slots | undefined, unwanted: AbortSignal): Promise<void> {
+  /**
+   * Waits until the run is not paused, a slot is free, and the results of earlier steps do not pile up. Returns a function
+   * that frees the slot.
+   */
+  async #enter({ isChild }: Job, needless: AbortSignal): Promise<() => void> {
     for (;;) {
-      const going = this.#unpaused;
-      await untilAborted(going.promise, unwanted);
-      await slots?.enter(unwanted);
+      needless.throwIfAborted();
+      if (this.#isPaused) await untilAborted(this.#unpaused.promise, needless);
+      const leave = isChild ? (): void => undefined : await this.#takeSlot(needless);
       while (this.#journal.isBehind && !this.#over.aborted) await this.#journal.written();
-      if (going === this.#unpaused && !unwanted.aborted) return;
-      slots?.leave(); // The run was paused or has ended meanwhile.
-      unwanted.throwIfAborted();
+      if (!this.#isPaused) return leave;
+      leave();
     }
   }
+
+  async #takeSlot(needless: AbortSignal): Promise<() => void> {
+    const { slots } = this.#parts;
+    this.#queued += 1;
+    try {
+      await slots.enter(needless);
+    } finally {
+      this.#queued -= 1;
+    }
+    this.#placed += 1;
+    return () => {
+      this.#placed -= 1;
+      slots.leave();
+    };
+  }
 }
+
+const isHopeless = (error: unknown): boolean =>
+  isNonRetryable(error) ||
+  (isQuorateError(error) && (error.code === 'PAYLOAD_TOO_LARGE' || error.data['reason'] === 'called-in-step'));
+
+const isShutdown = (error: unknown): boolean =>
+  isQuorateError(error) && (error.code === 'STOPPED' || error.data['reason'] === 'stopped');
+
+const lacksQuorum = (error: unknown): boolean => isQuorateError(error, 'NO_QUORUM');

@@ -16,7 +16,8 @@ export interface Flow {
   /**
    * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 64
    * MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs again elsewhere, so send
-   * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed.
+   * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed; its `cause`
+   * is the step's error, with its code, fields and causes.
    *
    * @example
    * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
@@ -40,7 +41,21 @@ export interface Flow {
     each: (item: Item, index: number) => T | Promise<T>,
     options?: ConcurrencyOptions,
   ): Promise<T[]>;
-  /** Waits, even for weeks. Time counts even while no node is running the workflow. */
+  /**
+   * Settles like the first of these promises, or of those that these functions return. The waits for events and approvals
+   * that lose are withdrawn: their questions close, and their signals stay for the next `flow.event`. Of a function, that
+   * is every wait that it begins before its first `await`. Steps and children that lose go on.
+   *
+   * @example
+   * const answer = await flow.race([flow.event('paid'), flow.event('cancelled'), flow.sleep(86_400_000)]);
+   */
+  race<const Contenders extends readonly (PromiseLike<unknown> | (() => unknown))[]>(
+    contenders: Contenders,
+  ): Promise<Winner<Contenders[number]>>;
+  /**
+   * Waits, even for weeks. Once it has begun, time counts even while no node is running the workflow. A time below 0 is
+   * 0, so `flow.sleep(dueAt - flow.now)` sleeps until a date.
+   */
   sleep(ms: number): Promise<void>;
   /** Waits for `run.signal(name, value)`. Rejects with `TIMED_OUT` after `timeoutMs`, if given. */
   event<T = Value>(name: string, options?: WaitOptions): Promise<T>;
@@ -50,10 +65,31 @@ export interface Flow {
    */
   approve(name: string, question?: unknown, options?: WaitOptions): Promise<Approval>;
   /**
-   * Starts another workflow, and resolves with its result. Rejects like a step. If this run fails or is cancelled, the
-   * child is cancelled too, unless it already existed under the same `id`.
+   * Starts another workflow, and resolves with its result. Rejects like a step. While the child is stuck, it waits. If
+   * this run fails or is cancelled, a child that is still running is cancelled and undone first, unless it already
+   * existed under the same `id`.
    */
-  child<T = Value>(workflow: string, input?: unknown, options?: { readonly id?: string }): Promise<T>;
+  child<T = Value>(workflow: string, input?: unknown, options?: ChildOptions<T>): Promise<T>;
+  /**
+   * Starts this run again under its id, with this input, an empty history and the newest version of the workflow. Use it
+   * in loops that never end. Unread signals are kept. The steps so far can no longer be undone.
+   *
+   * @example
+   * if (round === 1_000) return flow.continueAsNew({ cursor });
+   */
+  continueAsNew(input?: unknown): Promise<never>;
+}
+
+type Winner<Contender> = Awaited<Contender extends () => infer Returned ? Returned : Contender>;
+
+export interface ChildOptions<T> {
+  /** The id of the child. Default: the key that a step would have in its place. */
+  readonly id?: string;
+  /**
+   * How to undo the child if it is done, and this run then fails or is cancelled. With `true` the child undoes its own
+   * steps. A function is like the `undo` of a step. By default a child that is done stays done.
+   */
+  readonly undo?: boolean | ((result: T, context: StepContext) => unknown);
 }
 
 export interface ConcurrencyOptions {
@@ -61,7 +97,7 @@ export interface ConcurrencyOptions {
 }
 
 export interface WaitOptions {
-  /** Ends the wait after this time, and withdraws the question. With `Promise.race` the question would stay open. */
+  /** Ends the wait when it has lasted this long, and withdraws the question. */
   readonly timeoutMs?: number;
 }
 
@@ -69,14 +105,16 @@ export interface StepOptions<T> {
   /** Time limit per attempt, in milliseconds. When it expires, `signal` aborts and the attempt fails. Default: none. */
   readonly timeoutMs?: number;
   /**
-   * The number of retries. Default 0. An attempt that throws `RATE_LIMITED` does not count, and is retried when the
-   * limit allows it. A step whose result cannot be stored fails without a retry.
+   * The number of retries. Default 0. An attempt does not count if a rate limit refused it, or if the mesh had no quorum.
+   * A step fails without a retry if it throws a `NonRetryableError`, or if its result cannot be stored.
    */
   readonly retries?: number;
   /** The delay before the first retry, in milliseconds. It doubles with each retry, up to a minute. Default 1,000. */
   readonly backoffMs?: number;
   /** The value of `context.key`. Default: unique for each step of each run. */
   readonly key?: string;
+  /** What the step works on, for people: `run.steps()` and the dashboard show it. */
+  readonly input?: unknown;
   /**
    * Undoes the step when the run fails or is cancelled. It receives the step's result, and has the same retry options.
    * Steps are undone in reverse order.
@@ -94,7 +132,7 @@ export interface StepContext {
    * (`TokenGuard`).
    */
   readonly token: number;
-  /** Starts at 1, and again at 1 when another node takes over the run. */
+  /** Starts at 1, and rises with each failure. An attempt whose process died is repeated under its number. */
   readonly attempt: number;
   /** Aborts when the attempt times out, the run fails or is cancelled, or this node loses the run. */
   readonly signal: AbortSignal;

@@ -10,145 +10,167 @@
 
 import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
-import { pause } from '../../base/runtime/clock.ts';
-import { ignorePromise } from '../../base/runtime/emitter.ts';
+import { pause, type Timer } from '../../base/runtime/clock.ts';
 import type { OwnContext } from '../../base/runtime/own-context.ts';
+import type { Thrown } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { type AttemptParts, Attempts, type Tries } from './attempts.ts';
-import type { StepContext } from './calls.ts';
+import { type AttemptParts, Attempts } from './attempts.ts';
+import { Children, type ChildrenParts } from './children.ts';
 import {
   calledInStep,
   causeIn,
-  codeHasChanged,
   decoded,
   encodeFailure,
-  type Failure,
   failureIn,
-  isUnstorable,
   lostTooMany,
+  notAwaited,
+  notOwner,
   type Obstacle,
   tooManyCalls,
 } from './failures.ts';
+import { Jobs, type Step, type Undo } from './jobs.ts';
 import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { OwnJournal } from './own-journal.ts';
+import { Progress } from './progress.ts';
+import { Trial } from './trial.ts';
 import type { Outcomes } from './unwritten-outcomes.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export interface ExecutionParts extends AttemptParts {
-  readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'rng' | 'self' | 'telemetry' | 'onError'>;
+export interface ExecutionParts extends AttemptParts, ChildrenParts {
+  readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError'>;
+  /** Set if an earlier run had this id. */
+  readonly mark: number | undefined;
   readonly code: (execution: Execution, input: Value) => unknown;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
   /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
   readonly outcomesOf: (startedAt: number) => Outcomes;
-  /** Returns this node's estimate of agreed time. */
-  readonly agreedNow: () => number;
 }
 
 /** A call whose outcome the code has not received yet. */
-interface Call {
-  readonly resolve: (value: Value) => void;
+export interface Call {
+  /** Performs the call and writes its outcome. Not called if the journal has the outcome. */
+  readonly begin: (number: number) => void;
+  /** `index` is that of the outcome's entry. */
+  readonly resolve: (value: Value, index: number) => void;
   readonly reject: (error: Error) => void;
-  readonly errorOf: CallTerms['errorOf'];
+  readonly errorOf: (failure: Thrown) => Error;
+  /** It begins even in a run that is being undone, to find a child that an earlier owner has started. */
+  readonly isChild?: boolean;
+  readonly undo?: ((number: number) => Undo) | undefined;
 }
 
-export interface CallTerms {
-  /** Performs the call and writes its outcome. `isKnown` is true if the journal already records the wait. */
-  readonly begin: (number: number, isKnown: boolean) => void;
-  readonly errorOf: (failure: Failure) => Error;
-  readonly undo?: ((result: Value, context: StepContext) => unknown) | undefined;
-  readonly options?: Tries | undefined;
-}
-
-/** A step or undo that has lost this many nodes in a row is assumed to crash them. Tasks use the same limit. */
-const maxLosses = 16;
-/** Entries that show progress, and so reset the count of lost nodes. */
-const steps: ReadonlySet<string> = new Set(['done', 'failed', 'undone', 'notUndone', 'failing', 'cancel', 'resume']);
 /**
  * Time allowed for the code to reach the next call in the journal, in milliseconds. A guess: only steps should take
  * time.
  */
 const stallMs = 30_000;
-/**
- * A replay, and a whole run in one process, may never wait for I/O. So timers, such as the lease's, get their turn after
- * this many entries. A value counts as one more for each `bytesPerEntry`.
- */
-const entriesPerTurn = 1_024;
-const bytesPerEntry = 8 * 1_024;
 
 export class Execution {
   readonly id: string;
-  /** The ids of the child runs that this run waits for. */
-  readonly awaited = new Set<string>();
+  readonly progress = new Progress();
+  readonly children: Children;
   readonly #parts: ExecutionParts;
   /** Aborts when this node stops executing the run. */
   readonly #over = new AbortController();
+  /** The same, for the many children that a run may wait for. */
+  readonly #overAll = new WideAbort();
   /** Aborts together with `#over`, or earlier when the run starts to be undone. No more steps start then. */
   readonly #ending = new WideAbort();
   /** How many calls the code has made. */
   #made = 0;
   readonly #calls = new Map<number, Call>();
-  readonly #undos = new Map<number, Pick<CallTerms, 'undo' | 'options'>>();
+  readonly #timers = new Map<number, Timer>();
+  /** The steps that the code has begun since it last received an outcome. */
+  #fresh: string[] = [];
   readonly #journal: OwnJournal;
   readonly #attempts: Attempts;
-  /** Replaced by `outcomesOf` when the first entry is read. */
-  #outcomes: Outcomes = new Map<string, Written>();
-  /** Nodes that lost the run since its last progress. The next step may be what crashed them. */
-  #losses = 0;
+  readonly #trial: Trial;
+  readonly #jobs: Jobs;
   /** For each call that is in the journal and that the code has not made yet, its last entry. */
   readonly #ahead = new Map<number, { readonly name: string; readonly isSettled: boolean }>();
-  readonly #undone = new Set<number>();
   /** The number of journal entries delivered to the code. */
-  #delivered = 0;
+  delivered = 0;
   #isDelivering = false;
-  #sinceTurn = 0;
   /** When set, the code receives no more outcomes. */
   #isFrozen = false;
+  /** When set, the code can make no more calls, and its result does not count. */
+  #isClosed = false;
   /** The entry for the result or error of the code, until it is written. */
   #end: Written | undefined;
   readonly #stall: Alarm;
   /** The time at which the latest call ended; 0 before the code runs. */
   now = 0;
+  /** The same, or the later time at which the run got an owner after that. */
+  #resumedAt = 0;
 
   constructor(parts: ExecutionParts) {
     this.id = parts.id;
     this.#parts = parts;
+    const over = this.#over.signal;
     this.#stall = new Alarm(parts.tools.clock, () => this.#refuseNext());
-    this.#journal = new OwnJournal({
+    const journal = new OwnJournal({
       ...parts,
-      over: this.#over.signal,
-      onEntry: (entry) => this.#onEntry(entry),
+      over,
+      onEntry: (entry, index) => this.#onEntry(entry, index),
       onNews: () => void this.#deliver(),
       isUndoing: () => this.#ending.aborted,
       onNoRoom: (entry, error) => {
-        const [call, was] = 'call' in entry ? [(entry.call ?? -1) + 1, entry.name ?? ''] : [0, ''];
-        this.#refuse({ call, was, cause: causeIn(error) });
+        const { call = -1, name: was = '' } = 'call' in entry ? entry : {};
+        this.#refuse({ call: call + 1, was, cause: causeIn(error) });
       },
       onLost: (error) => this.stop(error),
     });
-    this.#attempts = new Attempts(parts, this.#journal, this.#over.signal);
+    const [attempts, trial] = [new Attempts(parts, journal, over), new Trial(parts.tools.suspects, journal)];
+    const { progress } = this;
+    this.#jobs = new Jobs(parts, { journal, attempts, trial, progress, over, refuse: (why) => this.#refuse(why) });
+    this.children = new Children(parts, journal, () => this.#overAll.share());
+    [this.#journal, this.#attempts, this.#trial] = [journal, attempts, trial];
   }
 
   get token(): number {
     return this.#parts.token;
   }
 
+  get isUpgraded(): boolean {
+    return this.#journal.isUpgraded;
+  }
+
+  /** Steps wait for a slot, and none is running. So the run can move at no cost. */
+  get isQueued(): boolean {
+    return this.#attempts.isQueued;
+  }
+
   /** Reads the journal, unless `entries` are all of it, and runs the code. */
   async start(entries: readonly Entry[] | undefined): Promise<void> {
-    if (entries !== undefined) this.#journal.learn(0, entries);
-    await this.#journal.read(1);
-    // Write the outcomes left from an earlier ownership first. Otherwise a step that blocks the event loop for longer
-    // than the lease would be repeated forever.
-    for (const outcome of this.#outcomes.values()) void this.write(outcome);
-    await this.#journal.written();
-    const [first] = this.#journal.entries;
-    const input = first && (await this.#journal.valueAt(0));
-    if (first === undefined || this.#over.signal.aborted) return;
+    const [journal, trial, { signal }] = [this.#journal, this.#trial, this.#over];
+    if (!journal.isUpgraded) await journal.open();
+    if (entries !== undefined) journal.learn(0, entries);
+    await journal.read(1);
+    // Otherwise a step that blocks the event loop for longer than the lease would be repeated forever.
+    this.#jobs.writeLeftovers();
+    await journal.written();
+    if (trial.isGuilty && trial.blamesCode) return this.#giveUp();
+    await trial.begin(signal);
+    const [first] = journal.entries;
+    const input = first && (await journal.valueAt(0));
+    if (first === undefined || signal.aborted) return;
     this.now = first.at;
+    this.#resumedAt = this.progress.heardAt(0, first);
     void this.#parts.context.run(this.#run, this, input);
     void this.#deliver();
+  }
+
+  /** Ends or stops a run without running its code, which is what ends its processes. */
+  async #giveUp(): Promise<void> {
+    const { losses } = this.#trial;
+    const index = this.#journal.entries.findIndex(isUndoing);
+    const entry = this.#journal.entries[index];
+    if (entry === undefined) this.#refuse({ call: 0, was: '', losses });
+    else await this.#undo(entry, await this.#journal.valueAt(index), lostTooMany(losses));
   }
 
   /** Reads new entries until the local journal has `length` entries. */
@@ -162,56 +184,74 @@ export class Execution {
     await this.#journal.written();
   }
 
+  /** Drains, and gives the run back to the validators. In format 5 it stays with this node until its session ends. */
+  async handOver(to?: NodeId): Promise<void> {
+    await this.drain();
+    if (this.isUpgraded) await this.write({ kind: 'left', ...(to !== undefined && { to }) });
+    this.stop(notOwner());
+  }
+
   /** Stops executing the run. Its code stays suspended forever, as if the process had exited. */
   stop(reason: unknown): void {
     this.#over.abort(reason);
-    this.#ending.abort(reason);
+    this.#overAll.abort(reason);
+    this.#endSteps(reason);
+    this.#trial.end();
     this.#stall.cancel();
   }
 
-  /** Registers the next call, and resolves with its outcome once that is in the journal. */
-  call(name: string, { begin, errorOf, undo, options }: CallTerms): Promise<Value> {
-    if (this.#attempts.isInStep) throw calledInStep(this.id, name);
-    const { promise, resolve, reject } = Promise.withResolvers<Value>();
-    // The code may never await this promise.
-    ignorePromise(promise);
+  #endSteps(reason: unknown): void {
+    this.#ending.abort(reason);
+    this.#attempts.halt(reason);
+    for (const timer of this.#timers.values()) timer.cancel();
+    this.#timers.clear();
+  }
+
+  /** Numbers the next call. It is resolved or rejected once its outcome is in the journal. */
+  register(name: string, call: Call): void {
+    this.assertOutsideOfSteps(name);
     const number = this.#made;
     const written = this.#ahead.get(number);
-    if (this.#isFrozen || this.#over.signal.aborted) return promise;
+    if (this.#isFrozen || this.#isClosed || this.#over.signal.aborted) return;
     if (number >= maxCalls) throw tooManyCalls(this.id);
     if (written !== undefined && written.name !== name) {
       this.#refuse({ call: number + 1, was: written.name, is: name });
-      return promise;
+      return;
     }
     this.#made += 1;
     this.#ahead.delete(number);
-    this.#calls.set(number, { resolve, reject, errorOf });
-    if (undo !== undefined) this.#undos.set(number, { undo, options });
+    this.#calls.set(number, call);
+    if (call.undo !== undefined) this.#jobs.undos.set(number, call.undo(number));
     if (written?.isSettled) void this.#deliver();
-    else if (!this.#ending.aborted) begin(number, written !== undefined);
-    return promise;
+    else if (!this.#ending.aborted || call.isChild) call.begin(number);
   }
 
-  /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
-  perform(number: number, name: string, run: (context: StepContext) => unknown, options: Tries, isChild = false): void {
-    if (!isChild && this.#losses >= maxLosses) {
-      this.#refuse({ call: number + 1, was: name, losses: this.#losses });
-      return;
-    }
-    const job = { ...options, key: options.key ?? this.#keyOf(number), name, run, isChild };
-    const performing = this.#attempts.try(job, this.#ending.share()).then(({ kind, value, tries, error }) => {
-      // A child that cannot start or go on for lack of room has not failed.
-      if (isChild && isUnstorable(error)) this.#refuse({ call: number + 1, was: name, cause: causeIn(error) });
-      else void this.#writeOutcome({ kind, value, tries, call: number, name });
-    });
-    // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
-    this.#attempts.track(performing, isChild);
+  assertOutsideOfSteps(name: string): void {
+    if (this.#attempts.isInStep) throw calledInStep(this.id, name);
   }
 
-  /** Calls `act` at the given agreed time, unless the run is ending by then. */
-  at(time: number, act: () => void): void {
+  keyOf(number: number, name: string): string {
+    return this.#jobs.keyOf(number, name);
+  }
+
+  perform(number: number, step: Step): void {
+    if (!step.isChild) this.#fresh.push(step.name);
+    this.#jobs.perform(number, step, this.#ending.share());
+  }
+
+  sleep(number: number, ms: number): void {
+    this.#jobs.noteSleep(number, ms);
+    this.at(number, this.#resumedAt + ms, { kind: 'done', call: number, name: 'sleep' });
+  }
+
+  /** Writes the outcome of a call at the given agreed time, unless the call or the run is ending by then. */
+  at(number: number, time: number, outcome: Written): void {
+    if (this.#ending.aborted || !this.#calls.has(number)) return;
     const waitMs = Math.max(0, time - this.#parts.agreedNow());
-    pause(this.#parts.tools.clock, waitMs, this.#ending.share()).then(act, () => undefined);
+    this.#timers.set(
+      number,
+      this.#parts.tools.clock.after(waitMs, () => void this.write(outcome)),
+    );
   }
 
   /** Resolves when this entry and all earlier ones are in the journal. */
@@ -219,51 +259,57 @@ export class Execution {
     return this.#journal.write(entry);
   }
 
-  #writeOutcome(outcome: Written): Promise<void> {
-    this.#outcomes.set(placeOf(outcome), outcome);
-    return this.write(outcome);
+  warn(error: QuorateError): void {
+    this.#parts.tools.onError(error, `workflow run '${this.id}'`);
   }
 
-  async #run(input: Uint8Array | undefined): Promise<void> {
+  /** Takes no more calls, and ends the run with the entry that `last` resolves with. Only the first call counts. */
+  async close(last: () => Written | Promise<Written>): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     try {
-      const result = await this.#parts.code(this, decoded(input));
-      this.#end = { kind: 'ended', name: 'done', value: encodeLarge('The result of a workflow', result) };
+      this.#end = await last();
     } catch (error) {
       this.#end = { kind: 'failing', value: encodeFailure(error) };
     }
     void this.#deliver();
   }
 
-  #keyOf(number: number): string {
-    return `${this.id}/${number}`;
+  async #run(input: Uint8Array | undefined): Promise<void> {
+    const running = (async () => this.#parts.code(this, decoded(input)))();
+    await Promise.allSettled([running]);
+    await this.close(async () => {
+      const value = encodeLarge('The result of a workflow', await running);
+      if (this.#fresh.length > 0) this.warn(notAwaited(this.id, this.#fresh));
+      return { kind: 'ended', name: 'done', value };
+    });
   }
 
   /** Delivers journal entries to the code one by one. The code reacts to each before it receives the next. */
   async #deliver(): Promise<void> {
     if (this.#isDelivering || this.now === 0) return;
     this.#isDelivering = true;
-    const { clock } = this.#parts.tools;
+    const { tools, turns } = this.#parts;
     const { signal } = this.#over;
     await settled();
     for (let next = this.#next(); next !== undefined && !signal.aborted; next = this.#next()) {
-      if (this.#sinceTurn >= entriesPerTurn) {
-        this.#sinceTurn = 0;
-        await pause(clock, 0, signal).catch(() => undefined);
-      }
+      // The last outcome may be what makes the code end its process, and undoing does not need it.
+      this.#isFrozen ||= this.#trial.blamesCode && this.#ending.aborted && this.#ahead.size === 0;
       const isNeeded = next.kind === 'failing' || (isOutcome(next) && !this.#isFrozen);
-      const found = isNeeded ? this.#journal.valueAt(this.#delivered) : undefined;
+      const found = isNeeded ? this.#journal.valueAt(this.delivered) : undefined;
       const value = found instanceof Promise ? await found : found;
+      for (let turn = turns.wait(); turn !== undefined; turn = turns.wait()) await turn;
       if (signal.aborted) break;
-      this.#journal.release(this.#delivered);
-      this.#delivered += 1;
-      this.#sinceTurn += 1 + (value?.length ?? 0) / bytesPerEntry;
+      this.#journal.release(this.delivered);
+      this.delivered += 1;
       this.#deliverOne(next, value);
       await settled();
     }
     this.#isDelivering = false;
-    const isAtEnd = this.#delivered === this.#journal.entries.length;
+    const isAtEnd = this.delivered === this.#journal.entries.length;
     if (isAtEnd || signal.aborted) this.#stall.cancel();
-    else this.#stall.setBy(clock.now() + stallMs);
+    else this.#stall.setBy(tools.clock.now() + stallMs);
+    if (isAtEnd && this.#trial.isOn) void this.#acquitIfResting();
     if (this.#end === undefined || this.#isFrozen || signal.aborted) return;
     if (!isAtEnd) this.#refuseNext();
     else if (!this.#ending.aborted) {
@@ -272,25 +318,35 @@ export class Execution {
     }
   }
 
+  async #acquitIfResting(): Promise<void> {
+    // A rejection that nobody handles ends the process only after this tick.
+    await pause(this.#parts.tools.clock, 0);
+    if (!this.#ending.aborted && !this.#isDelivering && this.#attempts.isResting) this.#trial.acquit();
+  }
+
   /** Returns the next entry, unless it is the outcome of a call that the code has not made yet. */
   #next(): Entry | undefined {
-    const entry = this.#journal.entries[this.#delivered];
+    const entry = this.#journal.entries[this.delivered];
     const isEarly = entry !== undefined && isOutcome(entry) && !this.#isFrozen && (entry.call ?? 0) >= this.#made;
     return isEarly ? undefined : entry;
   }
 
   #deliverOne(entry: Entry, value: Uint8Array | undefined): void {
     const { kind, call: number = -1, at } = entry;
-    if (kind === 'cancel' || kind === 'failing') {
+    if (isUndoing(entry)) {
       this.#isFrozen = true;
-      void this.#parts.context.run(this.#undo, this, { kind, value });
+      void this.#parts.context.run(this.#undo, this, entry, value);
     }
     const call = this.#calls.get(number);
     if (this.#isFrozen || call === undefined || !isOutcome(entry)) return;
     this.#calls.delete(number);
+    this.#timers.get(number)?.cancel();
+    this.#timers.delete(number);
+    this.#fresh = [];
     this.now = at;
+    this.#resumedAt = this.progress.heardAt(this.delivered - 1, entry);
     try {
-      if (kind === 'done') call.resolve(decoded(value));
+      if (kind === 'done') call.resolve(decoded(value), this.delivered - 1);
       else call.reject(call.errorOf(failureIn(value)));
     } catch (error) {
       // The validators never read a large value, so any member may have stored one that cannot be decoded.
@@ -298,49 +354,13 @@ export class Execution {
     }
   }
 
-  async #undo({ kind, value }: { readonly kind: string; readonly value: Uint8Array | undefined }): Promise<void> {
-    await this.#attempts.idle();
-    await this.#journal.written();
-    const { entries } = this.#journal;
-    const waits = new Set(entries.filter((entry) => entry.kind === 'waits').map(({ call }) => call));
-    // The results that found no room are the latest.
-    const unstored = [...this.#outcomes.values()].flatMap((one) => (one.kind === 'done' ? [one] : []));
-    const stored = entries.length;
-    for (let index = stored + unstored.length - 1; index >= 0; index--) {
-      const held = unstored[index - stored];
-      const { kind: how, call = -1, name = '' } = held ?? (entries[index] as Entry);
-      if (how !== 'done' || this.#undone.has(call)) continue;
-      if (call >= this.#made && !waits.has(call)) {
-        await this.write({ kind: 'notUndone', call, name, value: encodeFailure(codeHasChanged()) });
-      }
-      if (!this.#undos.has(call)) continue;
-      const result = held === undefined ? await this.#journal.valueAt(index) : held.value;
-      const undoing = this.#undoStep(call, name, result);
-      this.#attempts.track(undoing);
-      try {
-        await undoing;
-      } catch {
-        return; // Another node continues the undo.
-      }
-    }
+  async #undo({ kind }: Entry, value: Uint8Array | undefined, unreached?: Error): Promise<void> {
+    if (!(await this.#jobs.undoAll(this.#made, unreached))) return;
     await this.write({ kind: 'ended', name: kind === 'cancel' ? 'cancelled' : 'failed', value });
   }
 
-  async #undoStep(call: number, name: string, result: Uint8Array | undefined): Promise<void> {
-    const { undo, options = {} } = this.#undos.get(call) ?? {};
-    const run = async (context: StepContext): Promise<void> => void (await undo?.(decoded(result), context));
-    const key = `${options.key ?? this.#keyOf(call)}/undo`;
-    const { kind, value } =
-      this.#losses >= maxLosses
-        ? { kind: 'failed', value: encodeFailure(lostTooMany(this.#losses)) }
-        : await this.#attempts.try({ ...options, key, name, run, isChild: false }, this.#over.signal);
-    await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value });
-    // Undos, too, may never wait for I/O.
-    if (this.#undone.size % entriesPerTurn === 0) await pause(this.#parts.tools.clock, 0, this.#over.signal);
-  }
-
   #refuseNext(): void {
-    const next = this.#journal.entries[this.#delivered];
+    const next = this.#journal.entries[this.delivered];
     if (next !== undefined && this.#next() === undefined)
       this.#refuse({ call: (next.call ?? 0) + 1, was: next.name ?? '' });
   }
@@ -360,24 +380,19 @@ export class Execution {
   }
 
   /** Applies the immediate effects of an entry, regardless of how far delivery to the code has come. */
-  #onEntry(entry: Entry): void {
-    const { kind, at, call = -1, name = '' } = entry;
-    if (kind === 'started') this.#outcomes = this.#parts.outcomesOf(at);
-    this.#outcomes.delete(placeOf({ kind, call }));
-    if (kind === 'lost') this.#losses += 1;
-    else if (steps.has(kind)) this.#losses = 0;
+  #onEntry(entry: Entry, index: number): void {
+    const { kind, call = -1, name = '' } = entry;
+    this.progress.onEntry(entry, index);
+    this.#trial.onEntry(entry);
+    this.#jobs.onEntry(entry);
     if (isOutcome(entry) || kind === 'waits') {
       if (call >= this.#made) this.#ahead.set(call, { name, isSettled: kind !== 'waits' });
-    } else if (kind === 'undone' || kind === 'notUndone') this.#undone.add(call);
-    else if (kind === 'pause') this.#attempts.hold();
+    } else if (kind === 'pause') this.#attempts.hold();
     else if (kind === 'resume') this.#attempts.resume();
-    else if (kind === 'cancel' || kind === 'failing') {
-      this.#ending.abort(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
+    else if (isUndoing(entry)) {
+      this.#endSteps(new QuorateError('WORKFLOW_FAILED', `Run '${this.id}' is being undone.`, { id: this.id }));
       if (kind === 'cancel') this.#attempts.resume();
-    } else if (kind === 'ended') {
-      for (const outcome of this.#outcomes.values()) this.#outcomes.delete(placeOf(outcome));
-      this.stop(hasEnded);
-    }
+    } else if (kind === 'ended' || kind === 'continued') this.stop(hasEnded);
   }
 }
 
@@ -386,9 +401,7 @@ const hasEnded = new Error('This run has ended here.');
 
 const isOutcome = ({ kind }: Entry): boolean => kind === 'done' || kind === 'failed';
 
+const isUndoing = ({ kind }: Entry): boolean => kind === 'cancel' || kind === 'failing';
+
 /** Resolves when the microtask queue has drained. Must be called from a microtask. */
 const settled = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
-
-/** Returns the key in `outcomes`. A step and its undo have separate keys. */
-const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
-  `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;

@@ -1,26 +1,24 @@
 /** Failures of a run: their form in the journal, and the errors that report them. */
-import * as v from 'valibot';
-import { decodeLarge, encodeValue } from '../../base/encoding/codec.ts';
+import { decodeLarge } from '../../base/encoding/codec.ts';
+import { encodePayload } from '../../base/encoding/payload.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import { describeThrown } from '../../base/thrown.ts';
+import {
+  describeThrown,
+  explainThrown,
+  maxThrownBytes,
+  reviveThrown,
+  type Thrown,
+  thrownIn,
+} from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import { otherVersion } from '../../protocols/coordination/client/answers.ts';
-import { maxCalls } from './journal/commands.ts';
+import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
+import type { Approval } from './calls.ts';
+import { maxCalls, maxUnread } from './journal/commands.ts';
 
-/** A thrown error, as stored in the journal. */
-export interface Failure {
-  readonly name: string;
-  readonly message: string;
-  readonly code?: string;
-}
-
-/** Returns the failure in an entry. Tolerates other shapes, because another node may have written the entry. */
-export function failureIn(value: Uint8Array | undefined): Failure {
-  const found = v.safeParse(failureSchema, decoded(value));
-  return found.success ? found.output : { name: 'Error', message: '' };
-}
-const failureSchema = v.object({ name: v.string(), message: v.string(), code: v.exactOptional(v.string()) });
+/** Returns the error in an entry. Tolerates any shape, because another node may have written the entry. */
+export const failureIn = (value: Uint8Array | undefined): Thrown => thrownIn(decoded(value));
 
 export function decoded(bytes: Uint8Array | undefined): Value {
   if (bytes === undefined) return undefined;
@@ -29,12 +27,9 @@ export function decoded(bytes: Uint8Array | undefined): Value {
   throw otherVersion();
 }
 
-export function encodeFailure(thrown: unknown): Uint8Array {
-  const { name, message, code } = describeThrown(thrown);
-  return encodeValue({ name, message, ...(code !== undefined && { code }) });
-}
+export const encodeFailure = (thrown: unknown): Uint8Array => encodePayload(describeThrown(thrown), maxThrownBytes);
 
-/** The reason why a run is stuck. `call` counts from 1, and is 0 for the result of the run. */
+/** The reason why a run is stuck. `call` counts from 1, and is 0 for the run's own code or result. */
 export interface Obstacle {
   readonly call: number;
   /** The name of this call in the journal. */
@@ -83,11 +78,65 @@ export const calledInStep = (id: string, name: string): QuorateError =>
   new QuorateError('INVALID_ARGUMENT', `'${name}' was called inside of a step. Call it before or after the step.`, {
     id,
     name,
+    reason: 'called-in-step',
   });
 
 export const tooManyCalls = (id: string): QuorateError =>
   new QuorateError(
     'LIMIT_EXCEEDED',
-    `Run '${id}' has ${maxCalls} steps already. Put parts of the work into workflows of their own, with flow.child.`,
+    `Run '${id}' has ${maxCalls} steps already. Go on with flow.continueAsNew, or put parts of the work into workflows of their own, with flow.child.`,
     { id, limit: maxCalls },
   );
+
+export function stepFailed(id: string, step: string, failure: Thrown): QuorateError {
+  const { name, message, code } = failure;
+  const text = `Step '${step}' of run '${id}' failed: ${explainThrown(failure)}`;
+  const data = { id, step, name, message, ...(code !== undefined && { code }) };
+  return new QuorateError('HANDLER_FAILED', text, data, { cause: reviveThrown(failure) });
+}
+
+export const waitedTooLong = (id: string, name: string, afterMs: number): QuorateError =>
+  new QuorateError('TIMED_OUT', `Run '${id}' has waited ${duration(afterMs)} for the ${name}.`, { id, name, afterMs });
+
+export const withdrawn = (id: string, name: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `The wait of run '${id}' for the ${name} was withdrawn, because it lost a race. Begin a new wait instead of using this one again.`,
+    { id, name, reason: 'withdrawn' },
+  );
+
+export const waitsOverlap = (id: string, name: string): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `Run '${id}' waits for the ${name} again while an earlier wait is open, which will take the next signal. If the earlier one has lost a Promise.race, use flow.race.`,
+    { id, name },
+  );
+
+export const tooManyUnread = (id: string): QuorateError =>
+  new QuorateError(
+    'LIMIT_EXCEEDED',
+    `Run '${id}' cannot continue as new: more than ${maxUnread} of its waits have received a signal that the code has not read. Await them first.`,
+    { id, limit: maxUnread },
+  );
+
+export const notAwaited = (id: string, names: readonly string[]): QuorateError =>
+  new QuorateError(
+    'INVALID_ARGUMENT',
+    `Run '${id}' returned without waiting for ${names.length} of its steps, such as '${names[0]}'. They are aborted. Await each step; for a list, use flow.map instead of forEach.`,
+    { id, steps: names.slice(0, 10) },
+  );
+
+export function notApproved(id: string, name: string, { by, note }: Approval): QuorateError {
+  const text = `'${name}' was not approved${by === undefined ? '' : ` by ${by}`}${note === undefined ? '' : `: ${note}`}`;
+  return new QuorateError('NOT_PERMITTED', `${text}.`, { id, name, reason: 'not-approved', by, note });
+}
+
+export function waitsForItself(id: string, child: string): QuorateError {
+  const text = `Run '${id}' would wait for itself through its child '${child}'. Pass another id to flow.child.`;
+  return new QuorateError('INVALID_ARGUMENT', text, { id, child });
+}
+
+export function childIdTooLong(): QuorateError {
+  const text = `The id of a child begins with that of its parent, and would exceed ${maxNameLength} characters. Pass a shorter id to flow.child.`;
+  return new QuorateError('INVALID_ARGUMENT', text, { limit: maxNameLength });
+}

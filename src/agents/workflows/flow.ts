@@ -2,21 +2,27 @@
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { duration } from '../../base/reporting/duration.ts';
-import { neverUnhandled } from '../../base/runtime/emitter.ts';
+import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
 import { givenName } from '../../protocols/coordination/client/arguments.ts';
-import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
-import type { Approval, Flow, StepOptions } from './calls.ts';
-import type { Execution } from './execution.ts';
-import type { Failure } from './failures.ts';
-import type { WorkflowRun } from './workflows.ts';
+import type { Approval, ChildOptions, Flow, StepContext } from './calls.ts';
+import { contender, stakeOf } from './contenders.ts';
+import type { Call, Execution } from './execution.ts';
+import { decoded, notApproved, stepFailed } from './failures.ts';
+import type { Undo } from './jobs.ts';
+import { type Wait, Waits } from './waits.ts';
 
-const isFunction = (given: unknown): boolean => typeof given === 'function';
+const isFunction = (given: unknown): given is () => unknown => typeof given === 'function';
 const longestMs = 10 * 365 * 24 * 3_600_000;
 const span = wholeFrom(1, longestMs);
+const timeText = 'must be a number of milliseconds, of at most ten years';
+/** A time that the code computes from data may have passed, or have a fraction. */
+const timeFrom = (least: number) =>
+  v.pipe(
+    v.number(timeText),
+    v.maxValue(longestMs, timeText),
+    v.transform((ms) => Math.max(least, Math.ceil(ms))),
+  );
 const stepArguments = v.object({
   name: givenName,
   run: functionOf(),
@@ -24,9 +30,11 @@ const stepArguments = v.object({
   retries: v.optional(wholeFrom(0, 1_000_000)),
   backoffMs: v.optional(span),
   key: v.optional(givenName),
+  input: v.optional(v.unknown()),
   undo: v.optional(functionOf()),
 });
-const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(span) });
+const sleepArguments = v.object({ ms: timeFrom(0) });
+const waitArguments = v.object({ name: givenName, timeoutMs: v.optional(timeFrom(1)) });
 const list = v.custom<readonly unknown[]>(Array.isArray, 'must be an array');
 const mapArguments = v.object({
   items: list,
@@ -36,62 +44,43 @@ const mapArguments = v.object({
 const allArguments = v.object({
   tasks: v.pipe(list, v.everyItem(isFunction, 'must be functions that begin the work')),
 });
-const childArguments = v.object({ workflow: givenName, id: v.optional(givenName) });
+const raceArguments = v.object({
+  contenders: v.pipe(
+    list,
+    v.minLength(1, 'must not be empty'),
+    v.everyItem((one) => isFunction(one) || isThenable(one), 'must be promises, or functions that return one'),
+  ),
+});
+const childArguments = v.object({
+  workflow: givenName,
+  id: v.optional(givenName),
+  undo: v.optional(v.union([v.boolean(), functionOf()], 'must be true, false or a function')),
+});
 
-export interface FlowParts {
-  readonly version: number;
-  readonly startChild: (
-    workflow: string,
-    input: unknown,
-    options: { readonly id: string; readonly signal: AbortSignal },
-  ) => Promise<WorkflowRun<Value>>;
-  /** Returns the execution of a run, if this node has it. */
-  readonly executionOf: (id: string) => Execution | undefined;
-}
+/** A child's own history has its input. Its parent repeats only one that is short. */
+const maxShownBytes = 1_024;
 
-export function flowOver(execution: Execution, { version, startChild, executionOf }: FlowParts): Flow {
+export function flowOver(execution: Execution, version: number): Flow {
   const { id } = execution;
+  const waits = new Waits(execution);
 
-  function step<T>(
-    name: string,
-    run: Parameters<Flow['step']>[1],
-    given: StepOptions<T>,
-    isChild = false,
-  ): Promise<Value> {
-    const { undo, ...options } = given;
-    return execution.call(name, {
-      begin: (number) => execution.perform(number, name, run, options, isChild),
-      errorOf: (failure) => stepFailed(id, name, failure),
-      undo: undo as StepOptions<Value>['undo'],
-      options,
-    });
+  /** A promise may reject before the code awaits it, especially when the failure is replayed from the journal. */
+  function handedOut<Method extends (...given: never[]) => Promise<unknown>>(method: Method, isWait = false): Method {
+    const calling = (...given: Parameters<Method>): Promise<unknown> => {
+      const [promise, [wait]] = isWait ? waits.collect(() => method(...given)) : [method(...given), []];
+      ignorePromise(promise);
+      return contender(promise, wait);
+    };
+    return calling as Method;
   }
 
-  /** Waits for an event or an approval. `question` is shown to the approver. */
-  function wait(label: string, question: Uint8Array | undefined, timeoutMs: number | undefined): Promise<Value> {
-    const since = execution.now;
-    return execution.call(label, {
-      begin(call, isKnown) {
-        if (!isKnown) void execution.write({ kind: 'waits', call, name: label, value: question });
-        if (timeoutMs !== undefined) {
-          execution.at(since + timeoutMs, () => void execution.write({ kind: 'failed', call, name: label }));
-        }
-      },
-      errorOf: () =>
-        new QuorateError('TIMED_OUT', `Run '${id}' has waited ${duration(timeoutMs ?? 0)} for the ${label}.`, {
-          id,
-          name: label,
-          afterMs: timeoutMs,
-        }),
-    });
-  }
-
-  const map: Flow['map'] = neverUnhandled(async (items, each, options = {}) => {
+  const map: Flow['map'] = handedOut(async (items, each, options = {}) => {
     const { concurrency } = checkCall('flow.map', mapArguments, options, { items, each });
     const results: Awaited<ReturnType<typeof each>>[] = [];
     const left = [...items].entries(); // The code may change its list meanwhile.
     let hasFailed = false;
     const work = async (): Promise<void> => {
+      waits.maps += 1;
       try {
         for (const [index, item] of left) {
           if (hasFailed) return;
@@ -100,92 +89,113 @@ export function flowOver(execution: Execution, { version, startChild, executionO
       } catch (error) {
         hasFailed = true;
         throw error;
+      } finally {
+        waits.maps -= 1;
       }
     };
     await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, work));
     return results;
   });
 
-  // A promise may reject before the code awaits it, especially when the failure is replayed from the journal.
   return {
     id,
     version,
     get now() {
       return execution.now;
     },
-    step: neverUnhandled(async (name, run, options = {}) => {
-      checkCall('flow.step', stepArguments, options, { name, run });
-      return (await step(name, run, options)) as never;
+    step: handedOut(async (name, run, given = {}) => {
+      checkCall('flow.step', stepArguments, given, { name, run });
+      const { undo, input, ...options } = given;
+      const shown = input === undefined ? {} : { shown: { input: copyOfInput(input) } };
+      return (await call(execution, name, {
+        begin: (number) => execution.perform(number, { name, run, options, isChild: false, ...shown }),
+        undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
+      })) as never;
     }),
     map,
-    all: neverUnhandled(async (tasks, options) => {
+    all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });
       return (await map(tasks, (task) => task(), options)) as never;
     }),
-    sleep: neverUnhandled(async (ms) => {
-      checked(v.object({ ms: wholeFrom(0, longestMs) }), { ms });
-      const until = execution.now + ms;
-      await execution.call('sleep', {
-        begin: (call) => execution.at(until, () => void execution.write({ kind: 'done', call, name: 'sleep' })),
-        errorOf: (failure) => stepFailed(id, 'sleep', failure),
-      });
+    race: handedOut(async (contenders) => {
+      checked(raceArguments, { contenders });
+      execution.assertOutsideOfSteps('race');
+      return (await race(waits, contenders)) as never;
     }),
-    event: neverUnhandled(async (name, options = {}) => {
-      checkCall('flow.event', waitArguments, options, { name });
-      return (await wait(`event ${name}`, undefined, options.timeoutMs)) as never;
+    sleep: handedOut(async (ms) => {
+      const { ms: whole } = checked(sleepArguments, { ms });
+      await call(execution, 'sleep', { begin: (number) => execution.sleep(number, whole) });
     }),
-    approve: neverUnhandled(async (name, question, options = {}) => {
-      checkCall('flow.approve', waitArguments, options, { name });
-      const asked = encodeLarge('A question', question);
-      const answer = await wait(`approval ${name}`, asked, options.timeoutMs);
+    event: handedOut(async (name, options = {}) => {
+      const { timeoutMs } = checkCall('flow.event', waitArguments, options, { name });
+      return (await waits.begin({ label: `event ${name}`, timeoutMs }).outcome) as never;
+    }, true),
+    approve: handedOut(async (name, given, options = {}) => {
+      const { timeoutMs } = checkCall('flow.approve', waitArguments, options, { name });
+      const question = encodeLarge('A question', given);
+      const answer = await waits.begin({ label: `approval ${name}`, question, timeoutMs }).outcome;
       const approval = { ...(answer as object) } as Approval;
       if (approval.approved !== true) throw notApproved(id, name, approval);
       return approval;
-    }),
-    child: neverUnhandled(async (workflow, input, options = {}) => {
+    }, true),
+    child: handedOut(async (workflow, input, options = {}) => {
       checkCall('flow.child', childArguments, options, { workflow });
-      const copy = copyPayload(input); // The code may change it before the child starts.
-      const { id: givenId } = options;
-      const run: Parameters<Flow['step']>[1] = async ({ key, signal }) => {
-        const childId = givenId ?? key;
-        if (childId.length > maxNameLength) throw childIdTooLong();
-        execution.awaited.add(childId);
-        try {
-          const child = await startChild(workflow, copy, { id: childId, signal });
-          if (withAwaited(childId, executionOf).has(id)) throw waitsForItself(id, childId);
-          return await child.result({ signal });
-        } finally {
-          execution.awaited.delete(childId);
-        }
-      };
-      return (await step(`run ${workflow}`, run, {}, true)) as never;
+      return (await child(execution, workflow, input, options as ChildOptions<Value>)) as never;
+    }),
+    continueAsNew: handedOut(async (input) => {
+      execution.assertOutsideOfSteps('continueAsNew');
+      const value = encodeLarge('The input of a workflow', input);
+      void execution.close(async () => ({ kind: 'continued', value, unread: await waits.withdrawAll() }));
+      return new Promise<never>(() => undefined);
     }),
   };
 }
 
-/** Returns `id`, and the ids of all runs that it waits for through runs of this node. */
-function withAwaited(id: string, executionOf: FlowParts['executionOf']): ReadonlySet<string> {
-  const found = new Set([id]);
-  for (const run of found) for (const child of executionOf(run)?.awaited ?? []) found.add(child);
-  return found;
+/** Fails now if the note of the step could not be written later. That has one more level, and a few more bytes. */
+const copyOfInput = (input: unknown): Value =>
+  (decoded(encodeLarge('The input of a step', { input, agoMs: Number.MAX_VALUE }, 'as-given')) as { input: Value })
+    .input;
+
+function call(execution: Execution, name: string, terms: Pick<Call, 'begin' | 'undo' | 'isChild'>): Promise<Value> {
+  const { promise, resolve, reject } = Promise.withResolvers<Value>();
+  execution.register(name, { ...terms, resolve, reject, errorOf: (error) => stepFailed(execution.id, name, error) });
+  return promise;
 }
 
-function waitsForItself(id: string, child: string): QuorateError {
-  const text = `Run '${id}' would wait for itself through its child '${child}'. Pass another id to flow.child.`;
-  return new QuorateError('INVALID_ARGUMENT', text, { id, child });
+function child(execution: Execution, workflow: string, given: unknown, options: ChildOptions<Value>): Promise<Value> {
+  const { id: chosenId, undo = false } = options;
+  const name = `run ${workflow}`;
+  const idOf = (number: number): string => chosenId ?? execution.keyOf(number, name);
+  const input = encodeLarge('The input of a workflow', given); // The code may change it before the child starts.
+  return call(execution, name, {
+    isChild: true,
+    begin(number) {
+      const id = idOf(number);
+      const started = { id, isGenerated: chosenId === undefined, workflow, input, isUndoable: undo === true };
+      const run = ({ signal }: StepContext): Promise<Value> => execution.children.run(started, signal);
+      const shown = { child: id, ...(input.length <= maxShownBytes && { input: decoded(input) }) };
+      execution.perform(number, { name, run, options: {}, isChild: true, shown });
+    },
+    undo: undo === false ? undefined : (number) => undoOfChild(execution, idOf(number), undo),
+  });
 }
 
-function stepFailed(id: string, step: string, { name, message, code }: Failure): QuorateError {
-  const text = `Step '${step}' of run '${id}' failed: ${name}${message === '' ? '' : `: ${message}`}`;
-  return new QuorateError('HANDLER_FAILED', text, { id, step, name, message, ...(code !== undefined && { code }) });
-}
+const undoOfChild = ({ children }: Execution, id: string, undo: true | Undo['run']): Undo =>
+  undo === true
+    ? { run: () => children.undo(id), options: {}, isChild: true }
+    : { run: undo, options: {}, isChild: false };
 
-function childIdTooLong(): QuorateError {
-  const text = `The id of a child begins with that of its parent, and would exceed ${maxNameLength} characters. Pass a shorter id to flow.child.`;
-  return new QuorateError('INVALID_ARGUMENT', text, { limit: maxNameLength });
-}
-
-function notApproved(id: string, name: string, { by, note }: Approval): QuorateError {
-  const text = `'${name}' was not approved${by === undefined ? '' : ` by ${by}`}${note === undefined ? '' : `: ${note}`}`;
-  return new QuorateError('NOT_PERMITTED', `${text}.`, { id, name, reason: 'not-approved', by, note });
+async function race(waits: Waits, contenders: readonly unknown[]): Promise<unknown> {
+  const started = contenders.map((one) => (isFunction(one) ? waits.collect(async () => one()) : ([one, []] as const)));
+  const ended = started.map(([promise], at) => Promise.allSettled([promise]).then(([outcome]) => ({ outcome, at })));
+  const { outcome, at } = await Promise.race(ended);
+  const won = stakeOf(started[at]?.[0]);
+  for (const [promise, begun] of started.toSpliced(at, 1)) {
+    const direct = stakeOf(promise) as Wait | undefined;
+    if (direct !== undefined && direct !== won) waits.withdraw(direct);
+    // A function that has received its signal has used it.
+    for (const wait of begun) if (wait.isOpen) waits.withdraw(wait);
+  }
+  if (outcome.status === 'rejected') throw outcome.reason;
+  return outcome.value;
 }

@@ -6,6 +6,7 @@ import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
+import { Turns } from '../../base/runtime/turns.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { Value } from '../../base/value.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
@@ -16,7 +17,7 @@ import type { OrderingOptions } from '../../protocols/coordination/client/orderi
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
 import type { Flow } from './calls.ts';
 import { Execution } from './execution.ts';
-import { type FlowParts, flowOver } from './flow.ts';
+import { flowOver } from './flow.ts';
 import { firstTurn, forEver, maxNodeName, maxServed, states } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
 import { type Assignment, OwnedRuns } from './owned-runs.ts';
@@ -78,6 +79,7 @@ export class MeshWorkflows implements Workflows {
   readonly #outcomes = new UnwrittenOutcomes();
   /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
   readonly #context = new OwnContext();
+  readonly #turns: Turns;
   readonly #stopping = new AbortController();
   /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
   #turn = 0;
@@ -95,6 +97,7 @@ export class MeshWorkflows implements Workflows {
 
   constructor(tools: CoordinationTools, warn: (message: string) => void = () => undefined) {
     this.#tools = tools;
+    this.#turns = new Turns(tools.clock);
     this.#handles = {
       tools,
       reader: new RunReader(tools, warn),
@@ -137,7 +140,7 @@ export class MeshWorkflows implements Workflows {
   ): Promise<WorkflowRun<Result>> {
     checkCall('start', startArguments, options, { workflow });
     const { id = this.#nextId(workflow), ...patience } = options;
-    return this.#start(workflow, input, id, patience);
+    return this.#start(workflow, encodeLarge('The input of a workflow', input), id, patience);
   }
 
   /** Counts up from a random number, so that the runs of one process are neighbours in the index of ids. */
@@ -148,14 +151,18 @@ export class MeshWorkflows implements Workflows {
 
   async #start<Result>(
     workflow: string,
-    input: unknown,
+    input: Uint8Array,
     id: string,
     patience: RetryOptions,
-    parent?: readonly [id: string, token: number],
+    more: {
+      readonly parent?: readonly [id: string, token: number];
+      readonly generated?: true;
+      readonly undoable?: true;
+    } = {},
   ): Promise<WorkflowRun<Result>> {
-    const bytes = encodeLarge('The input of a workflow', input);
     const { client, telemetry } = this.#tools;
-    const command = { kind: 'journal.start', id, workflow, input: bytes, ...(parent !== undefined && { parent }) };
+    const { parent } = more;
+    const command = { kind: 'journal.start', id, workflow, input, ...more };
     const work = (): Work => ({ name: `start ${workflow}`, kind: 'producer', details: { 'quorate.run': id } });
     return during(telemetry, work, async (trace) => {
       const traced = trace === undefined ? command : { ...command, trace: trace.traceparent };
@@ -282,19 +289,13 @@ export class MeshWorkflows implements Workflows {
     }
   }
 
-  #execute({ id, workflow, version, token }: Assignment): Execution | undefined {
+  #execute({ id, workflow, version, token, mark }: Assignment): Execution | undefined {
     const definition = this.#definitions.find(
       (one) => one.name === workflow && one.since <= version && version <= one.version,
     );
     if (definition === undefined || this.#isLeaving) return undefined;
     const { clock } = this.#tools;
     const patience = { withinMs: Number.POSITIVE_INFINITY, isPatient: true };
-    const parts: FlowParts = {
-      version,
-      startChild: (child, input, { id: as, signal }) =>
-        this.#start(child, input, as, { signal, ...patience }, [id, token]),
-      executionOf: (run) => this.#owned?.executions.get(run),
-    };
     return new Execution({
       tools: this.#tools,
       id,
@@ -303,8 +304,24 @@ export class MeshWorkflows implements Workflows {
       slots: definition.slots,
       leaseMs,
       context: this.#context,
-      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${id}`),
-      code: (self, input) => definition.code(flowOver(self, parts), input as never),
+      mark,
+      turns: this.#turns,
+      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
+      code: (self, input) => definition.code(flowOver(self, version), input as never),
+      executionOf: (run) => this.#owned?.executions.get(run),
+      startChild: async (child, signal) => {
+        await this.#start(
+          child.workflow,
+          child.input,
+          child.id,
+          { signal, ...patience },
+          {
+            parent: [id, token],
+            ...(child.isGenerated && this.#isUpgraded && { generated: true }),
+            ...(child.isUndoable && { undoable: true }),
+          },
+        );
+      },
       agreedNow: () => this.#agreed.time + clock.now() - this.#agreed.heardAt,
     });
   }

@@ -11,11 +11,12 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
 import { isUnstorable, notOwner } from './failures.ts';
 import {
+  alwaysFits,
   appendedSchema,
   type Entry,
   entriesSchema,
   isLargeValue,
-  lastKinds,
+  isNote,
   maxBatchBytes,
   type Written,
 } from './journal/commands.ts';
@@ -28,7 +29,7 @@ export interface OwnJournalParts {
   /** Aborts all pending reads and writes. */
   readonly over: AbortSignal;
   /** Called for each new entry, in order. */
-  readonly onEntry: (entry: Entry) => void;
+  readonly onEntry: (entry: Entry, index: number) => void;
   /** Called after each batch of new entries. */
   readonly onNews: () => void;
   readonly isUndoing: () => boolean;
@@ -55,7 +56,7 @@ const losses: ReadonlySet<string> = new Set(['STALE_TOKEN', 'NOT_FOUND', 'STOPPE
 const isLoss = (error: unknown): boolean => isQuorateError(error) && losses.has(error.code);
 const bytesOf = ({ value }: { readonly value?: Entry['value'] }): number =>
   typeof value === 'object' ? value.length : 0;
-const needsRoom = (entry: Written): boolean => !lastKinds.has(entry.kind) || bytesOf(entry) > maxValueBytes;
+const needsRoom = (entry: Written): boolean => !alwaysFits(entry) || bytesOf(entry) > maxValueBytes;
 
 export class OwnJournal {
   readonly entries: Entry[] = [];
@@ -68,9 +69,21 @@ export class OwnJournal {
   #page: { readonly from: number; readonly entries: readonly Entry[] } = { from: 0, entries: [] };
   #writing: Promise<void> | undefined;
   #reading: Promise<void> | undefined;
+  #isUpgraded = false;
 
   constructor(parts: OwnJournalParts) {
     this.#parts = parts;
+  }
+
+  /** Format 5 has neither notes nor outlines. */
+  get isUpgraded(): boolean {
+    this.#isUpgraded ||= this.#parts.tools.client.isKnownUpgraded;
+    return this.#isUpgraded;
+  }
+
+  /** Finds out the format, which a node that has only just joined does not know yet. */
+  async open(): Promise<void> {
+    this.#isUpgraded = (await this.#persist((within) => this.#parts.tools.client.isUpgraded(within))) === true;
   }
 
   /** Resolves when this entry and all earlier ones are in the journal or dropped, or `over` has aborted. */
@@ -124,8 +137,7 @@ export class OwnJournal {
 
   async #readOn(within: OrderingOptions): Promise<void> {
     for (let from: number | undefined = this.entries.length; from !== undefined; ) {
-      // Format 5 has no outlines, but its runs are small.
-      const isOutline = this.#heldBytes > maxHeldBytes && (await this.#parts.tools.client.isUpgraded(within));
+      const isOutline = this.#heldBytes > maxHeldBytes && this.isUpgraded;
       const page = await this.#readPage(isOutline ? 'journal.outline' : 'journal.read', from, within);
       this.learn(from, page.entries);
       from = page.next;
@@ -147,8 +159,9 @@ export class OwnJournal {
     after: number,
     within: OrderingOptions,
   ): Promise<{ readonly entries: readonly Entry[]; readonly next?: number | undefined }> {
-    const { tools, id } = this.#parts;
-    return understood(entriesSchema, accepted(await tools.client.query({ kind, id, after }, within)));
+    const { tools, id, token } = this.#parts;
+    const query = { kind, id, after, ...(this.isUpgraded && { details: true, token }) };
+    return understood(entriesSchema, accepted(await tools.client.query(query, within)));
   }
 
   /** Repeats a read until it succeeds. Returns undefined if `over` has aborted, as it does when the run is lost. */
@@ -196,7 +209,7 @@ export class OwnJournal {
   #givesUp(error: QuorateError, refusals: number): boolean {
     const first = this.#queue.find(needsRoom);
     const rest = this.#queue.filter((entry) => !needsRoom(entry));
-    const isEnding = rest.length > 0 || this.#parts.isUndoing();
+    const isEnding = rest.some((entry) => !isNote(entry)) || this.#parts.isUndoing();
     if (first === undefined || (!isEnding && refusals <= maxRoomRetries)) return false;
     this.#queue = rest;
     this.#queuedBytes = rest.reduce((sum, entry) => sum + bytesOf(entry), 0);
@@ -226,6 +239,7 @@ export class OwnJournal {
     const asStored = entries.map((entry) => ({ at, node: tools.self, ...entry }));
     // Skip the read only if exactly these entries were stored. The validators drop duplicates, may answer a wait
     // immediately, and may answer a refusal by assigning the run anew.
+    if (entries.at(-1)?.kind === 'left') return;
     const isCertain = entries.every(({ kind }) => kind !== 'refused' && (kind !== 'waits' || entries.length === 1));
     if (isCertain && length === from + entries.length) this.learn(from, asStored);
     await this.read(length);
@@ -237,7 +251,7 @@ export class OwnJournal {
     for (const entry of entries.slice(this.entries.length - from)) {
       this.entries.push(entry);
       if (bytesOf(entry) > maxKeptBytes) this.#heldBytes += bytesOf(entry);
-      this.#parts.onEntry(entry);
+      this.#parts.onEntry(entry, this.entries.length - 1);
     }
     this.#parts.onNews();
   }

@@ -27,6 +27,7 @@ import { RerunPlan } from './rerun.ts';
 import { answerQuestion } from './run-approval.ts';
 import { noSuchRun, type RunReader } from './run-reader.ts';
 import { resultOf } from './run-result.ts';
+import { stepsOf } from './steps.ts';
 import type { RerunOptions, WorkflowRun, WorkflowStatus } from './workflows.ts';
 
 export interface HandleParts {
@@ -100,6 +101,7 @@ export function runHandle<Result>(parts: HandleParts, id: string): WorkflowRun<R
       checkCall('history', historyArguments, options);
       return historyOf(client, id, sentences, options);
     },
+    steps: async (options) => stepsOf(client, id, sentences, options),
     pause: (options) => control('pause', options),
     resume: (options) => control('resume', options),
     cancel: (options) => control('cancel', options),

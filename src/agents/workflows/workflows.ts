@@ -8,6 +8,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { Approval, Flow } from './calls.ts';
+import type { StepsOptions, WorkflowStep } from './steps.ts';
 
 export interface Workflows {
   /**
@@ -156,6 +157,8 @@ export interface WorkflowRun<Result = Value> {
   watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<WorkflowStatus>;
   /** Returns the events of the run so far, in order, with the first 16 MiB of their values. */
   history(options?: HistoryOptions): Promise<readonly WorkflowEvent[]>;
+  /** Returns the calls of the run so far, by number: their times, inputs, results and errors. */
+  steps(options?: StepsOptions): Promise<readonly WorkflowStep[]>;
   /** Lets running steps finish, and starts no new ones until `resume`. */
   pause(options?: Patience): Promise<void>;
   /**

@@ -358,64 +358,6 @@ it('a node that stops does not wait for the next try of a step', async () => {
   expect(shared.clock.now() - began).toBeLessThan(1_000);
 });
 
-describe('a run that has lost 16 processes in a row', () => {
-  const entry = (kind: string, more: object = {}): object => ({ kind, ...more });
-
-  /** Each life of the first node takes the run, and ends without a word; the next begins. */
-  async function afterLives(lives: number, entries: readonly object[], code: (flow: Flow) => unknown) {
-    const shared = new SharedOrder([new JournalReducer()]);
-    const [{ client, self }, other] = [shared.node(), shared.node()];
-    const workflows = new MeshWorkflows(other);
-    const run = await workflows.start('work');
-    const attend = (life: number) =>
-      client.submit({ kind: 'journal.attend', session: [life, 1], leaseMs: 60_000, serves: [['work', 1, 1]] });
-    await attend(1);
-    const owned = await client.query({ kind: 'journal.owned', node: self });
-    const [[id, , , token]] = (owned as unknown as { value: { runs: [[string, string, number, number]] } }).value.runs;
-    if (entries.length > 0) await client.submit({ kind: 'journal.append', id, token, entries });
-    for (let life = 2; life <= lives + 1; life++) await attend(life);
-    await client.submit({ kind: 'journal.leave' });
-    workflows.define('work', code);
-    return { run, workflows };
-  }
-
-  it('is stuck before the step at which it lost them, until a person resumes it', async () => {
-    let begun = 0;
-    const done = entry('done', { call: 0, name: 'a' });
-    const { run, workflows } = await afterLives(16, [done], async (flow) => {
-      await flow.step('a', () => 1);
-      return flow.step('b', () => ++begun);
-    });
-    const stuck = { state: 'stuck', call: 2, was: 'b', losses: 16 };
-    await expect(run.result()).rejects.toMatchObject({ code: 'WORKFLOW_FAILED', data: stuck });
-    expect([(await run.status()).state, begun]).toEqual(['stuck', 0]);
-    await run.resume();
-    expect(await run.result()).toBe(1);
-    await workflows.stop();
-  });
-
-  it('goes on after fewer, and where it only waited', async () => {
-    const fewer = await afterLives(15, [], (flow) => flow.step('a', () => 1));
-    expect(await fewer.run.result()).toBe(1);
-    const waited = await afterLives(30, [], (flow) => flow.event('e'));
-    await waited.run.signal('e', 2);
-    expect(await waited.run.result()).toBe(2);
-    await Promise.all([fewer, waited].map(({ workflows }) => workflows.stop()));
-  });
-
-  it('leaves out what it was undoing', async () => {
-    const entries = [entry('done', { call: 0, name: 'a' }), entry('done', { call: 1, name: 'b' }), entry('failing')];
-    const undone: string[] = [];
-    const { run, workflows } = await afterLives(16, entries, async (flow) => {
-      for (const name of ['a', 'b']) await flow.step(name, () => 1, { undo: () => void undone.push(name) });
-      throw new Error('It fails.');
-    });
-    await expect(run.result()).rejects.toMatchObject({ data: { state: 'failed' } });
-    expect(undone).toEqual(['a']);
-    await workflows.stop();
-  });
-});
-
 it('a run that reuses the id of a forgotten run gets none of its step results', async () => {
   const shared = new SharedOrder([new JournalReducer()]);
   const workflows = new MeshWorkflows(shared.node());

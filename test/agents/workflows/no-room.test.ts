@@ -125,14 +125,16 @@ it('a run that is cancelled just as it gives up is undone', async () => {
   expect(mesh.undone).toEqual(mesh.performed.toReversed());
 });
 
-it('a parent is stuck, and does not fail, while its child is stuck for lack of room', async () => {
+it('a parent waits while its child is stuck for lack of room', async () => {
   const shared = new SharedOrder([new JournalReducer()]);
   await using mesh = setUp(shared, 100, 20_000);
   await mesh.setQuota(1 << 20);
   const run = await mesh.workflows.define('parent', (flow) => flow.child('fill', 1, { id: 'child' })).start();
-  expect(await mesh.resultOf(run)).toMatchObject({ ...full, message: expect.stringContaining("'child' is stuck") });
+  await until(shared, () => mesh.performed.length > 0);
+  const child = mesh.workflows.get('child');
+  expect(await mesh.resultOf(child)).toMatchObject(full);
   await mesh.setQuota(4 << 20);
-  for (const one of [mesh.workflows.get('child'), run]) await one.resume();
+  await child.resume();
   expect(await mesh.resultOf(run)).toBe('done');
 });
 

@@ -1,0 +1,202 @@
+/** Performs the steps, child runs and undos of one run, and writes what comes of them. */
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import type { Timer } from '../../base/runtime/clock.ts';
+import type { Value } from '../../base/value.ts';
+import type { Attempts, Job, Tried, Tries } from './attempts.ts';
+import type { StepContext } from './calls.ts';
+import type { ExecutionParts } from './execution.ts';
+import {
+  causeIn,
+  codeHasChanged,
+  decoded,
+  encodeFailure,
+  isUnstorable,
+  lostTooMany,
+  type Obstacle,
+} from './failures.ts';
+import type { Entry, Written } from './journal/commands.ts';
+import type { OwnJournal } from './own-journal.ts';
+import type { Progress } from './progress.ts';
+import type { Trial } from './trial.ts';
+import type { Outcomes } from './unwritten-outcomes.ts';
+
+export interface Step {
+  readonly name: string;
+  readonly options: Tries;
+  readonly isChild: boolean;
+  readonly run: (context: StepContext) => unknown;
+  /** For people: what the step works on, and the id of a child. */
+  readonly shown?: { readonly input?: Value; readonly child?: string };
+}
+
+export interface Undo extends Pick<Step, 'options' | 'isChild'> {
+  readonly run: (result: Value, context: StepContext) => unknown;
+}
+
+/** The value of a `began` note. */
+export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
+
+export interface JobsParts {
+  readonly journal: OwnJournal;
+  readonly attempts: Attempts;
+  readonly progress: Progress;
+  readonly trial: Trial;
+  readonly over: AbortSignal;
+  readonly refuse: (why: Obstacle) => void;
+}
+
+/** A step that takes this long is noted while it runs, in milliseconds. A quicker one costs no second command. */
+const noteAfterMs = 1_000;
+
+export class Jobs {
+  readonly undos = new Map<number, Undo>();
+  readonly #run: ExecutionParts;
+  readonly #parts: JobsParts;
+  readonly #undone = new Set<number>();
+  /** Replaced by `outcomesOf` when the first entry is read. */
+  #outcomes: Outcomes = new Map<string, Written>();
+
+  constructor(run: ExecutionParts, parts: JobsParts) {
+    this.#run = run;
+    this.#parts = parts;
+  }
+
+  onEntry({ kind, at, call = -1 }: Entry): void {
+    if (kind === 'started') this.#outcomes = this.#run.outcomesOf(at);
+    else if (kind === 'ended' || kind === 'continued') {
+      for (const outcome of this.#outcomes.values()) this.#outcomes.delete(placeOf(outcome));
+    } else if (kind === 'done' || kind === 'failed') this.#outcomes.delete(placeOf({ kind, call }));
+    else if (kind === 'undone' || kind === 'notUndone') {
+      this.#outcomes.delete(placeOf({ kind, call }));
+      this.#undone.add(call);
+    }
+  }
+
+  /** Writes the outcomes that are left from an earlier ownership. */
+  writeLeftovers(): void {
+    for (const outcome of this.#outcomes.values()) void this.#parts.journal.write(outcome);
+  }
+
+  /** Returns a key that no other work has: not a later run with this id, nor a step of changed code in this place. */
+  keyOf(call: number, name: string): string {
+    const { id, mark } = this.#run;
+    const forerunners = this.#parts.progress.forerunnersOf(call, name);
+    return `${id}${mark === undefined ? '' : `~${mark}`}/${call}${forerunners === 0 ? '' : `~${forerunners}`}`;
+  }
+
+  /** Runs a step until it succeeds or has no attempts left, and writes its outcome. */
+  perform(call: number, step: Step, ending: AbortSignal): void {
+    const { attempts, trial, refuse } = this.#parts;
+    const { name, isChild } = step;
+    if (!isChild && trial.isGuilty) {
+      refuse({ call: call + 1, was: name, losses: trial.losses });
+      return;
+    }
+    const key = step.options.key ?? this.keyOf(call, name);
+    const performing = this.#try(call, step, key, false, ending).then(({ kind, value, tries, error, took }) => {
+      // A child that cannot start for lack of room has not failed.
+      if (isChild && isUnstorable(error)) refuse({ call: call + 1, was: name, cause: causeIn(error) });
+      else void this.#writeOutcome({ kind, value, tries, call, name, ...took });
+    });
+    // If it rejects, the step was abandoned. It failed or never started, so there is nothing to undo.
+    attempts.track(performing, isChild);
+  }
+
+  async #try(
+    call: number,
+    { name, options, isChild, run, shown }: Step,
+    key: string,
+    isUndo: boolean,
+    unwanted: AbortSignal,
+  ): Promise<Tried & { readonly took: { readonly tookMs?: number } }> {
+    const { attempts, journal, progress, trial } = this.#parts;
+    const { clock } = this.#run.tools;
+    let since: number | undefined;
+    let timer: Timer | undefined;
+    const elapsedMs = (): number => Math.round(clock.now() - (since ?? 0));
+    const note = (): void => {
+      timer?.cancel();
+      timer = undefined;
+      if (!unwanted.aborted) this.#note(call, name, { ...shown, agoMs: elapsedMs() });
+    };
+    const onBegin: Job['onBegin'] = () => {
+      if (since === undefined && !isUndo && journal.isUpgraded) timer = clock.after(noteAfterMs, note);
+      since ??= clock.now();
+      return trial.isOn && !isChild ? journal.write({ kind: 'began', call, name }) : undefined;
+    };
+    const earlier = progress.failuresOf(call, name);
+    try {
+      const tried = await attempts.try(
+        { ...options, call, key, name, run, isChild, isUndo, earlier, onBegin },
+        unwanted,
+      );
+      if (timer !== undefined && shown !== undefined) note();
+      return { ...tried, took: journal.isUpgraded ? { tookMs: elapsedMs() } : {} };
+    } finally {
+      timer?.cancel();
+    }
+  }
+
+  noteSleep(call: number, ms: number): void {
+    if (ms >= noteAfterMs && this.#parts.journal.isUpgraded) this.#note(call, 'sleep', { agoMs: 0 });
+  }
+
+  #note(call: number, name: string, shown: Shown): void {
+    const { journal, progress } = this.#parts;
+    if (progress.isShown(call, name)) return;
+    void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown, 'as-given') });
+  }
+
+  #writeOutcome(outcome: Written): Promise<void> {
+    this.#outcomes.set(placeOf(outcome), outcome);
+    return this.#parts.journal.write(outcome);
+  }
+
+  /**
+   * Undoes the steps that are done, the latest first. The code has made `made` calls. `unreached` says why it has not
+   * made the others. Resolves with false if another node must go on with it.
+   */
+  async undoAll(made: number, unreached: Error = codeHasChanged()): Promise<boolean> {
+    const { attempts, journal } = this.#parts;
+    await attempts.idle();
+    await journal.written();
+    const { entries } = journal;
+    const waits = new Set(entries.filter((entry) => entry.kind === 'waits').map(({ call }) => call));
+    // The results that found no room are the latest.
+    const unstored = [...this.#outcomes.values()].flatMap((one) => (one.kind === 'done' ? [one] : []));
+    const stored = entries.length;
+    for (let index = stored + unstored.length - 1; index >= 0; index--) {
+      const held = unstored[index - stored];
+      const { kind, call = -1, name = '' } = held ?? (entries[index] as Entry);
+      if (kind !== 'done' || this.#undone.has(call)) continue;
+      if (call >= made && !waits.has(call)) {
+        await journal.write({ kind: 'notUndone', call, name, value: encodeFailure(unreached) });
+      }
+      const undo = this.undos.get(call);
+      if (undo === undefined) continue;
+      const undoing = this.#undo(call, name, undo, held === undefined ? await journal.valueAt(index) : held.value);
+      attempts.track(undoing, undo.isChild);
+      try {
+        await undoing;
+      } catch {
+        return false; // It was abandoned.
+      }
+    }
+    return true;
+  }
+
+  async #undo(call: number, name: string, undo: Undo, result: Uint8Array | undefined): Promise<void> {
+    const { trial, over } = this.#parts;
+    const run = async (context: StepContext): Promise<void> => void (await undo.run(decoded(result), context));
+    const key = `${undo.options.key ?? this.keyOf(call, name)}/undo`;
+    const { kind, value, took } =
+      trial.isGuilty && !undo.isChild
+        ? { kind: 'failed', value: encodeFailure(lostTooMany(trial.losses)), took: {} }
+        : await this.#try(call, { ...undo, name, run }, key, true, over);
+    await this.#writeOutcome({ kind: kind === 'done' ? 'undone' : 'notUndone', call, name, value, ...took });
+  }
+}
+
+/** Returns the key in `outcomes`. A step and its undo have separate keys. */
+const placeOf = ({ kind, call }: { readonly kind: string; readonly call?: number | undefined }): string =>
+  `${kind === 'undone' || kind === 'notUndone' ? 'undo ' : ''}${call}`;

@@ -1,0 +1,217 @@
+/**
+ * The waits of one run for events and approvals.
+ *
+ * A wait that nobody wants any more is withdrawn: it fails in the journal. A signal may get there first. It is then
+ * unread, and goes to the next wait for that event. All of this follows from the order of the journal, so each replay
+ * finds the same.
+ */
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { ignorePromise } from '../../base/runtime/emitter.ts';
+import type { Value } from '../../base/value.ts';
+import type { Stake } from './contenders.ts';
+import type { Execution } from './execution.ts';
+import { encodeFailure, tooManyUnread, waitedTooLong, waitsOverlap, withdrawn } from './failures.ts';
+import { maxUnread } from './journal/commands.ts';
+
+/** A signal, and the index of its entry. */
+interface Signal {
+  readonly value: Value;
+  readonly index: number;
+}
+
+export interface WaitTerms {
+  /** `event <name>` or `approval <name>`. */
+  readonly label: string;
+  readonly question?: Uint8Array;
+  readonly timeoutMs: number | undefined;
+}
+
+export class Wait implements Stake {
+  readonly label: string;
+  interest = 0;
+  withdrawal: Error | undefined;
+  /** The outcome for the code. It stays pending if the wait is withdrawn. */
+  readonly outcome: Promise<Value>;
+  /** Resolves with the outcome in the journal: the signal, if there was one. */
+  readonly signal: Promise<Signal | undefined>;
+  isOpen = true;
+  readonly #execution: Execution;
+  readonly #onLost: (wait: Wait) => void;
+  /** Resolves with the number of the call once its first entry is on its way. Undefined if the journal has its end. */
+  #begun: Promise<number> | undefined;
+
+  /** `unread` resolves with a signal that an earlier wait has left, if any. */
+  constructor(
+    execution: Execution,
+    terms: WaitTerms,
+    unread: Promise<Signal | undefined> | undefined,
+    onLost: (wait: Wait) => void,
+  ) {
+    const { label, timeoutMs = 0 } = terms;
+    const [outcome, signal] = [Promise.withResolvers<Value>(), Promise.withResolvers<Signal | undefined>()];
+    this.label = label;
+    this.outcome = outcome.promise;
+    this.signal = signal.promise;
+    this.#execution = execution;
+    this.#onLost = onLost;
+    execution.register(label, {
+      begin: (call) => {
+        this.#begun = this.#begin(call, terms, unread).then(() => call);
+      },
+      errorOf: () => waitedTooLong(execution.id, label, timeoutMs),
+      resolve: (value, index) => {
+        this.isOpen = false;
+        if (this.withdrawal === undefined) outcome.resolve(value);
+        signal.resolve({ value, index });
+      },
+      reject: (error) => {
+        this.isOpen = false;
+        if (this.withdrawal === undefined) outcome.reject(error);
+        signal.resolve(undefined);
+      },
+    });
+  }
+
+  async #begin(call: number, terms: WaitTerms, unread: Promise<Signal | undefined> | undefined): Promise<void> {
+    const execution = this.#execution;
+    const { label: name, question, timeoutMs } = terms;
+    let written: Promise<void> | undefined;
+    if (execution.progress.waitingSince(call) === undefined) {
+      const left = unread && (await unread);
+      written = execution.write(
+        left === undefined
+          ? {
+              kind: 'waits',
+              call,
+              name,
+              value: question,
+              ...(execution.isUpgraded && timeoutMs !== undefined && { timeoutMs }),
+            }
+          : { kind: 'done', call, name, value: encodeLarge('A signal', left.value, 'as-given') },
+      );
+    }
+    if (timeoutMs === undefined) return;
+    void Promise.resolve(written).then(() => {
+      const since = execution.progress.waitingSince(call);
+      if (since !== undefined) execution.at(call, since + timeoutMs, { kind: 'failed', call, name });
+    });
+  }
+
+  onLostRace(): void {
+    if (this.isOpen) this.#onLost(this);
+  }
+
+  withdraw(): void {
+    if (this.withdrawal !== undefined) return;
+    const error = withdrawn(this.#execution.id, this.label);
+    this.withdrawal = error;
+    if (!this.isOpen) return;
+    const value = encodeFailure(error);
+    void this.#begun?.then((call) => this.#execution.write({ kind: 'failed', call, name: this.label, value }));
+  }
+}
+
+const isEvent = (label: string): boolean => label.startsWith('event ');
+
+export class Waits {
+  readonly #execution: Execution;
+  /** By label: the waits that have no outcome yet. */
+  readonly #open = new Map<string, Set<Wait>>();
+  /** By label: the waits for events that have lost a race, and may have taken a signal. */
+  readonly #losers = new Map<string, Set<Wait>>();
+  /** For each wait, how many entries the code had received when it began. */
+  readonly #turns = new WeakMap<Wait, number>();
+  #hasWarned = false;
+  /** Receives the waits that begin, while `flow.race` calls one of its functions. */
+  #collector: Wait[] | undefined;
+  /** How many calls of `flow.map` and `flow.all` are under way. */
+  maps = 0;
+
+  constructor(execution: Execution) {
+    this.#execution = execution;
+  }
+
+  begin(terms: WaitTerms): Wait {
+    const { label } = terms;
+    this.#warnOfOverlap(label);
+    const unread = this.#losers.has(label) ? this.#takeUnread(label) : undefined;
+    const wait = new Wait(this.#execution, terms, unread, (loser) => this.#lose(loser));
+    ignorePromise(wait.outcome);
+    this.#turns.set(wait, this.#execution.delivered);
+    add(this.#open, wait);
+    void wait.signal.then((signal) => {
+      remove(this.#open, wait);
+      if (signal === undefined) remove(this.#losers, wait);
+    });
+    this.#collector?.push(wait);
+    return wait;
+  }
+
+  /** Calls `start`, and returns its result with the waits that it began at once. */
+  collect<T>(start: () => T): readonly [T, Wait[]] {
+    const [outer, found] = [this.#collector, [] as Wait[]];
+    this.#collector = found;
+    try {
+      return [start(), found];
+    } finally {
+      this.#collector = outer;
+      outer?.push(...found);
+    }
+  }
+
+  /** Withdraws a wait. A signal that it has taken goes to the next wait for its event. */
+  withdraw(wait: Wait): void {
+    if (wait.withdrawal !== undefined) return;
+    wait.withdraw();
+    this.#lose(wait);
+  }
+
+  /** Withdraws all waits, and resolves with the entries of the signals that the code has not read, in order. */
+  async withdrawAll(): Promise<number[]> {
+    for (const wait of everyIn(this.#open)) this.withdraw(wait);
+    const signals = await Promise.all(everyIn(this.#losers).flatMap((wait) => (isLost(wait) ? [wait.signal] : [])));
+    const unread = signals.flatMap((signal) => signal?.index ?? []);
+    if (unread.length > maxUnread) throw tooManyUnread(this.#execution.id);
+    return unread.sort((a, b) => a - b);
+  }
+
+  #lose(wait: Wait): void {
+    if (isEvent(wait.label)) add(this.#losers, wait);
+  }
+
+  /** The loser of a plain race stays open until now, because the code may still await it or let it race again. */
+  async #takeUnread(label: string): Promise<Signal | undefined> {
+    await undefined; // It may do that in this very expression.
+    for (const loser of this.#losers.get(label) ?? []) {
+      remove(this.#losers, loser);
+      if (!isLost(loser)) continue;
+      loser.withdraw();
+      const signal = await loser.signal;
+      if (signal !== undefined) return signal;
+    }
+    return undefined;
+  }
+
+  /** A race is not seen through an async function. All that shows is that the code waits again, without an outcome. */
+  #warnOfOverlap(label: string): void {
+    const [oldest] = this.#open.get(label) ?? [];
+    if (oldest === undefined || this.#hasWarned || this.maps > 0 || !isEvent(label)) return;
+    if (this.#turns.get(oldest) === this.#execution.delivered || this.#losers.get(label)?.has(oldest)) return;
+    if (oldest.withdrawal !== undefined) return;
+    this.#hasWarned = true;
+    this.#execution.warn(waitsOverlap(this.#execution.id, label));
+  }
+}
+
+const isLost = ({ withdrawal, interest }: Wait): boolean => withdrawal !== undefined || interest <= 0;
+
+const everyIn = (sets: Map<string, Set<Wait>>): Wait[] => [...sets.values()].flatMap((set) => [...set]);
+
+function add(sets: Map<string, Set<Wait>>, wait: Wait): void {
+  sets.set(wait.label, (sets.get(wait.label) ?? new Set<Wait>()).add(wait));
+}
+
+function remove(sets: Map<string, Set<Wait>>, wait: Wait): void {
+  const set = sets.get(wait.label);
+  if (set?.delete(wait) && set.size === 0) sets.delete(wait.label);
+}

@@ -1,0 +1,100 @@
+/** Runs that end their processes are found and stopped, and their neighbours finish. */
+import { expect, it } from 'vitest';
+import type { Flow } from '../../../src/agents/workflows/calls.ts';
+import { pause } from '../../../src/base/runtime/clock.ts';
+import { type Code, Scene } from './scene.ts';
+
+/** Restarts the process until it has lived for a while. Returns how often it died. */
+async function keepRestarting(scene: Scene, codes: Record<string, Code>): Promise<number> {
+  for (let deaths = 0; deaths < 100; deaths++) {
+    if (!scene.isAlive) await scene.deploy(codes);
+    for (let waited = 0; waited < 40 && scene.isAlive; waited++) await scene.pass(500);
+    if (scene.isAlive) return deaths;
+  }
+  throw new Error('It never stops dying.');
+}
+
+function neighbours(scene: Scene) {
+  const undone: string[] = [];
+  const work = (ms: number) => pause(scene.shared.clock, ms);
+  const codes: Record<string, Code> = {
+    mail: (flow: Flow) => flow.step('send', () => work(1_000)),
+    idle: (flow: Flow) => flow.event('go'),
+    async order(flow: Flow) {
+      await flow.step('charge', () => 1, { undo: () => work(1_000) });
+      throw new Error('out of stock');
+    },
+  };
+  return { codes, undone, work };
+}
+
+it.each(['step', 'code'])('a run whose %s ends its process is stuck, and no other run is', async (place) => {
+  const scene = new Scene();
+  const { codes, undone, work } = neighbours(scene);
+  const crash = () => work(300).then(() => scene.crash());
+  codes['poison'] = async (flow: Flow) => {
+    await flow.step('before', () => 1, { undo: () => undone.push('before') });
+    return place === 'step' ? flow.step('explode', crash) : scene.crash();
+  };
+  const start = (name: string) => scene.client.start(name);
+  const [poison, mail, idle, order] = await Promise.all([
+    start('poison'),
+    start('mail'),
+    start('idle'),
+    start('order'),
+  ]);
+  expect(await keepRestarting(scene, codes)).toBe(16);
+  const where = place === 'step' ? { call: 2, was: 'explode' } : { call: 0 };
+  await expect(poison.result()).rejects.toMatchObject({ data: { state: 'stuck', losses: 16, ...where } });
+  await idle.signal('go', 1);
+  expect([await mail.result(), await idle.result()]).toEqual([undefined, 1]);
+  expect(await order.steps()).toMatchObject([{ state: 'undone' }]);
+  await poison.resume();
+  await scene.pass(500);
+  expect(await keepRestarting(scene, codes)).toBe(15);
+  await poison.cancel();
+  expect(await keepRestarting(scene, codes)).toBe(0);
+  expect([(await poison.status()).state, undone]).toEqual(['cancelled', ['before']]);
+});
+
+it('a run whose code ends its process before it reaches its steps can be cancelled', async () => {
+  const scene = new Scene();
+  const work = async (flow: Flow) => {
+    await flow.step('a', () => 1, { undo: () => undefined });
+    await flow.event('never');
+  };
+  await scene.deploy({ work });
+  const run = await scene.client.start('work');
+  await scene.pass(100);
+  scene.kill();
+  await run.cancel();
+  await keepRestarting(scene, { work: () => scene.crash() });
+  expect((await run.status()).state).toBe('cancelled');
+  const error = { message: expect.stringContaining('processes in a row') };
+  expect(await run.steps()).toMatchObject([{ state: 'notUndone', error }, { state: 'withdrawn' }]);
+});
+
+it('an undo that ends its process is left out, and the others are done', async () => {
+  const scene = new Scene();
+  const work = async (flow: Flow) => {
+    await flow.step('a', () => 1, { undo: () => undefined });
+    await flow.step('b', () => 1, { undo: () => scene.crash() });
+    throw new Error('It fails.');
+  };
+  const run = await scene.client.start('work');
+  expect(await keepRestarting(scene, { work })).toBe(16);
+  expect((await run.steps()).map(({ state }) => state)).toEqual(['undone', 'notUndone']);
+});
+
+it.each([false, true])('a run that only waits outlives any number of processes (paused: %s)', async (isPaused) => {
+  const scene = new Scene();
+  const work = async (flow: Flow) => (isPaused || (await flow.event('go'))) && flow.step('end', () => 'done');
+  const run = await scene.client.start('work');
+  if (isPaused) await run.pause();
+  for (let life = 0; life < 40; life++) {
+    await scene.deploy({ work });
+    await scene.pass(10);
+  }
+  await (isPaused ? run.resume() : run.signal('go', true));
+  expect(await scene.resultOf(run)).toBe('done');
+});

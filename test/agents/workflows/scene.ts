@@ -1,0 +1,70 @@
+/** Processes that define the same workflows, and that a test can kill. */
+import type { Flow } from '../../../src/agents/workflows/calls.ts';
+import { JournalReducer } from '../../../src/agents/workflows/journal/reducer.ts';
+import { MeshWorkflows } from '../../../src/agents/workflows/mesh-workflows.ts';
+import type { WorkflowOptions, WorkflowRun } from '../../../src/agents/workflows/workflows.ts';
+import { SharedOrder, settle } from '../../protocols/coordination/local-tools.ts';
+import { outcomeOf, until } from './waiting.ts';
+
+export type Code = (flow: Flow, input: never) => unknown;
+
+export class Scene {
+  readonly shared = new SharedOrder([new JournalReducer()]);
+  readonly client = new MeshWorkflows(this.shared.node());
+  readonly warnings: unknown[] = [];
+  isAlive = false;
+  #kill = (): void => undefined;
+
+  /** Starts a process, after killing the last one. */
+  async deploy(codes: Record<string, Code>, options?: WorkflowOptions): Promise<void> {
+    this.kill();
+    const tools = this.shared.node();
+    const { clock } = tools;
+    const never = () => new Promise<never>(() => undefined);
+    let isDead = false;
+    const workflows = new MeshWorkflows({
+      ...tools,
+      clock: Object.assign(Object.create(null), {
+        now: () => clock.now(),
+        wallNow: () => clock.wallNow(),
+        after: (ms: number, fire: () => void) => clock.after(ms, () => isDead || fire()),
+      }),
+      onError: (error) => void this.warnings.push(error),
+    });
+    this.#kill = () => {
+      isDead = true;
+      Object.assign(tools.ordering, { submit: never, query: never });
+      // A new session makes the validators count the runs of the last one as lost.
+      const other = this.shared.node({ id: tools.self } as never).client;
+      void other.submit({ kind: 'journal.attend', session: [tools.epoch + 1, 0], leaseMs: 100, serves: [] });
+    };
+    this.isAlive = true;
+    for (const [name, code] of Object.entries(codes)) workflows.define(name, code, options);
+    await settle();
+  }
+
+  kill(): void {
+    if (this.isAlive) this.#kill();
+    this.isAlive = false;
+  }
+
+  /** Kills the process from inside its code. */
+  crash(): Promise<never> {
+    this.kill();
+    return new Promise(() => undefined);
+  }
+
+  until(isSo: () => boolean): Promise<void> {
+    return until(this.shared, isSo);
+  }
+
+  async pass(ms: number): Promise<void> {
+    await this.shared.clock.advance(ms);
+    this.shared.tick();
+    await settle();
+  }
+
+  resultOf(run: WorkflowRun<unknown>): Promise<unknown> {
+    return outcomeOf(this.shared, run.result());
+  }
+}
