@@ -1,4 +1,5 @@
 /** Runs the reducers that work on rows. Each command or deadline is a transaction, and a command must fit the quota. */
+import * as v from 'valibot';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
 import type { RowTree } from '../../../storage/tree/row-tree.ts';
@@ -7,7 +8,7 @@ import { bytesOfNode } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
 import { limitFor, spareShare, warningShare } from './quota.ts';
 import { RowDeadlines } from './row-deadlines.ts';
-import type { AnyRowReducer, RowContext } from './row-reducer.ts';
+import type { AnyRowReducer, RowCommandContext, RowContext } from './row-reducer.ts';
 import { RowStore } from './row-store.ts';
 import type { Sequencer } from './sequencer.ts';
 import { StorageReducer, usageTopic } from './storage-reducer.ts';
@@ -88,7 +89,7 @@ export class RowMachine {
     const used = store.totals.bytes;
     let isRefused = false;
     const answer = this.#attempt(name, (reducer, context) => {
-      const answer = reducer.apply(command, { ...context, client });
+      const answer = reducer.apply(command, { ...context, client, forward: this.#forward });
       if (!answer.ok) return answer;
       for (const value of store.values.newlyUsed())
         this.#values.release(client, value, this.#entry(this.#values.name)[1]);
@@ -106,6 +107,11 @@ export class RowMachine {
     this.#sequencer.worked += store.writes - before;
     return answer;
   }
+
+  readonly #forward: RowCommandContext['forward'] = (command, client) => {
+    const [reducer, context] = this.#entry(command.kind.slice(0, command.kind.indexOf('.')));
+    return reducer.apply(v.parse(reducer.commands, command), { ...context, client, forward: this.#forward });
+  };
 
   lose(node: NodeId, epoch: number): void {
     for (const name of this.#reducers.keys()) this.#transact(name, (one, context) => one.lost?.(node, epoch, context));

@@ -35,6 +35,11 @@ export interface RowContext extends Pick<Context, 'time' | 'validators' | 'worke
 export interface RowCommandContext extends RowContext {
   /** The node that submitted the command. */
   readonly client: NodeId;
+  /**
+   * Runs a command of another reducer on rows, as if `client` had sent it, in this transaction and under this command's
+   * `Need`. If it is refused, this command must be refused too: only that takes back what it wrote.
+   */
+  forward(command: { readonly kind: string }, client: NodeId): Answer;
 }
 
 /**
