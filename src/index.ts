@@ -16,6 +16,18 @@ export type {
 } from './agents/agents.ts';
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
+export type {
+  ListSchedulesOptions,
+  ScheduleDefinition,
+  ScheduleDetails,
+  SchedulePolicy,
+  ScheduleStatus,
+  Schedules,
+  ScheduleTarget,
+  ScheduleTick,
+  ScheduleTiming,
+} from './agents/schedules/schedules.ts';
+export { tickOf } from './agents/schedules/tick-id.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
 export type { StepsOptions, WorkflowStep } from './agents/workflows/steps.ts';

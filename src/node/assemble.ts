@@ -6,6 +6,8 @@
 import { LeftOutboxes } from '../agents/outbox/left-outboxes.ts';
 import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
+import { ScheduleDriver } from '../agents/schedules/driver.ts';
+import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
@@ -71,6 +73,8 @@ export interface PlatformCoordination extends CoordinationParts {
   readonly tools: CoordinationTools;
   readonly registryNames: ExclusiveNames;
   readonly giveUpSeat?: MeshParts<unknown>['giveUpSeat'];
+  /** Calls the listener when this node may have become a validator of the mesh, or ceased to be one. */
+  readonly onSeat?: (listener: () => void) => void;
 }
 
 export type PlatformReport = Pick<
@@ -195,6 +199,7 @@ export async function assemble<Custom>(
   lifecycle.add('tasks and workflows', async () => {
     await Promise.all([coordination.drain(), workflows.stop()]);
   });
+  fireSchedules(of('coordination'), coordination, messaging);
   lifecycle.add('outbox', () => outbox.stop());
   // The outbox may hold items left by an earlier process.
   if (options.mode === 'hybrid' || outbox.isContinued) outbox.start();
@@ -221,9 +226,22 @@ export async function assemble<Custom>(
     agentsStuck: () => supervised.stuck(),
     agentsHeld: () => platform.resumption?.complaint,
     workflows,
+    schedules: new MeshSchedules(coordination.tools),
     outbox,
     variables: variables.variables,
     infrastructure,
     refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': stores.entries.malformed }),
   };
+}
+
+function fireSchedules<Custom>(
+  { options, lifecycle }: Assembly<Custom>,
+  { tools, coordination, onSeat }: PlatformCoordination,
+  messaging: LocalMessaging,
+): void {
+  const status = () => coordination.status();
+  const driver = new ScheduleDriver({ tools, coordination, messaging, status, logger: options.logger });
+  lifecycle.add('schedules', () => driver.stop());
+  onSeat?.(() => driver.update());
+  driver.update();
 }

@@ -5,6 +5,7 @@
 
 import type { Agents } from '../agents/agents.ts';
 import type { Outbox } from '../agents/outbox/outbox.ts';
+import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import { QuorateError } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
@@ -74,6 +75,13 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    * console.log(await (await release.start('v2.0.0')).result());
    */
   readonly workflows: Workflows;
+  /**
+   * Starts a workflow, adds a task or calls an agent at certain times: once for each tick in the whole mesh.
+   *
+   * @example
+   * await mesh.schedules.set('digest', { cron: '0 8 * * 1-5', timeZone: 'Europe/Berlin', workflow: 'digest' });
+   */
+  readonly schedules: Schedules;
   /**
    * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
    *
@@ -291,6 +299,10 @@ class Node<Custom> implements Mesh<Custom> {
 
   get workflows(): Workflows {
     return this.#running.workflows;
+  }
+
+  get schedules(): Schedules {
+    return this.#running.schedules;
   }
 
   get outbox(): Outbox {

@@ -2,6 +2,7 @@
 
 import type { Agents, FailedAgent, StuckAgents } from '../agents/agents.ts';
 import type { Outbox, Undelivered } from '../agents/outbox/outbox.ts';
+import type { Schedules } from '../agents/schedules/schedules.ts';
 import type { StoppedNode } from '../agents/supervision/last-run.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
@@ -111,6 +112,7 @@ export interface MeshParts<Custom> {
   readonly agentsHeld: () => string | undefined;
   readonly agentsStuck: () => StuckAgents | undefined;
   readonly workflows: Workflows;
+  readonly schedules: Schedules;
   readonly outbox: Outbox;
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;

@@ -5,6 +5,7 @@
  * A test that awaits only simulated nodes is deterministic.
  */
 
+import { loadCron } from '../agents/schedules/calendar.ts';
 import { messageOf, QuorateError } from '../base/errors.ts';
 import { createIdentity, type Identity } from '../base/identity/identity.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -89,6 +90,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. */
 export async function startSimulation(options: ResolvedSimulation): Promise<SimulatedMesh> {
+  await loadCron();
   const simulation = new Simulation(options);
   try {
     await simulation.start();

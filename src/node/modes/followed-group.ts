@@ -89,6 +89,7 @@ export class FollowedGroup<Custom> {
   readonly #seats: SeatsParts;
   readonly #promotion: ReturnType<typeof promote>;
   readonly #stopping = new AbortController();
+  #onSeat: (() => void) | undefined;
   #stopWitnessing: (() => void) | undefined;
   #rivalryTimer: Timer | undefined;
   #declaring: AbortController | undefined;
@@ -137,6 +138,9 @@ export class FollowedGroup<Custom> {
       refused: () => ordering.refused,
       neededPeers: () => ordering.neededPeers(),
       giveUpSeat: () => giveUpSeat(this.#seats),
+      onSeat: (listener) => {
+        this.#onSeat = listener;
+      },
       stop: () => this.#stop(),
     };
   }
@@ -245,6 +249,7 @@ export class FollowedGroup<Custom> {
       this.#stopWitnessing?.();
       this.#stopWitnessing = undefined;
     }
+    if (['learned', 'validating', 'group', 'switched'].includes(event.kind)) this.#onSeat?.();
     if (event.kind === 'validating') {
       const { onError } = this.#assembly;
       this.#reportFormerProcess().catch((error: unknown) =>

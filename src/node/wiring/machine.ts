@@ -1,4 +1,5 @@
-/** The machine that orders a node's commands: the coordination primitives, the journal of workflows, and saved states. */
+/** The machine that orders a node's commands: the coordination primitives, workflows, saved states and schedules. */
+import { SchedulesReducer } from '../../agents/schedules/reducer.ts';
 import { ArchiveReducer } from '../../agents/states/reducer.ts';
 import { JournalReducer } from '../../agents/workflows/journal/reducer.ts';
 import type { Reducers } from '../../protocols/coordination/machine/machine.ts';
@@ -13,5 +14,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     ...primitiveReducers({ verify, stateMachines: withFormatMachine(stateMachines) }),
     new JournalReducer(),
     new ArchiveReducer(),
+    new SchedulesReducer(),
   ];
 }

@@ -1,0 +1,155 @@
+/** Commands, queries and answers of the schedules reducer. */
+import * as v from 'valibot';
+import { defineRefusals } from '../../protocols/coordination/client/refusals.ts';
+import { name as anyName, bytes, integer, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
+import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
+
+/** In characters. The id of a tick's work adds at most 42, and must fit the name of a run or task. */
+export const maxScheduleName = 200;
+export const maxCronLength = 256;
+export const minEveryMs = 1_000;
+/** The most ticks that are made up for, or that wait for earlier work. */
+export const maxBacklog = 100;
+export const maxProblemLength = 500;
+/** The end of the year 9999. Later dates are written in another way. */
+export const maxTime = 253_402_300_799_999;
+
+/** The queue whose tasks are calls of agents. */
+export const callsQueue = 'quorate/schedules';
+
+const name = v.pipe(v.string(), v.minLength(1), v.maxLength(maxScheduleName));
+const prefix = v.pipe(v.string(), v.maxLength(maxScheduleName));
+const time = whole(0, maxTime);
+
+/** The reducer stores a cron expression and its zone, and never reads them. */
+const timing = v.union([
+  v.strictObject({ cron: v.pipe(v.string(), v.maxLength(maxCronLength)), timeZone: anyName }),
+  v.strictObject({ everyMs: whole(minEveryMs, maxTime) }),
+  v.strictObject({ at: time }),
+]);
+export type Timing = v.InferOutput<typeof timing>;
+
+const attempts = whole(1, maxAttempts);
+const target = v.variant('kind', [
+  v.strictObject({ kind: v.literal('workflow'), name: anyName }),
+  v.strictObject({
+    kind: v.literal('queue'),
+    name: anyName,
+    priority: integer,
+    attempts,
+    backoffMs: whole(0, maxBackoffMs),
+  }),
+  /** Its input is a `Call`. */
+  v.strictObject({
+    kind: v.literal('agent'),
+    name: anyName,
+    method: v.optional(anyName),
+    timeoutMs: v.optional(whole(1)),
+    attempts,
+  }),
+]);
+export type Target = v.InferOutput<typeof target>;
+
+const definition = v.strictObject({
+  timing,
+  target,
+  missed: v.picklist(['latest', 'skip', 'all']),
+  graceMs: whole(minEveryMs),
+  overlap: v.picklist(['skip', 'queue', 'allow', 'cancel']),
+});
+export type Definition = v.InferOutput<typeof definition>;
+
+/** The ticks of a `Span`, as a node computed them. */
+const plan = v.strictObject({
+  upTo: time,
+  /** The last ticks of the span, in rising order. */
+  ticks: v.pipe(v.array(time), v.maxLength(maxBacklog)),
+  /** How many came before those. */
+  earlier: whole(0, maxTime),
+  /** The first tick after the span, if there is one. */
+  next: v.optional(time),
+});
+export type Plan = v.InferOutput<typeof plan>;
+
+const problem = {
+  code: v.pipe(v.string(), v.maxLength(40)),
+  message: v.pipe(v.string(), v.maxLength(maxProblemLength)),
+};
+/** These commands do nothing if the schedule has changed since it was read. */
+const asRead = { name, version: whole(1) };
+
+export const scheduleCommands = v.variant('kind', [
+  v.strictObject({ kind: v.literal('schedules.set'), name, definition, input: storedValue }),
+  v.strictObject({ kind: v.literal('schedules.pause'), name }),
+  v.strictObject({ kind: v.literal('schedules.resume'), name }),
+  v.strictObject({ kind: v.literal('schedules.trigger'), name }),
+  v.strictObject({ kind: v.literal('schedules.delete'), name }),
+  /** Deletes some of them. Answered with `deletedPart`. */
+  v.strictObject({ kind: v.literal('schedules.deleteAll'), prefix }),
+  /** Advances a schedule that is due, and starts its work. `plan` answers the `span` of a `Due`. */
+  v.strictObject({ kind: v.literal('schedules.fire'), ...asRead, plan: v.optional(plan) }),
+  /** Says why it could not be fired. It is due again later. */
+  v.strictObject({ kind: v.literal('schedules.stall'), ...asRead, ...problem }),
+]);
+export type ScheduleCommand = v.InferOutput<typeof scheduleCommands>;
+export type CommandOf<Verb extends string> = Extract<ScheduleCommand, { kind: `schedules.${Verb}` }>;
+
+export const scheduleQueries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('schedules.get'), name }),
+  v.strictObject({ kind: v.literal('schedules.list'), prefix, after: v.optional(prefix), stalled: v.boolean() }),
+  /** The schedules that have been due for longest. */
+  v.strictObject({ kind: v.literal('schedules.due') }),
+]);
+export type ScheduleQuery = v.InferOutput<typeof scheduleQueries>;
+
+// Answers. They are not strict, so that a later release can add fields.
+
+export const setAnswer = v.picklist(['created', 'changed', 'unchanged']);
+export const deletedPart = v.object({ deleted: whole(), isLast: v.boolean() });
+
+/** The time after `after`, up to and including `upTo`. Intervals count from `origin`. */
+const span = v.object({ timing, origin: time, after: time, upTo: time });
+export type Span = v.InferOutput<typeof span>;
+
+/** Without a span, only queued ticks are due. */
+export const dueSchedules = v.array(
+  v.object({ ...asRead, span: v.optional(span), isCall: v.boolean(), isStalled: v.boolean() }),
+);
+export type Due = v.InferOutput<typeof dueSchedules>[number];
+
+const shownTick = v.object({
+  at: time,
+  state: v.picklist(['open', 'done', 'failed', 'cancelled', 'forgotten', 'missed', 'skipped']),
+  id: v.optional(v.string()),
+  startedAt: v.optional(time),
+  isTriggered: v.boolean(),
+  error: v.optional(v.string()),
+});
+export type ShownTick = v.InferOutput<typeof shownTick>;
+
+const shown = v.object({
+  name,
+  definition,
+  createdAt: time,
+  changedAt: time,
+  isPaused: v.boolean(),
+  /** The next tick. If `isPlanned` is false, it is only known to come after this time. */
+  next: v.optional(time),
+  isPlanned: v.boolean(),
+  recent: v.array(shownTick),
+  queued: whole(),
+  counts: v.object({ started: whole(), missed: whole(), skipped: whole() }),
+  problem: v.optional(v.object({ since: time, ...problem })),
+});
+export type Shown = v.InferOutput<typeof shown>;
+export const foundSchedule = v.optional(v.object({ ...shown.entries, input: bytes() }));
+export const schedulesPage = v.object({ schedules: v.array(shown), next: v.optional(v.string()) });
+
+/** Says that schedules are due. Its payload counts how often that was repeated since one was last fired. */
+export const dueTopic = 'schedules/due';
+/** Says that a call was added to `callsQueue`. */
+export const callsTopic = 'schedules/calls';
+
+export const { accepted, refused } = defineRefusals({
+  reasons: { 'wrong-ticks': 'its ticks are not in the time that is due' },
+});

@@ -1,0 +1,150 @@
+/** Checks the definition of a schedule and fills in its defaults, and turns the stored form back. */
+import * as v from 'valibot';
+import { checkCall, invalid, oneOf, type Problems, wholeFrom } from '../../base/checks/arguments.ts';
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Value } from '../../base/value.ts';
+import { givenName } from '../../protocols/coordination/client/arguments.ts';
+import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
+import { calendarOf, loadCron } from './calendar.ts';
+import type { Call } from './calls.ts';
+import { type Definition, maxCronLength, maxTime, minEveryMs, type Target, type Timing } from './commands.ts';
+import type { ScheduleDefinition, ScheduleStatus } from './schedules.ts';
+
+const yearMs = 366 * 86_400_000;
+/** A smaller number was probably meant as a delay, or as seconds. It is in 2001. */
+const leastAt = 1e12;
+const atText = 'must be a date, or milliseconds since 1970 (not a delay)';
+const cronText = `must be a cron expression of at most ${maxCronLength} characters, such as '0 8 * * 1-5'`;
+
+const fields = v.object({
+  cron: v.optional(v.pipe(v.string(cronText), v.maxLength(maxCronLength, cronText), v.regex(/^[^:]+$/, cronText))),
+  timeZone: v.optional(v.pipe(givenName, v.check(isTimeZone, "must be a time zone such as 'Europe/Berlin'"))),
+  everyMs: v.optional(wholeFrom(minEveryMs, 100 * yearMs)),
+  at: v.optional(
+    v.pipe(
+      v.union([v.date(), v.number()], atText),
+      v.transform((at) => Math.ceil(Number(at))),
+      v.check((at) => at >= leastAt && at <= maxTime, atText),
+    ),
+  ),
+  workflow: v.optional(givenName),
+  queue: v.optional(givenName),
+  agent: v.optional(givenName),
+  method: v.optional(givenName),
+  timeoutMs: v.optional(wholeFrom(1, 2 ** 31 - 1)),
+  priority: v.optional(wholeFrom(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)),
+  attempts: v.optional(wholeFrom(1, maxAttempts)),
+  backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
+  missed: v.optional(oneOf('latest', 'skip', 'all'), 'latest'),
+  graceMs: v.optional(wholeFrom(minEveryMs, 100 * yearMs), 60_000),
+  overlap: v.optional(oneOf('skip', 'queue', 'allow', 'cancel')),
+  input: v.optional(v.unknown()),
+});
+type Given = v.InferOutput<typeof fields>;
+type Field = keyof Given;
+
+/** The options that only go with certain others. */
+const companions: readonly (readonly [Field, ...Field[]])[] = [
+  ['timeZone', 'cron'],
+  ['method', 'agent'],
+  ['timeoutMs', 'agent'],
+  ['priority', 'queue'],
+  ['backoffMs', 'queue'],
+  ['attempts', 'queue', 'agent'],
+];
+const choices: readonly (readonly [Field, ...Field[]])[] = [
+  ['cron', 'everyMs', 'at'],
+  ['workflow', 'queue', 'agent'],
+];
+
+function isTimeZone(timeZone: string): boolean {
+  if (knownZones.has(timeZone)) return true;
+  try {
+    new Intl.DateTimeFormat('en-US', { timeZone });
+  } catch {
+    return false;
+  }
+  if (knownZones.size < 1_000) knownZones.add(timeZone);
+  return true;
+}
+/** Asking costs more than all the rest of `set`. */
+const knownZones = new Set<string>();
+
+function conflictsIn(given: Given): Problems {
+  const has = (field: Field): boolean => given[field] !== undefined;
+  const problems: Problems = {};
+  for (const [first, ...others] of choices) {
+    const [one, two] = [first, ...others].filter(has);
+    if (one === undefined) problems[first] = `or ${others.join(' or ')} must be given`;
+    else if (two !== undefined) problems[two] = `cannot be combined with ${one}`;
+  }
+  for (const [field, ...others] of companions) {
+    if (has(field) && !others.some(has)) problems[field] = `applies only with ${others.join(' or ')}`;
+  }
+  if (given.missed === 'all' && (given.overlap === 'skip' || given.overlap === 'cancel')) {
+    problems['overlap'] =
+      "must be 'queue' or 'allow' with missed: 'all', or the missed ticks would displace each other";
+  }
+  return problems;
+}
+
+function timingOf({ cron, timeZone = 'UTC', everyMs, at }: Given): Timing {
+  if (cron !== undefined) return { cron: cron.trim().replace(/\s+/g, ' '), timeZone };
+  return everyMs === undefined ? { at: at as number } : { everyMs };
+}
+
+function targetOf({
+  workflow,
+  queue,
+  agent,
+  method,
+  timeoutMs,
+  priority = 0,
+  attempts,
+  backoffMs = 1_000,
+}: Given): Target {
+  if (workflow !== undefined) return { kind: 'workflow', name: workflow };
+  if (queue !== undefined) return { kind: 'queue', name: queue, priority, attempts: attempts ?? 5, backoffMs };
+  const call = { ...(method !== undefined && { method }), ...(timeoutMs !== undefined && { timeoutMs }) };
+  return { kind: 'agent', name: agent as string, ...call, attempts: attempts ?? 20 };
+}
+
+async function problemOfCron(timing: Timing, now: number): Promise<Problems> {
+  if (!('cron' in timing)) return {};
+  await loadCron();
+  try {
+    const first = (await calendarOf(timing, now)).after(now);
+    return first === undefined ? { cron: `'${timing.cron}' matches no time in the future` } : {};
+  } catch (error) {
+    return { cron: `'${timing.cron}' is not valid (${messageOf(error).replace(/^CronPattern: |\.$/g, '')})` };
+  }
+}
+
+/** Returns what the validators store. Rejects with `INVALID_ARGUMENT`, or with an error of encoding the input. */
+export async function storedForm(
+  name: string,
+  options: ScheduleDefinition,
+  now: number,
+): Promise<{ readonly definition: Definition; readonly input: Uint8Array }> {
+  const given = checkCall('a schedule', fields, options as object);
+  const refuse = (problems: Problems): void => {
+    if (Object.keys(problems).length > 0) throw invalid(`The schedule '${name}' cannot be set`, problems);
+  };
+  refuse(conflictsIn(given));
+  const { missed, graceMs, overlap = missed === 'all' ? 'queue' : 'skip', agent, method, timeoutMs } = given;
+  const value = agent === undefined ? given.input : ({ agent, method, timeoutMs, message: given.input } satisfies Call);
+  const input = encodeLarge('The input of a schedule', value);
+  const definition = { timing: timingOf(given), target: targetOf(given), missed, graceMs, overlap };
+  refuse(await problemOfCron(definition.timing, now));
+  return { definition, input };
+}
+
+export function shownForm({ timing, target, ...policy }: Definition): ScheduleStatus['definition'] {
+  const { kind, name, ...options } = target;
+  return { ...timing, [kind]: name, ...options, ...policy } as ScheduleStatus['definition'];
+}
+
+/** Returns the input that the user gave, from the stored one. */
+export const inputIn = ({ target }: Definition, stored: Value): Value =>
+  target.kind === 'agent' ? ((stored as Partial<Call> | null | undefined)?.message as Value) : stored;

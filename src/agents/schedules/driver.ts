@@ -1,0 +1,110 @@
+/**
+ * Fires the schedules that are due. Only the nodes of validators do that: they are there whenever a quorum is, and all
+ * other nodes pay nothing. The first one that is present acts at once, and each reminder that goes unheeded calls in one
+ * more. Two that act together do no harm, since a command names the version that it was computed for.
+ */
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import { eventLoopYielder } from '../../protocols/coordination/primitives/tasks/worker-pool.ts';
+import { planOf } from './calendar.ts';
+import { AgentCaller, type CallerParts } from './calls.ts';
+import { accepted, callsTopic, type Due, dueSchedules, dueTopic, maxProblemLength } from './commands.ts';
+
+export interface DriverParts extends CallerParts {
+  readonly status: () => Pick<OrderingStatus, 'validators' | 'present'>;
+  readonly logger: Pick<Logger, 'warn' | 'info'>;
+}
+
+export class ScheduleDriver {
+  readonly #parts: DriverParts;
+  /** Set while this node is a validator. */
+  #duty: { readonly caller: AgentCaller; readonly unsubscribe: readonly (() => void)[] } | undefined;
+  #isFiring = false;
+  #isDue = false;
+  #isStopped = false;
+
+  constructor(parts: DriverParts) {
+    this.#parts = parts;
+  }
+
+  /** Begins or ends this node's duty. Call it at the start, and when the validators change. */
+  update(): void {
+    const { tools, status } = this.#parts;
+    if (this.#isStopped || !status().validators.includes(tools.self)) {
+      this.#end();
+      return;
+    }
+    if (this.#duty !== undefined) return;
+    const caller = new AgentCaller(this.#parts);
+    const unsubscribe = [
+      // A reminder makes up for a gap.
+      tools.client.subscribe(dueTopic, { onEvent: (round) => this.#onDue(Number(round)), onGap: () => undefined }),
+      // A subscription to validators begins with a gap, so this also finds the calls that were open before.
+      tools.client.subscribe(callsTopic, { onEvent: () => caller.wake(), onGap: () => void caller.check() }),
+    ];
+    this.#duty = { caller, unsubscribe };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#end();
+  }
+
+  #end(): void {
+    this.#duty?.caller.stop();
+    for (const unsubscribe of this.#duty?.unsubscribe ?? []) unsubscribe();
+    this.#duty = undefined;
+  }
+
+  #onDue(round: number): void {
+    const { validators, present } = this.#parts.status();
+    const before = validators.slice(0, validators.indexOf(this.#parts.tools.self));
+    if (before.filter((node) => present.includes(node)).length > round) return;
+    this.#isDue = true;
+    if (!this.#isFiring) void this.#fireAll();
+  }
+
+  /** After a failure it waits for the next reminder. */
+  async #fireAll(): Promise<void> {
+    const { client, clock, onError } = this.#parts.tools;
+    const rest = eventLoopYielder(clock);
+    this.#isFiring = true;
+    try {
+      while (this.#isDue && this.#duty !== undefined) {
+        this.#isDue = false;
+        const due = understood(dueSchedules, accepted(await client.query({ kind: 'schedules.due' })));
+        await Promise.all(due.map((one) => this.#fire(one)));
+        if (due.length > 0) this.#isDue = true;
+        await rest();
+      }
+    } catch (error) {
+      if (!isExpected(error)) onError(error, 'firing schedules');
+    }
+    this.#isFiring = false;
+  }
+
+  async #fire({ name, version, span, isCall, isStalled }: Due): Promise<void> {
+    const { tools, logger } = this.#parts;
+    try {
+      const plan = span && (await planOf(span));
+      const hasFired = accepted(await tools.client.submit({ kind: 'schedules.fire', name, version, plan }));
+      if (hasFired && isStalled) logger.info(`The schedule '${name}' goes on.`, { schedule: name });
+      // In case the event about the call was lost.
+      if (isCall && plan?.ticks.length !== 0) this.#duty?.caller.wake();
+    } catch (error) {
+      if (isExpected(error) || isQuorateError(error, 'WRONG_VERSION')) throw error;
+      const code = error instanceof QuorateError ? error.code : 'INVALID_ARGUMENT';
+      const message = messageOf(error).slice(0, maxProblemLength).toWellFormed();
+      const isNoted = accepted(await tools.client.submit({ kind: 'schedules.stall', name, version, code, message }));
+      if (isNoted && !isStalled) {
+        logger.warn(`The schedule '${name}' cannot start its work, and keeps trying. ${message}`, {
+          schedule: name,
+          code,
+        });
+      }
+    }
+  }
+}

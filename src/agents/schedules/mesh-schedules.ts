@@ -1,0 +1,167 @@
+/** `mesh.schedules`: sets, reads and steers schedules. `driver.ts` fires them. */
+import * as v from 'valibot';
+import { checkCall, checked } from '../../base/checks/arguments.ts';
+import type { Value } from '../../base/value.ts';
+import { isReleased, understood } from '../../protocols/coordination/client/answers.ts';
+import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { calendarOf } from './calendar.ts';
+import {
+  accepted,
+  deletedPart,
+  foundSchedule,
+  maxScheduleName,
+  type Shown,
+  type ShownTick,
+  schedulesPage,
+  setAnswer,
+} from './commands.ts';
+import { inputIn, shownForm, storedForm } from './definition.ts';
+import type {
+  ListSchedulesOptions,
+  ScheduleDefinition,
+  ScheduleDetails,
+  ScheduleStatus,
+  Schedules,
+  ScheduleTick,
+} from './schedules.ts';
+
+const textFrom = (least: number) => {
+  const problem = `must be text of ${least} to ${maxScheduleName} characters`;
+  const fits = (text: string): boolean => text.length >= least && text.length <= maxScheduleName && text.isWellFormed();
+  return v.pipe(v.string(problem), v.check(fits, problem));
+};
+const nameArguments = v.object({ name: textFrom(1), ...orderingOptions });
+const prefixArguments = v.object({ prefix: textFrom(1), ...orderingOptions });
+const listArguments = v.object({
+  prefix: v.optional(textFrom(0), ''),
+  after: v.optional(textFrom(0)),
+  stalled: v.optional(v.boolean('must be true or false'), false),
+  ...orderingOptions,
+});
+const definitionArgument = v.object({ definition: v.looseObject({}, 'must be an object') });
+
+const shownNext = 5;
+const sentences = {
+  NOT_FOUND: ({ name }: Readonly<Record<string, unknown>>) =>
+    name === undefined ? undefined : `There is no schedule '${name}'. 'quorate schedules' lists them.`,
+};
+
+export class MeshSchedules implements Schedules {
+  readonly #tools: CoordinationTools;
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+  }
+
+  async set(name: string, definition: ScheduleDefinition, options?: OrderingOptions): ReturnType<Schedules['set']> {
+    checkCall('set', nameArguments, options, { name });
+    checked(definitionArgument, { definition });
+    const { client, clock } = this.#tools;
+    const stored = await storedForm(name, definition, clock.wallNow());
+    return understood(setAnswer, accepted(await client.repeat({ kind: 'schedules.set', name, ...stored }, options)));
+  }
+
+  async get(name: string, options?: OrderingOptions): Promise<ScheduleDetails | undefined> {
+    checkCall('get', nameArguments, options, { name });
+    const { client } = this.#tools;
+    if (!(await client.isUpgraded(options))) return undefined;
+    for (;;) {
+      const found = understood(foundSchedule, accepted(await client.query({ kind: 'schedules.get', name }, options)));
+      if (found === undefined) return undefined;
+      try {
+        const input = inputIn(found.definition, await client.loadValue<Value>(found.input, options));
+        return { ...(await statusOf(found, shownNext)), input };
+      } catch (error) {
+        // Otherwise the schedule got another input meanwhile.
+        if (!isReleased(error)) throw error;
+      }
+    }
+  }
+
+  async *list(options: ListSchedulesOptions = {}): AsyncGenerator<ScheduleStatus, void> {
+    const { prefix, after, stalled, ...patience } = checkCall('list', listArguments, options);
+    const { client } = this.#tools;
+    // Format 5 has no schedules.
+    if (!(await client.isUpgraded(patience))) return;
+    const query = { kind: 'schedules.list', prefix, after, stalled };
+    for await (const { schedules } of client.pages(query, schedulesPage, ({ next }) => next, patience)) {
+      for (const schedule of schedules) yield await statusOf(schedule, 1);
+    }
+  }
+
+  async pause(name: string, options?: OrderingOptions): Promise<void> {
+    checkCall('pause', nameArguments, options, { name });
+    accepted(await this.#tools.client.repeat({ kind: 'schedules.pause', name }, options), sentences);
+  }
+
+  async resume(name: string, options?: OrderingOptions): Promise<void> {
+    checkCall('resume', nameArguments, options, { name });
+    accepted(await this.#tools.client.repeat({ kind: 'schedules.resume', name }, options), sentences);
+  }
+
+  async trigger(name: string, options?: OrderingOptions): Promise<string> {
+    checkCall('trigger', nameArguments, options, { name });
+    // Sent once: a second command would start the work a second time.
+    const answer = await this.#tools.client.submit({ kind: 'schedules.trigger', name }, options);
+    return understood(v.string(), accepted(answer, sentences));
+  }
+
+  async delete(name: string, options?: OrderingOptions): Promise<boolean> {
+    checkCall('delete', nameArguments, options, { name });
+    return understood(
+      v.boolean(),
+      accepted(await this.#tools.client.repeat({ kind: 'schedules.delete', name }, options)),
+    );
+  }
+
+  async deleteAll(prefix: string, options?: OrderingOptions): Promise<number> {
+    checkCall('deleteAll', prefixArguments, options, { prefix });
+    for (let count = 0; ; ) {
+      const answer = await this.#tools.client.repeat({ kind: 'schedules.deleteAll', prefix }, options);
+      const { deleted, isLast } = understood(deletedPart, accepted(answer));
+      count += deleted;
+      if (isLast) return count;
+    }
+  }
+}
+
+async function statusOf(shown: Shown, count: number): Promise<ScheduleStatus> {
+  const { name, definition, createdAt, changedAt, isPaused, recent, queued, counts, problem } = shown;
+  const isOver = shown.next === undefined && queued === 0;
+  return {
+    name,
+    state: isPaused ? 'paused' : problem !== undefined ? 'stalled' : isOver ? 'ended' : 'active',
+    definition: shownForm(definition),
+    createdAt,
+    changedAt,
+    next: isPaused ? [] : await nextTicks(shown, count),
+    recent: recent.map(tickFrom),
+    queued,
+    counts,
+    problem,
+  };
+}
+
+async function nextTicks({ definition, createdAt, next, isPlanned }: Shown, count: number): Promise<number[]> {
+  const { timing } = definition;
+  if (next === undefined) return [];
+  if ('at' in timing) return [timing.at];
+  const ticks = isPlanned ? [next] : [];
+  if (ticks.length === count) return ticks;
+  try {
+    const calendar = await calendarOf(timing, createdAt);
+    for (let tick = calendar.after(next); tick !== undefined; tick = calendar.after(tick)) {
+      if (ticks.push(tick) === count) break;
+    }
+  } catch {
+    // This machine may lack the zone. If the validators cannot compute the ticks either, `problem` says so.
+  }
+  return ticks;
+}
+
+function tickFrom({ at, state, id, startedAt, isTriggered, error }: ShownTick): ScheduleTick {
+  const why = state === 'missed' && error !== undefined ? `The schedule was stalled (${error}).` : error;
+  return { at, state, id, startedAt, isTriggered, error: why };
+}

@@ -1,0 +1,48 @@
+/**
+ * What a tick can start. Each kind is a command and a query of another reducer, so that starting the work and advancing
+ * the schedule are one transaction. A new kind needs a case here, in `Target`, and in `definition.ts`.
+ */
+import * as v from 'valibot';
+import type { Sent } from '../../protocols/coordination/client/ordering.ts';
+import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+import { TasksReducer } from '../../protocols/coordination/primitives/tasks/reducer.ts';
+import { JournalReducer } from '../workflows/journal/reducer.ts';
+import { callsQueue, type ShownTick, type Target } from './commands.ts';
+
+/** The queue of a task, or undefined for a run. */
+export type Place = string | undefined;
+
+const callBackoffMs = 1_000;
+
+export function placeOf(target: Target): Place {
+  if (target.kind === 'workflow') return undefined;
+  return target.kind === 'queue' ? target.name : callsQueue;
+}
+
+export function startCommand(target: Target, id: string, input: Uint8Array): Sent {
+  if (target.kind === 'workflow') return { kind: 'journal.start', id, workflow: target.name, input };
+  const { priority, backoffMs } = target.kind === 'queue' ? target : { priority: 0, backoffMs: callBackoffMs };
+  const task = { key: id, input, priority, after: [], notBefore: 0, attempts: target.attempts, backoffMs };
+  return { kind: 'tasks.add', queue: placeOf(target), tasks: [task] };
+}
+
+export const cancelCommand = (queue: Place, id: string): Sent =>
+  queue === undefined ? { kind: 'journal.tell', id, what: 'cancel' } : { kind: 'tasks.cancel', queue, key: id };
+
+// They keep all their state in rows, so any instance can answer.
+const journal = new JournalReducer();
+const tasks = new TasksReducer();
+
+const work = v.object({ state: v.string(), error: v.fallback(v.optional(v.string()), undefined) });
+const run = v.object({ head: work });
+const ends = ['done', 'failed', 'cancelled'] as const;
+
+export function stateOfWork(rows: RowReader, queue: Place, id: string): Pick<ShownTick, 'state' | 'error'> {
+  const answer =
+    queue === undefined
+      ? journal.query({ kind: 'journal.get', id }, rows)
+      : tasks.query({ kind: 'tasks.get', queue, key: id }, rows);
+  if (!answer.ok || answer.value === undefined) return { state: 'forgotten' };
+  const { state, error } = queue === undefined ? v.parse(run, answer.value).head : v.parse(work, answer.value);
+  return { state: ends.find((end) => end === state) ?? 'open', error: state === 'done' ? undefined : error };
+}

@@ -1,0 +1,194 @@
+/** Conformance suite for `Schedules`. It runs in real time, so most cases use `at` and `trigger`. */
+import assert from 'node:assert/strict';
+import type { ScheduleDefinition, ScheduleDetails, Schedules } from '../agents/schedules/schedules.ts';
+import { tickOf } from '../agents/schedules/tick-id.ts';
+import type { Workflows } from '../agents/workflows/workflows.ts';
+import type { Coordination } from '../protocols/coordination/coordination.ts';
+import type { CallContext } from '../protocols/messaging/messaging.ts';
+import {
+  type AgentNode,
+  type Cases,
+  eventually,
+  failure,
+  generousMs,
+  type MeshSubject,
+  numbers,
+  suite,
+  three,
+  wrongFields,
+} from './suite.ts';
+
+export interface SchedulesNode extends AgentNode {
+  readonly schedules: Schedules;
+  readonly workflows: Workflows;
+  readonly coordination: Pick<Coordination, 'tasks'>;
+}
+type Subject = MeshSubject<SchedulesNode>;
+
+const patient = { timeoutMs: generousMs };
+const hourMs = 3_600_000;
+const hourly = { everyMs: hourMs, queue: 'jobs' };
+
+async function once(
+  { schedules }: SchedulesNode,
+  name: string,
+  holds: (found: ScheduleDetails) => boolean = () => true,
+): Promise<ScheduleDetails> {
+  let found: ScheduleDetails | undefined;
+  await eventually(`${name}: ${holds}`, async () => {
+    found = await schedules.get(name, patient);
+    return found !== undefined && holds(found);
+  });
+  return found as ScheduleDetails;
+}
+
+const cases: Cases<Subject> = {
+  'each tick starts one run, which knows its tick, however many nodes set the schedule': async (subject) => {
+    const [a, b] = three(subject);
+    const seen: [at: number | undefined, input: unknown][] = [];
+    b.workflows.define('report', (flow, input) => flow.step('note', () => seen.push([tickOf(flow.id)?.at, input])));
+    const definition = { cron: '* * * * * *', workflow: 'report', input: { to: 'ada' }, overlap: 'queue' } as const;
+    const answers = await Promise.all(three(subject).map((node) => node.schedules.set('often', definition, patient)));
+    assert.deepEqual(answers.sort(), ['created', 'unchanged', 'unchanged']);
+    await eventually('two runs', () => seen.length >= 2);
+    const first = Math.floor((await once(a, 'often')).createdAt / 1_000) * 1_000 + 1_000;
+    const expected = [first, first + 1_000].map((at) => [at, { to: 'ada' }]);
+    assert.deepEqual(seen.slice(0, 2), expected);
+  },
+
+  'a tick adds a task, and get tells what became of it': async (subject) => {
+    const [a, b] = three(subject);
+    const at = Date.now();
+    const input = new Uint8Array(100_000).fill(7);
+    await a.schedules.set('single', { at, queue: 'jobs', input, priority: 3 }, patient);
+    const task = await b.coordination.tasks('jobs').take(patient);
+    assert.deepEqual([tickOf(task?.key), task?.input], [{ schedule: 'single', at }, input]);
+    const found = await once(b, 'single');
+    assert.deepEqual([found.state, found.next, found.input], ['ended', [], input]);
+    assert.deepEqual([found.recent[0]?.id, found.recent[0]?.state], [task?.key, 'open']);
+    await task?.finish();
+    assert.equal(await b.schedules.set('single', { at, queue: 'jobs', input, priority: 3 }, patient), 'unchanged');
+    const { recent, counts } = await once(a, 'single');
+    assert.deepEqual([recent[0]?.state, counts], ['done', { started: 1, missed: 0, skipped: 0 }]);
+  },
+
+  'a call waits for an absent agent, and one that throws is not repeated': async (subject) => {
+    const [a, b, c] = three(subject);
+    const calls: unknown[] = [];
+    await a.schedules.set('tidy', { at: Date.now(), agent: 'janitor', method: 'sweep', input: 'hall' }, patient);
+    const { recent, input } = await once(b, 'tidy', (found) => found.recent[0]?.error !== undefined);
+    assert.deepEqual([recent[0]?.state, input], ['open', 'hall']);
+    await c.register('janitor', {
+      sweep(room: string, { idempotencyKey }: CallContext) {
+        if (calls.push([room, idempotencyKey]) > 1) throw new Error('no broom');
+      },
+    });
+    await once(b, 'tidy', (found) => found.recent[0]?.state === 'done');
+    const id = await b.schedules.trigger('tidy', patient);
+    const failed = await once(b, 'tidy', (found) => found.recent[0]?.state === 'failed');
+    assert.match(failed.recent[0]?.error ?? '', /no broom/);
+    assert.deepEqual(calls, [
+      ['hall', recent[0]?.id],
+      ['hall', id],
+    ]);
+  },
+
+  'set keeps the phase and the pause, and a changed definition applies': async (subject) => {
+    const [a, b] = three(subject);
+    await a.schedules.set('poll', hourly, patient);
+    const { createdAt, next, definition } = await once(b, 'poll');
+    const every = (ms: number): number[] => numbers(5).map((index) => createdAt + (index + 1) * ms);
+    assert.deepEqual(next, every(hourMs));
+    assert.deepEqual([definition.missed, definition.overlap], ['latest', 'skip']);
+    await b.schedules.pause('poll', patient);
+    assert.equal(await b.schedules.set('poll', definition, patient), 'unchanged');
+    assert.equal(await a.schedules.set('poll', { ...hourly, everyMs: 2 * hourMs }, patient), 'changed');
+    const paused = await once(b, 'poll');
+    assert.deepEqual([paused.state, paused.next], ['paused', []]);
+    await a.schedules.resume('poll', patient);
+    assert.deepEqual((await once(b, 'poll')).next, every(2 * hourMs));
+  },
+
+  'an id never repeats: not with trigger, and not after delete': async (subject) => {
+    const [{ schedules, coordination }] = subject.nodes;
+    const at = Date.now();
+    for (const input of [1, 2]) {
+      await schedules.set('again', { at, queue: 'jobs', input }, patient);
+      await once(subject.nodes[0], 'again', ({ state }) => state === 'ended');
+      await Promise.all([schedules.trigger('again', patient), schedules.trigger('again', patient)]);
+      assert.equal(await schedules.delete('again', patient), true);
+    }
+    const tasks = await Array.fromAsync(coordination.tasks('jobs').list(patient));
+    assert.deepEqual(tasks.map(({ input }) => input).sort(), [1, 1, 1, 2, 2, 2]);
+    assert.equal(await schedules.delete('again', patient), false);
+    assert.equal(await schedules.get('again', patient), undefined);
+    for (const verb of ['pause', 'resume', 'trigger'] as const) await failure('NOT_FOUND', schedules[verb]('again'));
+  },
+
+  'a missed tick starts late, or is counted': async (subject) => {
+    const [node] = subject.nodes;
+    for (const [missed, state] of [['latest', 'open'] as const, ['skip', 'missed'] as const]) {
+      await node.schedules.set(missed, { at: Date.now() - hourMs, queue: 'jobs', missed }, patient);
+      const { recent, counts } = await once(node, missed, (found) => found.state === 'ended');
+      assert.deepEqual([recent[0]?.state, counts.missed], [state, Number(missed === 'skip')]);
+    }
+  },
+
+  'a tick that overlaps is skipped, queued or allowed, or cancels': async (subject) => {
+    const [node] = subject.nodes;
+    const { schedules, coordination } = node;
+    const expected = { skip: 'skipped open', queue: 'open cancelled', allow: 'open open', cancel: 'open cancelled' };
+    for (const overlap of ['skip', 'queue', 'allow', 'cancel'] as const) {
+      await schedules.set(overlap, hourly, patient);
+      const first = await schedules.trigger(overlap, patient);
+      await schedules.set(overlap, { at: Date.now() - 1_000, queue: 'jobs', overlap }, patient);
+      if (overlap === 'queue') {
+        assert.equal((await once(node, overlap, ({ queued }) => queued === 1)).recent.length, 1);
+        await coordination.tasks('jobs').cancel(first, patient);
+      }
+      const { recent } = await once(node, overlap, ({ state }) => state === 'ended');
+      assert.equal(recent.map(({ state }) => state).join(' '), expected[overlap]);
+    }
+  },
+
+  'schedules are listed and deleted by prefix, beyond a page': async (subject) => {
+    const [a, b] = three(subject);
+    const names = numbers(120).map((index) => `user/${1_000 + index}`);
+    await Promise.all(['user', 'users', ...names].map((name) => a.schedules.set(name, hourly, patient)));
+    const listed = (options = {}): Promise<string[]> =>
+      Array.fromAsync(b.schedules.list({ ...options, ...patient }), ({ name }) => name);
+    assert.deepEqual(await listed({ prefix: 'user/' }), names);
+    assert.deepEqual(await listed({ after: 'user/1118' }), ['user/1119', 'users']);
+    assert.deepEqual(await listed({ stalled: true }), []);
+    assert.equal(await b.schedules.deleteAll('user/', patient), 120);
+    assert.deepEqual(await listed(), ['user', 'users']);
+  },
+
+  'a wrong definition is refused, and names its field': async (subject) => {
+    const [{ schedules }] = subject.nodes;
+    const wrong: readonly (readonly [field: string, timing: object])[] = [
+      ['cron', {}],
+      ['cron', { cron: '61 * * * *' }],
+      ['cron', { cron: '0 0 30 2 *' }],
+      ['cron', { cron: '2031-01-01T08:00:00' }],
+      ['timeZone', { cron: '@daily', timeZone: 'Europe/Atlantis' }],
+      ['timeZone', { everyMs: hourMs, timeZone: 'UTC' }],
+      ['everyMs', { everyMs: 60 }],
+      ['everyMs', { cron: '@daily', everyMs: hourMs }],
+      ['at', { at: 600_000 }],
+      ['agent', { cron: '@daily', agent: 'janitor' }],
+      ['overlap', { cron: '@daily', missed: 'all', overlap: 'skip' }],
+      ['timezone', { cron: '@daily', timezone: 'UTC' }],
+    ];
+    for (const [field, timing] of wrong) {
+      const setting = schedules.set('wrong', { workflow: 'report', ...timing } as ScheduleDefinition);
+      assert.deepEqual(wrongFields(await failure('INVALID_ARGUMENT', setting)), [field]);
+    }
+    await failure('INVALID_ARGUMENT', schedules.set('', hourly));
+    await failure('INVALID_ARGUMENT', schedules.deleteAll(''));
+    assert.equal(await schedules.get('wrong', patient), undefined);
+  },
+};
+
+/** Declares the tests that an implementation of `Schedules` must pass. */
+export const schedulesConformance = suite(cases);
