@@ -17,6 +17,7 @@ import { locks } from './operations/locks.ts';
 import { endMember, members } from './operations/members.ts';
 import { outbox } from './operations/outbox.ts';
 import { proposals } from './operations/proposals.ts';
+import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { status } from './operations/status.ts';
 import { storage } from './operations/storage.ts';
@@ -39,6 +40,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...claims,
     ...[...atoms, barrier, ...proposals, ...auctions].map(scoped),
     ...workflows,
+    ...schedules,
     scoped(storage),
   ],
   'Tuning and protection:': [...variables, ...infrastructure],
@@ -51,6 +53,7 @@ export const groups: Readonly<Record<string, string>> = {
   map: 'entries that all nodes share',
   auction: 'run auctions among agents',
   workflows: 'work that outlives its process',
+  schedules: 'work that starts at certain times',
   variables: 'show and change shared variables',
   breakers: 'circuit breakers of the node; reset, trip',
   limits: 'rate limits: share, demand, totals; resume',

@@ -23,6 +23,7 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   workflow: (name) => `Let runs end, and delete them: quorate workflows delete --workflow ${name} --ended`,
   map: (name) => `Delete entries: quorate map delete ${name} KEY`,
   agents: () => "Delete states that are no longer needed ('quorate agents saved' lists them): quorate agents delete ID",
+  schedules: () => 'Delete schedules that are no longer needed: quorate schedules delete NAME',
   uploads: () => 'Wait for the uploads to finish or expire',
 };
 
@@ -30,7 +31,7 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
 const asWord = (name: string): string => (/^\w[\w./:-]*$/.test(name) ? name : 'NAME');
 
 function describeUser({ kind, name, bytes }: StorageUser): string {
-  return `${kind === 'uploads' ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
+  return `${kind === 'uploads' || kind === 'schedules' ? kind : `${kind} '${name}'`} (${byteSize(bytes)})`;
 }
 
 /** Yields the findings about the quota. `now` is the time on the wall clock. Pure. */

@@ -37,6 +37,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['journal', 'workflow'],
   ['map', 'map'],
   ['states', 'agents'],
+  ['schedules', 'schedules'],
   ['values', 'uploads'],
 ]);
 

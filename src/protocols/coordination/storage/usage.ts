@@ -24,7 +24,7 @@ export interface StorageUsage {
 
 export interface StorageUser {
   /** `agents` are the saved states of one kind of agent. `uploads` are large values that nothing refers to yet. */
-  readonly kind: 'queue' | 'workflow' | 'map' | 'agents' | 'uploads';
+  readonly kind: 'queue' | 'workflow' | 'map' | 'agents' | 'schedules' | 'uploads';
   readonly name: string;
   readonly bytes: number;
 }

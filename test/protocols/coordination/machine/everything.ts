@@ -1,5 +1,6 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
+import type { Due } from '../../../../src/agents/schedules/commands.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
@@ -146,9 +147,20 @@ export class Replica {
     this.#time += afterMs;
     this.#seq += 1;
     const context = { seq: this.#seq, time: this.#time, client: nodes[client] as NodeId, validators: nodes };
-    const answer = this.machine.apply(encodePayload(command, 65_536), context);
+    const answer = this.machine.apply(encodePayload(this.#completed(command), 65_536), context);
     const { work } = this.machine;
     return { answer, work, events: this.machine.takeEvents(), nextDeadline: this.machine.nextDeadline() };
+  }
+
+  /** Aims a command for a due schedule at the first one. Its only tick is the end of its span. */
+  #completed(command: Value): Value {
+    const { kind } = command as { kind?: string };
+    if (kind !== 'schedules.fire' && kind !== 'schedules.stall') return command;
+    const answer = decodeValue(this.machine.query(encodePayload({ kind: 'schedules.due' }, 100)));
+    const { name = 'a', version = 1, span } = (answer as unknown as { value: Partial<Due>[][] }).value[0]?.[0] ?? {};
+    const ticks = span !== undefined && span.upTo > span.after ? [span.upTo] : [];
+    const plan = span && { upTo: span.upTo, ticks, earlier: 0, next: span.upTo + 1_000 };
+    return { ...(command as object), name, version, ...(kind === 'schedules.fire' && { plan }) };
   }
 
   /** As after a restart: everything is read back. */
@@ -372,6 +384,23 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   }),
   make('tasks.take', { queue: name, id, fits: fc.constant([]), leaseMs: ms, waitMs: ms, epoch: whole(2) }),
   make('tasks.cancel', { queue: name, key: name }),
+  make('schedules.set', {
+    name,
+    input: stored,
+    definition: fc.record({
+      timing: fc.constantFrom({ at: 1_700_000_000_000 }, { everyMs: 1_000 }, { cron: '@daily', timeZone: 'UTC' }),
+      target: fc.constantFrom({ kind: 'workflow', name: 'a' }, { kind: 'agent', name: 'a', attempts: 2 }),
+      missed: fc.constantFrom('latest', 'skip', 'all'),
+      graceMs: ms,
+      overlap: fc.constantFrom('skip', 'queue', 'allow', 'cancel'),
+    }),
+  }),
+  fc.oneof(
+    ...['pause', 'resume', 'trigger', 'delete'].map((verb) => make(`schedules.${verb}`, { name })),
+    make('schedules.deleteAll', { prefix: name }),
+  ),
+  // `Replica` adds the version and the plan.
+  fc.oneof(make('schedules.fire', {}), make('schedules.stall', { code: fc.constant('LIMIT_EXCEEDED'), message: name })),
   make('lost', { node: fc.constantFrom(...nodes), epoch: whole(2) }),
   make('machines.submit', {
     name: fc.constant('notes'),
@@ -427,6 +456,9 @@ export const queries = (of: string): Value[] => [
   { kind: 'journal.list' },
   { kind: 'journal.list', state: 'waiting', details: true },
   { kind: 'journal.defined' },
+  { kind: 'schedules.get', name: of },
+  { kind: 'schedules.list', prefix: '', stalled: false },
+  { kind: 'schedules.due' },
   { kind: 'journal.versions', workflow: of },
   { kind: 'machines.query', name: 'notes', version: 1, query: encodePayload(of, 1_000) },
   { kind: 'machines.query', name: 'texts', version: 1, query: encodePayload(of, 1_000) },

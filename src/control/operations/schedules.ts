@@ -1,0 +1,189 @@
+/** Operations that show and control schedules. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
+import { preview, toJson } from '../json.ts';
+import { type Operation, operation } from '../operation.ts';
+import { paint, paintState, plural, table } from '../text.ts';
+import { collect, limit } from './listing.ts';
+
+type Details = NonNullable<Awaited<ReturnType<Mesh['schedules']['get']>>>;
+type Status = Omit<Details, 'input'>;
+type Definition = Parameters<Mesh['schedules']['set']>[1];
+type Patience = Parameters<Mesh['schedules']['get']>[1];
+
+const name = argument('<name>', 'the name of the schedule', text);
+const timeoutMs = timeout();
+
+async function read(mesh: Mesh, wanted: string, patience: Patience): Promise<Details> {
+  const found = await mesh.schedules.get(wanted, patience);
+  if (found !== undefined) return found;
+  throw missing(wanted);
+}
+
+const missing = (wanted: string): QuorateError =>
+  new QuorateError('NOT_FOUND', `There is no schedule '${wanted}'. 'quorate schedules' lists them.`, { name: wanted });
+
+/** The input may be large, and only `show` is asked for it. */
+const withoutInput = ({ input: _, ...status }: Details): Status => status;
+
+function scheduleCommand(word: 'pause' | 'resume', summary: string): Operation {
+  return operation({
+    name: `schedules ${word}`,
+    summary,
+    input: { name, timeoutMs },
+    async run(mesh, { name: wanted, ...options }, { signal }) {
+      await mesh.schedules[word](wanted, { ...options, signal });
+      return withoutInput(await read(mesh, wanted, { ...options, signal }));
+    },
+    text: describeSchedule,
+  });
+}
+
+export const schedules: readonly Operation[] = [
+  operation({
+    name: 'schedules list',
+    isReading: true,
+    summary: 'list the schedules, with their next and last ticks',
+    isDefault: true,
+    input: {
+      prefix: option('--prefix <text>', 'only names that start with this', text),
+      stalled: option('--stalled', 'only schedules whose work cannot start', flag),
+      limit,
+      timeoutMs,
+    },
+    run: (mesh, { limit: most, ...options }, { signal }) =>
+      collect(mesh.schedules.list({ ...options, signal }), { limit: most, values: [], narrowing: '--prefix' }),
+    text(all) {
+      if (all.length === 0) return `${paint.dim('There are no schedules.')}\n`;
+      const rows = all.map(({ name: of, state, definition, next: [next], recent: [last] }) => [
+        of,
+        painted(state),
+        timingOf(definition),
+        targetOf(definition),
+        next === undefined ? '' : moment(next),
+        last === undefined ? '' : `${moment(last.at)} ${painted(last.state)}`,
+      ]);
+      return table(['SCHEDULE', 'STATE', 'WHEN', 'STARTS', 'NEXT', 'LAST'], rows);
+    },
+  }),
+  operation({
+    name: 'schedules show',
+    isReading: true,
+    summary: 'show the next ticks of a schedule, and what became of the last',
+    input: { name, timeoutMs },
+    run: (mesh, { name: wanted, ...options }, { signal }) => read(mesh, wanted, { ...options, signal }),
+    text: describeDetails,
+  }),
+  operation({
+    name: 'schedules set',
+    summary: 'create a schedule, or replace its definition',
+    largeField: 'input',
+    input: {
+      name,
+      input: argument('[input]', 'JSON, or plain text', json),
+      cron: option('--cron <expression>', "when it ticks, such as '0 8 * * 1-5' or @daily", text),
+      timeZone: option('--time-zone <zone>', 'with --cron: such as Europe/Berlin (default UTC)', text),
+      everyMs: option('--every <ms>', 'tick at this interval', wholeFrom(1_000)),
+      at: option('--at <time>', 'tick once, such as at 2031-05-04T08:00Z', text),
+      workflow: option('--workflow <name>', 'start this workflow', text),
+      queue: option('--queue <name>', 'add a task to this queue', text),
+      agent: option('--agent <id>', 'call this agent', text),
+      method: option('--method <name>', 'with --agent: the method to call', text),
+      attempts: option('--attempts <n>', 'how often to try a task or call', wholeFrom(1)),
+      missed: option('--missed <ticks>', 'latest (default), skip or all', oneOf('latest', 'skip', 'all')),
+      graceMs: option('--grace <ms>', 'a later tick counts as missed (default 60000)', wholeFrom(1_000)),
+      overlap: option(
+        '--overlap <what>',
+        'skip (default), queue, allow or cancel',
+        oneOf('skip', 'queue', 'allow', 'cancel'),
+      ),
+      timeoutMs,
+    },
+    check({ at }) {
+      // Without an offset, the time would depend on the machine that reads it.
+      if (at === undefined || (/T.*(Z|[+-]\d\d:\d\d)$/.test(at) && !Number.isNaN(Date.parse(at)))) return;
+      throw new QuorateError('INVALID_ARGUMENT', '--at needs a time with an offset, such as 2031-05-04T08:00+02:00.');
+    },
+    async run(mesh, { name: wanted, at, timeoutMs: within, ...fields }, { signal }) {
+      const patience = { timeoutMs: within, signal };
+      const definition = { ...fields, ...(at !== undefined && { at: Date.parse(at) }) } as object as Definition;
+      const change = await mesh.schedules.set(wanted, definition, patience);
+      return { change, ...withoutInput(await read(mesh, wanted, patience)) };
+    },
+    text: ({ change, ...status }) => `${change}: ${describeSchedule(status)}`,
+  }),
+  scheduleCommand('pause', 'start no more ticks of a schedule'),
+  scheduleCommand('resume', 'go on with the next tick of a paused schedule'),
+  operation({
+    name: 'schedules trigger',
+    summary: 'start the work of a schedule once more, now',
+    input: { name, timeoutMs },
+    run: async (mesh, { name: wanted, ...options }, { signal }) => ({
+      id: await mesh.schedules.trigger(wanted, { ...options, signal }),
+    }),
+    text: ({ id }) => `started ${id}\n`,
+  }),
+  operation({
+    name: 'schedules delete',
+    summary: 'delete a schedule; work that has started goes on',
+    input: {
+      name: argument('[name]', 'the name of the schedule', text),
+      prefix: option('--prefix <text>', 'all schedules whose names start with this', text),
+      timeoutMs,
+    },
+    check({ name: wanted, prefix }) {
+      if ((wanted === undefined) !== (prefix === undefined)) return;
+      throw new QuorateError('INVALID_ARGUMENT', 'Give either the name of a schedule, or --prefix.');
+    },
+    async run({ schedules: all }, { name: wanted, prefix = '', ...options }, { signal }) {
+      if (wanted === undefined) return { deleted: await all.deleteAll(prefix, { ...options, signal }) };
+      if (await all.delete(wanted, { ...options, signal })) return { deleted: 1 };
+      throw missing(wanted);
+    },
+    text: ({ deleted }) => `${plural(deleted, 'schedule')} deleted\n`,
+  }),
+];
+
+const moment = (at: number): string => new Date(at).toISOString().replace(/\.\d+Z$/, 'Z');
+
+function painted(state: string): string {
+  if (state === 'active' || state === 'open') return paint.green(state);
+  if (state === 'skipped' || state === 'missed') return paint.yellow(state);
+  return state === 'ended' || state === 'forgotten' ? paint.dim(state) : paintState(state);
+}
+
+function timingOf({ cron, timeZone, everyMs, at }: Status['definition']): string {
+  if (cron !== undefined) return `${cron} (${timeZone})`;
+  return everyMs === undefined ? `at ${moment(Number(at))}` : `every ${everyMs / 1_000} s`;
+}
+
+function targetOf({ workflow, queue, agent, method }: Status['definition']): string {
+  if (workflow !== undefined) return `workflow ${workflow}`;
+  if (queue !== undefined) return `task in ${queue}`;
+  return method === undefined ? `call of ${agent}` : `call of ${agent}.${method}`;
+}
+
+function describeSchedule({ name: of, state, definition, next, problem }: Status): string {
+  const lines = [`${paint.bold(of)} is ${painted(state)}: ${targetOf(definition)}, ${timingOf(definition)}`];
+  if (problem !== undefined) lines.push(`  ${paint.red(`since ${moment(problem.since)}: ${problem.message}`)}`);
+  if (next.length > 0) lines.push(`  next: ${next.map(moment).join('  ')}`);
+  return `${lines.join('\n')}\n`;
+}
+
+function describeDetails(details: Details): string {
+  const { definition, input, counts, queued, recent } = details;
+  const lines = [
+    ...(input === undefined ? [] : [`input: ${preview(toJson(input), 200)}`]),
+    `missed: ${definition.missed}, overlap: ${definition.overlap}`,
+    `ticks: ${counts.started} started, ${counts.missed} missed, ${counts.skipped} skipped, ${queued} queued`,
+  ];
+  const rows = recent.map(({ at, state, id = '', isTriggered, error = '' }) => [
+    `${moment(at)}${isTriggered ? ' (triggered)' : ''}`,
+    painted(state),
+    id,
+    preview(error, 200),
+  ]);
+  const ticks = rows.length === 0 ? '' : table(['TICK', 'STATE', 'ID', 'ERROR'], rows);
+  return `${describeSchedule(details)}${lines.map((line) => `  ${line}\n`).join('')}${ticks}`;
+}
