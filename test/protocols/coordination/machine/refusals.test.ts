@@ -41,9 +41,13 @@ it('a refusal of any part holds only codes, and texts that callers gave', () => 
     }
     for (const query of queries('a')) check(query, replica.machine.query(encodePayload(query, 65_536)));
   }
-  // Sequences refuse too rarely to meet it by chance.
-  const command = { kind: 'sequence.next', name: 'a', count: 0 };
-  check(command, new Replica().step({ client: 0, afterMs: 0, command }).answer);
+  // These refuse too rarely to meet it by chance.
+  for (const command of [
+    { kind: 'sequence.next', name: 'a', count: 0 },
+    { kind: 'machines.submit', name: 'notes', version: 1, command: encodePayload({ key: '' }, 100) },
+  ]) {
+    check(command, new Replica().step({ client: 0, afterMs: 0, command }).answer);
+  }
   expect([...refusing]).toEqual(expect.arrayContaining(allReducers().map(({ name }) => name)));
 });
 
