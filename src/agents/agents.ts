@@ -4,6 +4,7 @@
  */
 
 import type { NodeId } from '../base/identity/node-id.ts';
+import type { Thrown } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
@@ -168,6 +169,8 @@ export interface FailedAgent {
   readonly kind: string;
   /** The last error. */
   readonly error: string;
+  /** The same error, with its code, fields and causes. */
+  readonly failure: Thrown;
 }
 
 export interface Agents {

@@ -3,7 +3,7 @@
 import * as v from 'valibot';
 import { checkCall, checked, text as textUpTo } from '../base/checks/arguments.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
-import { encodeValue } from '../base/encoding/codec.ts';
+import { decodeValue, encodeValue } from '../base/encoding/codec.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError, stopped } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -12,6 +12,7 @@ import { pause, type Rng } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { Deadline, firstOf, untilAborted } from '../base/runtime/waiting.ts';
+import { reviveThrown, thrownIn } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { type Criteria, compileCriteria } from '../crdt/registry/criteria.ts';
 import { agentIdProblem } from '../crdt/registry/record.ts';
@@ -541,10 +542,12 @@ const isMissed = (error: unknown): error is QuorateError => isQuorateError(error
 
 const withoutStop = (text: string): string => text.replace(/\.$/, '');
 
-function notRunning(id: AgentId, { kind, ending, error, hasWorked }: Spec): QuorateError {
+function notRunning(id: AgentId, { kind, ending, error, failure, hasWorked }: Spec): QuorateError {
   const done = hasWorked ? 'it has done its work' : 'its factory called done(), so it ended before it could be called';
   const why = withoutStop(error ?? (ending === 'done' ? done : 'it was stopped'));
-  return new QuorateError('AGENT_FAILED', `Agent '${id}' does not run: ${why}.`, { id, kind, error });
+  const read = ending === 'failed' && failure !== undefined ? decodeValue(failure) : undefined;
+  const cause = read?.ok ? reviveThrown(thrownIn(read.value)) : undefined;
+  return new QuorateError('AGENT_FAILED', `Agent '${id}' does not run: ${why}.`, { id, kind, error }, { cause });
 }
 
 function otherAgent(id: AgentId, kind: string): QuorateError {

@@ -138,23 +138,39 @@ export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(messageOf(thrown));
 }
 
-/** How many calls within calls `limitedForMs` looks through. It ends the search if causes form a cycle. */
+/** How many calls within calls `innermost` looks through. It ends the search if causes form a cycle. */
 const maxNestedCalls = 1_000;
+/** An open breaker may name no wait while another call probes. Milliseconds. */
+const leastBreakerWaitMs = 100;
 
-/**
- * Returns the milliseconds to wait if a rate limit caused the error, here or inside a called agent, and otherwise
- * undefined. A rate-limited operation did not run, so it does not count as an attempt. The stored failure of a task or
- * run is never limited: waiting does not change it.
- */
-export function limitedForMs(error: unknown): number | undefined {
+/** Returns what the last handler in a chain of failed calls threw, or `error` itself if it is no failed call. */
+function innermost(error: unknown): unknown {
+  const isFailedCall = (link: unknown): link is QuorateError =>
+    isQuorateError(link, 'HANDLER_FAILED') && 'agent' in link.data && 'method' in link.data;
   let inner = error;
   for (let depth = 0; depth < maxNestedCalls && isFailedCall(inner); depth++) inner = inner.cause;
-  if (!isQuorateError(inner)) return undefined;
-  const { code, data } = inner;
-  const isLimited = code === 'RATE_LIMITED' || (code === 'REJECTED' && data['reason'] === 'rate-limited');
-  const ms = data['retryAfterMs'];
-  return isLimited && typeof ms === 'number' && ms >= 0 ? ms : undefined;
+  return inner;
 }
 
-const isFailedCall = (error: unknown): error is QuorateError =>
-  isQuorateError(error, 'HANDLER_FAILED') && 'agent' in error.data && 'method' in error.data;
+/** Reports whether a rate limit or a spent budget caused the error, here or inside a called agent. */
+export function isRateLimited(error: unknown): boolean {
+  const inner = innermost(error);
+  return isQuorateError(inner, 'RATE_LIMITED') || isRejected(inner, 'rate-limited');
+}
+
+const isRejected = (error: unknown, reason: string): boolean =>
+  isQuorateError(error, 'REJECTED') && error.data['reason'] === reason;
+
+/**
+ * Returns the milliseconds to wait if a rate limit or an open breaker held the work back, here or inside a called
+ * agent, and otherwise undefined. Such work was not tried, so it does not count as an attempt. The stored failure of a
+ * task or run is never limited: waiting does not change it.
+ */
+export function limitedForMs(error: unknown): number | undefined {
+  const inner = innermost(error);
+  if (!isQuorateError(inner)) return undefined;
+  const ms = inner.data['retryAfterMs'];
+  if (typeof ms !== 'number' || !(ms >= 0)) return undefined;
+  if (isRejected(inner, 'circuit-open')) return Math.max(ms, leastBreakerWaitMs);
+  return isRateLimited(inner) || inner.code === 'UNDECIDED' ? ms : undefined;
+}

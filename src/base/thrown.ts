@@ -91,18 +91,22 @@ function chainOf(thrown: unknown): unknown[] {
   return [...chain];
 }
 
-/** Describes any thrown value. Never throws. To fit, it cuts the largest fields first, and messages last. */
-export function describeThrown(thrown: unknown): Thrown {
+/**
+ * Describes any thrown value in at most `maxBytes`, which must be at least 1,024. Never throws. To fit, it cuts the
+ * largest fields first, and messages last.
+ */
+export function describeThrown(thrown: unknown, maxBytes: number = maxThrownBytes): Thrown {
+  const fits = (described: Thrown): boolean => readable(() => encodePayload(described, maxBytes)) !== undefined;
   const whole = describeChain(thrown, { left: maxErrors });
   if (fits(whole)) return whole;
   for (const limits of cuts) {
     const smaller = shrunk(whole, limits);
     if (fits(smaller)) return smaller;
   }
-  return shrunk(whole, { fields: 0, data: 0, message: 64, name: 64 });
+  const ends = describeChain(thrown, { left: 2 });
+  const smaller = shrunk(ends, { fields: 0, data: 64, message: 256, name: 32 });
+  return fits(smaller) ? smaller : shrunk(ends, { fields: 0, data: 0, message: 64, name: 32 });
 }
-
-const fits = (thrown: Thrown): boolean => readable(() => encodePayload(thrown, maxThrownBytes)) !== undefined;
 
 /** The room for each field and each entry of `data` in bytes, and the lengths of texts. */
 type Limits = Readonly<Record<'fields' | 'data' | 'message' | 'name', number>>;
@@ -260,6 +264,19 @@ const headOf = (name: string, message: string): string => (message === '' ? name
  */
 export function explainThrown(thrown: Thrown): string {
   return explain(thrown, '').replace(/\s+/g, ' ');
+}
+
+/** Explains the causes of an error, from the first that its message does not quote. Undefined if there is none. */
+export function explainCauses({ message, cause }: Thrown): string | undefined {
+  let untold = cause;
+  while (untold !== undefined && untold.errors === undefined && message.includes(untold.message)) untold = untold.cause;
+  return untold && explainThrown(untold);
+}
+
+/** Appends the untold causes of an error to a text that quotes its message. */
+export function withCauses(text: string, thrown: Thrown): string {
+  const causes = explainCauses(thrown);
+  return causes === undefined ? text : `${text.replace(/\.$/, '')}, caused by ${causes}`;
 }
 
 function explain({ name, message, code, fields, cause, errors = [] }: Thrown, said: string): string {

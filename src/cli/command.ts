@@ -111,7 +111,7 @@ function withCommands(error: unknown): unknown {
     .replaceAll('openQuestions', "'quorate tasks questions'")
     .replaceAll('agents.list()', "'quorate agents'")
     .replace(/agents\.plan\('([^']*)'\)/g, "'quorate place $1'");
-  return new QuorateError(error.code, message, error.data, { cause: error });
+  return new QuorateError(error.code, message, error.data, { cause: error.cause });
 }
 
 /**
@@ -138,5 +138,5 @@ export function withFlags(error: unknown, { options }: Pick<Command, 'options'>)
       value === undefined ? `${option.long}` : `${option.long} ${value}`,
     );
   }
-  return new QuorateError(error.code, message, error.data, { cause: error });
+  return new QuorateError(error.code, message, error.data, { cause: error.cause });
 }

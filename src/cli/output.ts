@@ -3,6 +3,7 @@
 import { emitKeypressEvents, type Key } from 'node:readline';
 import { isQuorateError, messageOf } from '../base/errors.ts';
 import { printableLines } from '../base/reporting/printable.ts';
+import { describeThrown, explainCauses } from '../base/thrown.ts';
 import { toJson } from '../control/json.ts';
 import type { Terminal } from '../control/shell/terminal.ts';
 import { paint } from '../control/text.ts';
@@ -35,16 +36,19 @@ function onKey(listener: (key: string) => void): () => void {
 
 /** Prints the error as JSON or as text, and returns the exit code. */
 export function reportError(terminal: Terminal, json: boolean, error: unknown): number {
+  const thrown = describeThrown(error);
   if (json) {
     const { code, message, data } = isQuorateError(error)
       ? error
       : { code: 'INTERNAL', message: messageOf(error), data: {} };
-    terminal.err(`${toJson({ error: { code, message, data } })}\n`);
+    terminal.err(`${toJson({ error: { code, message, data, ...(thrown.cause && { cause: thrown.cause }) } })}\n`);
   } else {
     const code = isQuorateError(error) ? ` ${paint.dim(`(${error.code})`)}` : '';
     const message = printableLines(messageOf(error));
     // The message may come from another node. Indent its later lines, so that they cannot pass for our output.
     terminal.err(`${paint.red('✗')} ${message.replace(/\n(?! )/g, '\n  ')}${code}\n`);
+    const causes = explainCauses(thrown);
+    if (causes !== undefined) terminal.err(`  caused by ${printableLines(causes)}\n`);
   }
   return exitCodeOf(error);
 }

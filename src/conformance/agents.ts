@@ -149,14 +149,16 @@ export const agentsConformance = suite<Subject>({
     let runs = 0;
     const factory = (): never => {
       runs += 1;
-      throw new Error('no model');
+      throw Object.assign(new TypeError('no model', { cause: new Error('no disk') }), { status: 507 });
     };
     await define(subject, 'broken', factory, { maxFailures: 1 });
     const error = await failure('AGENT_FAILED', one.agents.start('broken', { id: 'ada' }), {
       id: 'ada',
       kind: 'broken',
     });
-    assert.match(error.message, /no model/);
+    assert.match(error.message, /no model, caused by Error: no disk/);
+    assert.ok(error.cause instanceof TypeError);
+    assert.deepEqual([{ ...error.cause }, String(error.cause.cause)], [{ status: 507 }, 'Error: no disk']);
     assert.equal(runs, 2);
     assert.equal(statusOf(one, 'ada')?.state, 'failed');
   },

@@ -1,5 +1,6 @@
 /** Conformance suite for `Messaging`. */
 import { callCases } from './messaging-calls.ts';
+import { errorCases } from './messaging-errors.ts';
 import { manyCases } from './messaging-many.ts';
 import { schemaCases } from './messaging-schemas.ts';
 import { streamCases } from './messaging-streams.ts';
@@ -8,6 +9,7 @@ import { suite } from './suite.ts';
 
 export const messagingConformance = suite<MessagingSubject>({
   ...callCases,
+  ...errorCases,
   ...manyCases,
   ...schemaCases,
   ...streamCases,

@@ -1,11 +1,12 @@
 /** The control socket client. It finds the nodes on this machine and sends requests to them. */
 import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import { endOfId } from '../base/identity/node-id.ts';
 import type { Value } from '../base/value.ts';
 import { controlDirectory, controlSockets } from './directory.ts';
 import {
+  asError,
   asGreeting,
   asServerFrame,
   controlVersion,
@@ -15,7 +16,6 @@ import {
   maxReplyBytes,
   maxRequestBytes,
   type ServerFrame,
-  type WireError,
 } from './wire.ts';
 
 const greetingTimeoutMs = 3_000;
@@ -224,10 +224,4 @@ class SocketClient implements ControlClient {
   #gone(): QuorateError {
     return new QuorateError('CONTROL_UNAVAILABLE', `The node at ${this.path} went away.`, { path: this.path });
   }
-}
-
-/** Converts an error frame to an error. A node of the same version sends only an `ErrorCode` or `INTERNAL`. */
-function asError({ code, message, data }: WireError): Error {
-  if (code === 'INTERNAL') return new Error(message);
-  return new QuorateError(code as ErrorCode, message, (data ?? {}) as ErrorData);
 }

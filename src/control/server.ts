@@ -22,6 +22,7 @@ import { type Facts, gatherFacts } from './facts.ts';
 import type { ask } from './operations.ts';
 import {
   asClientFrame,
+  asWireError,
   type ClientFrame,
   controlVersion,
   encodeFrame,
@@ -29,7 +30,6 @@ import {
   maxReplyBytes,
   maxRequestBytes,
   type ServerFrame,
-  type WireError,
 } from './wire.ts';
 
 export interface ControlOptions {
@@ -305,24 +305,4 @@ function namesIn(value: unknown, membership: Mesh['membership'], names: Record<s
     for (const part of parts) namesIn(part, membership, names);
   }
   return names;
-}
-
-function asWireError(error: unknown): WireError {
-  if (error instanceof QuorateError) {
-    // The data is only informational. A round trip through JSON removes values that CBOR cannot encode.
-    return {
-      code: error.code,
-      message: error.message,
-      data: JSON.parse(JSON.stringify(error.data, jsonSafe)) as Value,
-    };
-  }
-  if (error instanceof Error && error.name === 'AbortError') {
-    return { code: 'UNKNOWN_OUTCOME', message: 'Cancelled.', data: {} };
-  }
-  return { code: 'INTERNAL', message: messageOf(error), data: {} };
-}
-
-function jsonSafe(_key: string, value: unknown): unknown {
-  if (typeof value === 'bigint') return String(value);
-  return value instanceof Error ? value.message : value;
 }

@@ -6,7 +6,8 @@
  */
 import * as v from 'valibot';
 import { decodeLarge, encoded } from '../base/encoding/codec.ts';
-import { QuorateError } from '../base/errors.ts';
+import { type ErrorCode, type ErrorData, messageOf, QuorateError } from '../base/errors.ts';
+import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import type { Value } from '../base/value.ts';
 
 export const controlVersion = 2;
@@ -53,11 +54,11 @@ const serverFrame = v.variant('type', [
   v.object({
     type: v.literal('error'),
     id,
-    error: v.object({ code: v.string(), message: v.string(), data: value }),
+    error: v.object({ code: v.string(), message: v.string(), data: value, cause: value }),
   }),
 ]);
 export type ServerFrame = Readonly<v.InferOutput<typeof serverFrame>>;
-export type WireError = Extract<ServerFrame, { readonly type: 'error' }>['error'];
+type WireError = Extract<ServerFrame, { readonly type: 'error' }>['error'];
 
 /** Returns a function that validates a value as a frame, and returns undefined if it is not valid. */
 const reader =
@@ -70,6 +71,31 @@ const reader =
 export const asGreeting = reader(greeting);
 export const asClientFrame = reader(clientFrame);
 export const asServerFrame = reader(serverFrame);
+
+export function asWireError(error: unknown): WireError {
+  const { cause } = describeThrown(error);
+  if (error instanceof QuorateError) {
+    // The data is only informational. A round trip through JSON removes values that CBOR cannot encode.
+    const data = JSON.parse(JSON.stringify(error.data, jsonSafe)) as Value;
+    return { code: error.code, message: error.message, data, ...(cause && { cause }) };
+  }
+  if (error instanceof Error && error.name === 'AbortError') {
+    return { code: 'UNKNOWN_OUTCOME', message: 'Cancelled.', data: {} };
+  }
+  return { code: 'INTERNAL', message: messageOf(error), data: {}, ...(cause && { cause }) };
+}
+
+function jsonSafe(_key: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value);
+  return value instanceof Error ? value.message : value;
+}
+
+/** Converts an error frame to an error. A node of the same version sends only an `ErrorCode` or `INTERNAL`. */
+export function asError({ code, message, data, cause }: WireError): Error {
+  const options = cause === undefined ? {} : { cause: reviveThrown(thrownIn(cause)) };
+  if (code === 'INTERNAL') return new Error(message, options);
+  return new QuorateError(code as ErrorCode, message, (data ?? {}) as ErrorData, options);
+}
 
 /** Encodes a frame. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`. */
 export function encodeFrame(frame: Greeting | ClientFrame | ServerFrame, maxBytes: number): Buffer {

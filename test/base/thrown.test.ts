@@ -15,7 +15,7 @@ import {
   type Thrown,
   thrownIn,
 } from '../../src/base/thrown.ts';
-import { handlerFailed } from '../../src/protocols/messaging/outcome.ts';
+import { handlerFailed, rejected } from '../../src/protocols/messaging/outcome.ts';
 import { runs } from '../simulation/seeds.ts';
 
 const errorWith = (fields: object, message = 'failed', cause?: unknown) =>
@@ -178,6 +178,7 @@ describe('odd values', () => {
       fc.property(fc.oneof(anything, shaped), (value) => {
         expectPortable(thrownIn(value));
         expectPortable(describeThrown(value));
+        encodePayload(describeThrown(reviveThrown(thrownIn(value)), 1_024), 1_024);
       }),
       { seed: 1, numRuns: runs(250), endOnFailure: true },
     );
@@ -203,6 +204,15 @@ describe('through wrappers', () => {
     expect([child, travelled(child)].map(isNonRetryable)).toEqual([true, true]);
     expect(travelled(new Declined('no'))).toBeInstanceOf(NonRetryableError);
     expect([called(new Error('x')), new Error('own', { cause: child }), null].some(isNonRetryable)).toBe(false);
+  });
+
+  it('an open breaker is waited for, but never without a pause', () => {
+    const open = (retryAfterMs: number) => called(rejected('b', 'circuit-open', { retryAfterMs }));
+    expect([open(900), open(0), called(rejected('b', 'mailbox-full'))].map(limitedForMs)).toEqual([
+      900,
+      100,
+      undefined,
+    ]);
   });
 
   it('a limit stays a limit, but not as a stored outcome', () => {

@@ -5,17 +5,19 @@
  * A message is retried until it is answered. The receiver detects duplicates by message number (`shared-receipts.ts`),
  * so deduplication does not depend on clocks.
  */
+
 import * as v from 'valibot';
 import { checkCall, numberFrom, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { encodePayload } from '../../base/encoding/payload.ts';
-import { isQuorateError, messageOf, QuorateError, stopped } from '../../base/errors.ts';
+import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import { ignorePromise, neverUnhandled } from '../../base/runtime/emitter.ts';
 import { untilAborted, within } from '../../base/runtime/waiting.ts';
+import { describeThrown, withCauses } from '../../base/thrown.ts';
 import type { Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { givenName, signalArguments } from '../../protocols/coordination/client/arguments.ts';
@@ -335,10 +337,15 @@ export class MeshOutbox implements Outbox {
       sending.state = 'applied';
       applied.resolve();
     } else {
-      const error = messageOf(failure.error);
+      const thrown = describeThrown(failure.error);
+      const error = withCauses(thrown.message, thrown);
       Object.assign(sending, { state: 'failed', error });
-      applied.reject(new QuorateError('HANDLER_FAILED', error, { key, to: item.to }, { cause: failure.error }));
-      if (!isTakenOver(failure.error)) this.#parts.onUndelivered({ key, to: item.to, error, value: failure.value });
+      applied.reject(
+        new QuorateError('HANDLER_FAILED', thrown.message, { key, to: item.to }, { cause: failure.error }),
+      );
+      if (!isTakenOver(failure.error)) {
+        this.#parts.onUndelivered({ key, to: item.to, error, failure: thrown, value: failure.value });
+      }
     }
     this.#notes.ended(receiver, number);
     this.#remove(receiver, key);

@@ -5,7 +5,9 @@
  * The outbox is for devices that must not lose work done offline, such as a till that reports sales or a robot that
  * submits results.
  */
+
 import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Thrown } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { NewTask, Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 
@@ -71,6 +73,8 @@ export interface Undelivered {
   readonly key: string;
   readonly to: string;
   readonly error: string;
+  /** The same error in full. If the handler threw, its `cause` is what it threw. */
+  readonly failure: Thrown;
   /** The stored message, task or result. */
   readonly value: Value;
 }

@@ -5,9 +5,12 @@
  * Receipts are on disk, so they survive a restart. When an agent has moved, its new host reads the receipts of the
  * former hosts. It trusts only the nodes that the sender names, so no other member can mark a message as applied.
  */
+
 import * as v from 'valibot';
+import { encodeValue } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
+import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
 import { senderOf } from '../../protocols/messaging/caller.ts';
@@ -34,9 +37,10 @@ export const maxSenderBytes = maxReceiptBytes / 4;
 /** Upper bound of an entry's size, excluding its key and value. */
 const overheadBytes = 40;
 const maxErrorText = 300;
+const maxCauseBytes = 1_024;
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const receiptSchema = v.tuple([count, count, v.optional(v.string())]);
+const receiptSchema = v.tuple([count, count, v.optional(v.string()), v.optional(v.unknown())]);
 
 export interface SharedReceiptsParts {
   readonly entries: SharedEntries;
@@ -89,7 +93,7 @@ export class SharedReceipts implements Receipts {
     const { entries, flush } = this.#parts;
     // A message that its sender abandoned may end after a later one. Keep the later receipt.
     if (outcomeIn(entries.own(key), ticket.number, agent) !== undefined) return;
-    const error = 'error' in outcome ? [outcome.error.message.slice(0, maxErrorText).toWellFormed()] : [];
+    const error = 'error' in outcome ? failureFields(outcome.error) : [];
     this.#write(key, [...ticket.number, ...error]);
     flush();
   }
@@ -100,7 +104,7 @@ export class SharedReceipts implements Receipts {
     const own = this.#bySender.get(sender) ?? { sender, sizes: new Map<string, number>(), bytes: 0 };
     this.#bySender.set(sender, own);
     this.#forget(own, key); // Re-inserting the key makes it the newest.
-    const bytes = overheadBytes + Buffer.byteLength(key) + Buffer.byteLength(JSON.stringify(receipt) ?? '');
+    const bytes = overheadBytes + Buffer.byteLength(key) + encodeValue(receipt).length;
     own.sizes.set(key, bytes);
     own.bytes += bytes;
     this.#bytes += bytes;
@@ -138,13 +142,20 @@ export class SharedReceipts implements Receipts {
 const keyOf = (sender: NodeId, owner: NodeId | undefined, agent: AgentId): string =>
   `${prefix}${sender}${owner === undefined ? '' : `/${owner}`} ${agent}`;
 
+/** Returns the fields of a receipt that follow the number if the handler threw. */
+function failureFields({ message, cause }: QuorateError): Value[] {
+  const text = message.slice(0, maxErrorText).toWellFormed();
+  return cause === undefined ? [text] : [text, describeThrown(cause, maxCauseBytes)];
+}
+
 /** Returns the outcome of the message, if the receipt is for this message or a later one. */
 function outcomeIn(receipt: unknown, number: MessageNumber, agent: AgentId): HandlerOutcome | undefined {
   const { success, output } = v.safeParse(receiptSchema, receipt);
   if (!success) return undefined;
-  const [epoch, last, error] = output;
+  const [epoch, last, error, thrown] = output;
   const order = compareNumbers(number, [epoch, last]);
   if (order > 0) return undefined;
-  if (order === 0 && error !== undefined) return { error: new QuorateError('HANDLER_FAILED', error, { agent }) };
-  return { value: undefined };
+  if (order < 0 || error === undefined) return { value: undefined };
+  const cause = thrown === undefined ? undefined : reviveThrown(thrownIn(thrown));
+  return { error: new QuorateError('HANDLER_FAILED', error, { agent }, { cause }) };
 }

@@ -1,10 +1,11 @@
 /** Starts and ends the agents that run in this process, and writes their specs. */
 
+import { encodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { within } from '../../base/runtime/waiting.ts';
-import { describeThrown } from '../../base/thrown.ts';
+import { describeThrown, withCauses } from '../../base/thrown.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LostEvent } from '../../protocols/registry/registry.ts';
 import type { Agents, FailedAgent } from '../agents.ts';
@@ -13,7 +14,7 @@ import type { HostedKind } from './kind-options.ts';
 import type { Placed } from './placer.ts';
 import { Run, type RunTools } from './run.ts';
 import { RunStates, type RunStatesParts } from './run-states.ts';
-import { claimStamp, isFirstRunThere, nextRun, over, type Spec } from './spec.ts';
+import { claimStamp, isFirstRunThere, maxFailureBytes, nextRun, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'archiver'> {
@@ -264,8 +265,9 @@ export class Runs {
     );
     const error = thrown === undefined ? finishesAtOnce : textOf(thrown);
     if (restart === 'temporary' || failures > maxFailures) {
-      this.#specs.write(id, spec, { ...over, term, failures, error, ending: 'failed' });
-      this.#parts.onFailed({ agent: id, kind: spec.kind, error });
+      const failure = thrown === undefined ? undefined : encodeValue(describeThrown(thrown, maxFailureBytes));
+      this.#specs.write(id, spec, { ...over, term, failures, error, failure, ending: 'failed' });
+      this.#parts.onFailed({ agent: id, kind: spec.kind, error, failure: describeThrown(thrown ?? error) });
     } else if (failures === 1) this.#specs.write(id, spec, { term, failures, error, avoid: [] });
     else {
       // A second failure may be the fault of this node.
@@ -330,6 +332,6 @@ export class Runs {
 
 /** Returns an error as text that fits into a spec. */
 function textOf(thrown: unknown): string {
-  const { name, message } = describeThrown(thrown);
-  return `${name}: ${message}`.slice(0, 1_024).toWellFormed();
+  const described = describeThrown(thrown);
+  return withCauses(`${described.name}: ${described.message}`, described).slice(0, 1_024).toWellFormed();
 }

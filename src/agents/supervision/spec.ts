@@ -59,6 +59,8 @@ export interface Spec extends Saved {
   readonly avoid: readonly NodeId[];
   /** The last error. */
   readonly error: string | undefined;
+  /** What the last run threw, as an encoded `Thrown`, once the agent has failed for good. */
+  readonly failure?: Uint8Array | undefined;
   /** The agent ends when this parent agent ends. */
   readonly parent: string | undefined;
   /** The only zone in which the agent may run. */
@@ -131,6 +133,8 @@ export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: num
 
 /** How far a term may exceed the latest valid timestamp. The limit rises with time, so a next term always exists. */
 const spareTerms = 2 ** 48;
+/** The room for `failure`. Every node keeps the specs of all failed agents. */
+export const maxFailureBytes = 2_048;
 const short = v.pipe(v.string(), v.minLength(1), v.maxLength(256));
 const node = v.custom<NodeId>(isNodeId);
 const reference = v.pipe(
@@ -167,6 +171,7 @@ const schema = v.object({
   failures: v.optional(stamp, 0),
   avoid: v.optional(v.pipe(v.array(node), v.maxLength(16)), []),
   error: v.optional(v.pipe(v.string(), v.maxLength(1_024))),
+  failure: v.optional(v.pipe(v.instance(Uint8Array), v.maxLength(maxFailureBytes))),
   parent: v.optional(short),
   zone: v.optional(short),
   isDeclared: v.optional(v.boolean(), false),

@@ -6,6 +6,7 @@
 import { messageOf, stackOf } from '../errors.ts';
 import { endOfId, isNodeId } from '../identity/node-id.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
+import { describeThrown, withCauses } from '../thrown.ts';
 
 /** Anything with these four methods, e.g. `console` or a pino logger. */
 export interface Logger {
@@ -51,6 +52,9 @@ const quietMs = 60_000;
 /** Maximum number of distinct messages that are tracked. */
 const maxKnown = 256;
 
+/** The room for the description of a logged error. */
+const maxLoggedBytes = 4_096;
+
 type Level = keyof Logger;
 
 export class Log {
@@ -77,7 +81,14 @@ export class Log {
   /** Returns a function that logs errors of background work, which has no caller to receive them. */
   errorsOf(part: string): (error: unknown, where: string) => void {
     const logger = this.of(part);
-    return (error, where) => logger.error(`${where}: ${messageOf(error)}`, { stack: stackOf(error) });
+    return (error, where) => {
+      const thrown = describeThrown(error, maxLoggedBytes);
+      const { cause } = thrown;
+      logger.error(withCauses(`${where}: ${messageOf(error)}`, thrown), {
+        stack: stackOf(error),
+        ...(cause && { cause }),
+      });
+    };
   }
 
   /** Logs the pending repeat counts and cancels their timers. */

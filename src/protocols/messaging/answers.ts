@@ -6,7 +6,7 @@
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { medianOf } from '../../base/collections/weighted.ts';
 import { encodeValue } from '../../base/encoding/codec.ts';
-import { QuorateError } from '../../base/errors.ts';
+import { limitedForMs, QuorateError } from '../../base/errors.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer, Unanswered } from './messaging.ts';
 
@@ -226,6 +226,14 @@ class Heard<Reply> {
     const counts = `${this.#given.size} agents answered, ${this.#failed.length} failed.${failure}`;
     const message = this.count === 0 ? 'No agent was asked.' : `${why}: ${counts}`;
     const failed = Object.fromEntries(this.#failed.map(({ agent, error }) => [agent, error.code]));
-    return new QuorateError('UNDECIDED', message, { answers: this.candidates, failed }, { cause: first?.error });
+    const data = { answers: this.candidates, failed, ...this.#heldBack() };
+    return new QuorateError('UNDECIDED', message, data, { cause: first?.error });
+  }
+
+  /** Names the shortest wait, if limits or breakers held back every call. */
+  #heldBack(): { readonly retryAfterMs: number } | undefined {
+    const waits = this.#failed.flatMap(({ error }) => limitedForMs(error) ?? []);
+    if (waits.length === 0 || waits.length < this.count) return undefined;
+    return { retryAfterMs: waits.reduce((least, ms) => Math.min(least, ms)) };
   }
 }

@@ -10,7 +10,7 @@
  * | 2 cast | opener | as request; the reply comes when it is in the mailbox, remaining ms bound its handler |
  * | 3 cancel | opener | id u32 |
  * | 4 reply | either | id u32, flags u8, [head], value |
- * | 5 error | either | id u32, flags u8, [head], code u8, value `{message, …data}` |
+ * | 5 error | either | id u32, flags u8, [head], code u8, value `{message, data, cause}` |
  * | 6 moved | acceptor | id u32, node text: the agent runs there now, nothing was done here |
  * | 7 draining | acceptor | nothing: send no more requests on any channel of this node |
  *
@@ -22,7 +22,7 @@
  * | 16 open | opener | remaining ms u32 (all ones: no limit), credit u32, then as request from its flags on |
  * | 17 item | either | value; costs `itemCost` of the credit its receiver gave |
  * | 18 end | either | nothing: no more items this way |
- * | 19 failed | either | code u8, value `{message, …data}`: no more items this way, and why |
+ * | 19 failed | either | code u8, value as in 5: no more items this way, and why |
  * | 20 credit | either | u32 more bytes of items may come |
  * | 21 accepted | acceptor | credit u32 for the items of the opener |
  *
@@ -33,9 +33,10 @@
 
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
 import { PayloadWriter } from '../../base/encoding/payload-writer.ts';
-import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
+import { describeThrown, reviveThrown, thrownIn } from '../../base/thrown.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { MessageHeader } from './invocation.ts';
 import { maxAgentIdBytes, maxHeaderBytes, maxKeyBytes, maxMethodBytes, maxTraceBytes } from './limits.ts';
@@ -204,42 +205,56 @@ export function encodeReply(id: number, head: ReplyHead | undefined, value: unkn
   });
 }
 
+/** The limit for the message and data of an error. */
 const maxErrorBytes = 8_192;
+/** The limit for an error with its cause. It keeps the frame on the call channel. */
+const maxCausedErrorBytes = 16_384;
+/** With less room than this, the cause is left out. */
+const leastCauseBytes = 1_024;
+/** Room for the field name `cause`. */
+const causeNameBytes = 8;
 
 export function encodeError(id: number, head: ReplyHead | undefined, error: QuorateError): Uint8Array {
-  return withError(error, (out) => {
+  return withError(error, maxCausedErrorBytes, (out) => {
     out.u8(frameType.error);
     out.u32(id);
     putHead(out, head);
   });
 }
 
-export function encodeFailed(error: QuorateError): Uint8Array {
-  return withError(error, (out) => out.u8(frameType.failed));
+/** `maxBytes` is the limit for a message, which also applies to the channel of a stream. */
+export function encodeFailed(error: QuorateError, maxBytes: number): Uint8Array {
+  return withError(error, Math.min(maxCausedErrorBytes, maxBytes + maxHeaderBytes), (out) => out.u8(frameType.failed));
 }
 
 /**
  * Encodes an error. If its data, which comes from the handler, is too large or not encodable, only a few short text
- * fields are kept.
+ * fields are kept. The cause is cut to the room that is left of `frameBytes`.
  */
-function withError(error: QuorateError, start: (out: PayloadWriter) => void): Uint8Array {
+function withError(error: QuorateError, frameBytes: number, start: (out: PayloadWriter) => void): Uint8Array {
   // A code without a wire number must not be mapped to one that declares a retry safe.
-  const code = wireCodes.indexOf(wireCodes.includes(error.code) ? error.code : 'UNKNOWN_OUTCOME');
-  const attempt = (data: unknown): Uint8Array =>
-    write(maxErrorBytes, (out) => {
+  const wireCode = wireCodes.indexOf(wireCodes.includes(error.code) ? error.code : 'UNKNOWN_OUTCOME');
+  const attempt = (maxBytes: number, details: object): Uint8Array =>
+    write(maxBytes, (out) => {
       start(out);
-      out.u8(code);
-      out.value({ message: error.message.slice(0, 2_048), data });
+      out.u8(wireCode);
+      out.value({ message: error.message.slice(0, 2_048).toWellFormed(), ...details });
     });
+  let { data } = error;
+  let plain: Uint8Array;
   try {
-    return attempt(error.data);
+    plain = attempt(Math.min(maxErrorBytes, frameBytes - maxHeaderBytes), { data });
   } catch (_unfit) {
-    const { agent, method, reason, name, message } = error.data as Record<string, unknown>;
-    const texts = Object.entries({ agent, method, reason, name, message }).filter(
+    const { agent, method, reason, name, message, code } = data;
+    const texts = Object.entries({ agent, method, reason, name, message, code }).filter(
       ([, value]) => typeof value === 'string' && value.length <= 1_024,
     );
-    return attempt(Object.fromEntries(texts));
+    data = Object.fromEntries(texts);
+    plain = attempt(maxErrorBytes, { data });
   }
+  const room = frameBytes - plain.length - causeNameBytes;
+  if (error.cause === undefined || room < leastCauseBytes) return plain;
+  return attempt(frameBytes, { data, cause: describeThrown(error.cause, room) });
 }
 
 export function encodeMoved(id: number, node: NodeId): Uint8Array {
@@ -378,9 +393,18 @@ function readError(): QuorateError {
   const code = wireCodes[reader.u8()];
   const body = reader.value();
   if (code === undefined || typeof body !== 'object' || body === null) throw new MalformedFrame('Not an error.');
-  const { message, data } = body as { readonly message?: Value; readonly data?: Value };
+  const { message, data, cause } = body as { readonly [key: string]: Value };
   if (typeof message !== 'string' || message.length > 4_096) throw new MalformedFrame('An error without a message.');
-  return new QuorateError(code as ErrorCode, message, isPlainObject(data) ? data : {});
+  const details = isPlainObject(data) ? data : {};
+  // An earlier release sends no cause, but describes what the handler threw in the data.
+  const thrown = cause ?? (code === 'HANDLER_FAILED' && 'name' in details ? causeInData(details) : undefined);
+  return new QuorateError(code, message, details, { cause: thrown && reviveThrown(thrownIn(thrown)) });
+}
+
+/** Follows the data of calls within calls. The decoder has bounded its depth. */
+function causeInData({ name, message, code, data }: { readonly [key: string]: Value }): Value {
+  const isNested = code === 'HANDLER_FAILED' && isPlainObject(data) && 'name' in data;
+  return { name, message, code, data, cause: isNested ? causeInData(data) : undefined };
 }
 
 function isPlainObject(value: Value): value is { readonly [key: string]: Value } {

@@ -78,7 +78,7 @@ export class InboundStream {
   }
 
   fail(error: QuorateError): void {
-    this.#send(encodeFailed(error));
+    this.#sendFailed(error);
     this.#close();
   }
 
@@ -93,8 +93,8 @@ export class InboundStream {
     const run = this.#run;
     if (run === undefined || this.channel.closed) return;
     if (end.kind === 'done') this.#send(endFrame);
-    else if (end.kind === 'threw') this.#send(encodeFailed(handlerFailed(run.agent, run.method, end.error)));
-    else if (end.kind === 'stalled') this.#send(encodeFailed(unknownOutcome(run.agent, 'stalled')));
+    else if (end.kind === 'threw') this.#sendFailed(handlerFailed(run.agent, run.method, end.error));
+    else if (end.kind === 'stalled') this.#sendFailed(unknownOutcome(run.agent, 'stalled'));
     this.#close();
   }
 
@@ -186,6 +186,10 @@ export class InboundStream {
     this.#isOver = true;
     this.release();
     this.#onClosed();
+  }
+
+  #sendFailed(error: QuorateError): void {
+    this.#send(encodeFailed(error, this.#host.limits.maxMessageBytes));
   }
 
   #send(frame: Uint8Array): void {

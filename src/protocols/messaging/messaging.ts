@@ -56,7 +56,7 @@ export interface CallContext {
 /**
  * Handles a message. Returns the reply, or an async iterable (such as an async generator) for a streamed reply.
  *
- * A thrown error reaches the caller as `HANDLER_FAILED`, with its name, message and code. Caller and handler get their
+ * A thrown error reaches the caller as the `cause` of `HANDLER_FAILED`, with its fields and causes. Caller and handler get their
  * own copies of message and reply, even in one process.
  */
 export type MethodHandler = (message: never, context: CallContext) => unknown;

@@ -161,14 +161,14 @@ export function unknownOutcome(agent: AgentId, reason: UnknownReason, node?: Nod
 const maxText = 1_024;
 const cut = (text: string): string => (text.length <= maxText ? text : `${text.slice(0, maxText - 1)}…`).toWellFormed();
 
-/** Wraps what a handler threw. A remote caller receives its name, message and code, but never its stack. */
+/** Wraps what a handler threw. It is the `cause`, which a remote caller receives without its stack. */
 export function handlerFailed(agent: AgentId, method: string, thrown: unknown): QuorateError {
-  const { name, message, code, data = {} } = describeThrown(thrown);
+  const { name, message, code } = describeThrown(thrown);
   const failure = {
     name,
     message: cut(message),
     ...(code !== undefined && { code }),
-    ...(isQuorateError(thrown) && { data }),
+    ...(isQuorateError(thrown) && { data: thrown.data }),
   };
   const place = method === '' ? agent : `${agent}.${method}`;
   return new QuorateError(

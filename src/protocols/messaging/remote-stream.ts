@@ -207,7 +207,8 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
     else if (end.kind === 'threw') {
       const { agent, method } = this.#options.outgoing;
       // The error is thrown in the handler's `for await`, as it would be in one process.
-      this.#send(encodeFailed(handlerFailed(agent, `${method} (input of the caller)`, end.error)));
+      const error = handlerFailed(agent, `${method} (input of the caller)`, end.error);
+      this.#send(encodeFailed(error, this.#options.limits.maxMessageBytes));
     } else if (end.kind === 'stalled') this.#fail(unknownOutcome(this.#options.outgoing.agent, 'stalled', this.#peer));
   }
 

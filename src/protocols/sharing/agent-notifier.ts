@@ -4,7 +4,7 @@
  * The outbox chooses the next notice and decides which failures are retryable. Retries use backoff with jitter.
  */
 
-import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { isQuorateError, limitedForMs, QuorateError } from '../../base/errors.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { Backoff } from '../../base/runtime/backoff.ts';
 import type { Clock, Rng } from '../../base/runtime/clock.ts';
@@ -121,8 +121,7 @@ export class AgentNotifier {
 
   #pause(error: unknown): void {
     // Respect the retry hint of a rate limit or breaker.
-    const hint = isQuorateError(error) ? error.data['retryAfterMs'] : undefined;
-    const atLeastMs = typeof hint === 'number' && hint > 0 ? Math.min(hint, this.#target.longestPauseMs) : 0;
+    const atLeastMs = Math.min(limitedForMs(error) ?? 0, this.#target.longestPauseMs);
     this.#retry.set(this.#tools.clock.now() + Math.max(this.#backoff.next(), atLeastMs));
   }
 }

@@ -75,7 +75,7 @@ describe('frames', () => {
     expect(decodeFrame(endFrame)).toEqual({ type: 18 });
     expect(decodeFrame(encodeCredit(20, 0xffff_fff0))).toEqual({ type: 20, credit: 0xffff_fff0 });
     expect(decodeFrame(encodeCredit(21, 1))).toEqual({ type: 21, credit: 1 });
-    const failed = decodeFrame(encodeFailed(handlerFailed('a', 'm', new TypeError('t'))));
+    const failed = decodeFrame(encodeFailed(handlerFailed('a', 'm', new TypeError('t')), limit));
     expect(failed?.type === 19 && failed.error.data).toMatchObject({ name: 'TypeError', message: 't' });
   });
 
@@ -87,10 +87,25 @@ describe('frames', () => {
 
   test('an error whose data cannot travel goes without it', () => {
     const data = { agent: 'a', reason: 'r', huge: 'x'.repeat(20_000), odd: () => 1 };
-    const frame = decodeFrame(encodeFailed(new QuorateError('HANDLER_FAILED', 'm'.repeat(5_000), data)));
+    const frame = decodeFrame(encodeFailed(new QuorateError('HANDLER_FAILED', 'm'.repeat(5_000), data), limit));
     if (frame?.type !== 19) throw new Error('not a failure');
     expect(frame.error.data).toEqual({ agent: 'a', reason: 'r' });
     expect(frame.error.message.length).toBe(2_048);
+  });
+
+  test('a cause is cut to the room of its channel', () => {
+    const thrown = Object.assign(new Error('m', { cause: new RangeError('root') }), {
+      status: 500,
+      body: 'b'.repeat(50_000),
+    });
+    const error = handlerFailed('a', 'm', thrown);
+    for (const [bytes, most] of [
+      [encodeError(1, undefined, error), 16_384],
+      [encodeFailed(error, 1_024), 3_072],
+    ] as const) {
+      expect(bytes.length).toBeLessThanOrEqual(most);
+      expect(decodeFrame(bytes)).toMatchObject({ error: { cause: { status: 500, cause: { message: 'root' } } } });
+    }
   });
 
   test('a getter that encodes another frame does not disturb the outer one', () => {
