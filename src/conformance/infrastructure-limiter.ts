@@ -160,6 +160,32 @@ export const limiterConformance = suite<MeshSubject<LimitedNode>>({
     assert.ok(passed >= 200 && passed <= 210, `${passed} passed`);
   },
 
+  'the periods of a total follow its time zone': async ({ nodes }) => {
+    // Kathmandu is always 5 h 45 min ahead of UTC.
+    const [timeZone, offsetMs] = ['Asia/Kathmandu', 345 * 60_000];
+    const local = new Date(Date.now() + offsetMs);
+    const endsAt = Date.UTC(local.getUTCFullYear(), local.getUTCMonth() + 1) - offsetMs;
+    for (const strict of [true, false]) {
+      const options = { id: `strict ${strict}`, total: 100, per: 'month', timeZone, strict } as const;
+      const limiters = nodes.map(({ infrastructure }) => infrastructure.rateLimiter(options));
+      await limiters[0]?.acquire({ tokens: 100, timeoutMs: generousMs });
+      for (const limiter of limiters) {
+        await eventually('it is used up until the month ends there', async () => {
+          const { data } = await failure('RATE_LIMITED', limiter.acquire({ tokens: 50, wait: false }));
+          return Math.abs(Date.now() + (data['retryAfterMs'] as number) - endsAt) < generousMs;
+        });
+        assert.equal(limiter.status().total?.timeZone, timeZone);
+      }
+    }
+    for (const wrong of [
+      { total: 1, timeZone: 'Mars/Olympus' },
+      { requestsPerSecond: 1, timeZone },
+    ]) {
+      const error = await failure('INVALID_ARGUMENT', () => nodes[0].infrastructure.rateLimiter({ id: 'l', ...wrong }));
+      assert.deepEqual(wrongFields(error), ['timeZone']);
+    }
+  },
+
   'calls to an agent count against its total': async ({ nodes: [node] }) => {
     await node.register('limited', async () => 'done');
     node.infrastructure.rateLimiter({ id: 'l', total: 2, per: 'month', strict: true, agent: 'limited' });

@@ -74,9 +74,9 @@ type Limits = ReturnType<Mesh['infrastructure']['status']>['limiters'];
 
 /** Formats how much of a limit's total all nodes together have spent or reserved. */
 export function usedOf(total: Limits[number]['total']): string {
-  return total === undefined
-    ? ''
-    : `${figure(total.spent + total.reserved)} of ${figure(total.tokens)} this ${total.per}`;
+  if (total === undefined) return '';
+  const zone = total.timeZone === undefined ? '' : ` in ${total.timeZone}`;
+  return `${figure(total.spent + total.reserved)} of ${figure(total.tokens)} this ${total.per}${zone}`;
 }
 
 /** Formats the use of the storage: "3.2 GiB of 50 GiB (6 %)". */

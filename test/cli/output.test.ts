@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { withFlags } from '../../src/cli/command.ts';
 import { reportError } from '../../src/cli/output.ts';
 import { ago, milliseconds, plural, table } from '../../src/control/text.ts';
+import { asError, asWireError } from '../../src/control/wire.ts';
 import { QuorateError } from '../../src/index.ts';
+import { handlerFailed } from '../../src/protocols/messaging/outcome.ts';
 
 describe('what commands print', () => {
   it('aligns columns, also under colours', () => {
@@ -39,5 +42,14 @@ describe('what commands print', () => {
     err = '';
     expect(reportError(terminal, false, new Error('broken'))).toBe(1);
     expect(err).toContain('✗ broken');
+
+    const expired = Object.assign(new Error('certificate has expired\x1b[2J'), { code: 'CERT_HAS_EXPIRED' });
+    const failed = asError(asWireError(handlerFailed('a', '', new TypeError('fetch failed', { cause: expired }))));
+    err = '';
+    reportError(terminal, false, withFlags(failed, { options: [] }));
+    expect(err.split('\n')[1]).toBe('  caused by Error: certificate has expired\\u{1b}[2J (CERT_HAS_EXPIRED)');
+    err = '';
+    reportError(terminal, true, withFlags(failed, { options: [] }));
+    expect(JSON.parse(err).error.cause).toMatchObject({ name: 'TypeError', cause: { code: 'CERT_HAS_EXPIRED' } });
   });
 });

@@ -43,3 +43,10 @@ it('each version understands the errors of the other', async () => {
   await expect(present.call('old', 0)).rejects.toMatchObject({ code: 'HANDLER_FAILED', data, cause: data });
   expect(await present.call('outer', 0).catch(limitedForMs)).toBe(70);
 });
+
+it('a time zone that the release cannot have is a conflict', async () => {
+  const { old, present } = await bothVersions();
+  old.infrastructure.rateLimiter({ id: 'l', total: 5 });
+  const limiter = present.infrastructure.rateLimiter({ id: 'l', total: 5, timeZone: 'Asia/Tokyo' });
+  await expect.poll(() => limiter.status().conflict).toContain('timeZone is Asia/Tokyo here and not given there');
+});

@@ -141,3 +141,10 @@ test('a node whose entries are full still takes messages into its outbox', async
   expect(notes.hasEnded('agent a', [1, 1])).toBe(false);
   await expect(notes.sending('agent a', [1, 1], other)).rejects.toThrow('full');
 });
+
+test('a receipt keeps the cause of a failure', () => {
+  const receipts = receiptsOver(new Seen());
+  const cause = Object.assign(new Error('declined'), { amount: 5n, body: 'b'.repeat(9_000) });
+  receipts.keep(message([1, 1]), { error: new QuorateError('HANDLER_FAILED', 'failed', {}, { cause }) });
+  expect(receipts.find(message([1, 1]))).toMatchObject({ error: { cause: { message: 'declined', amount: 5n } } });
+});

@@ -62,3 +62,11 @@ it('remembers a bounded number of messages', () => {
   log.of('node').info('message 0');
   expect(said).toHaveLength(1_001);
 });
+
+it('tells the causes of an error that its message does not quote', () => {
+  const { log, said } = logOf();
+  const cause = new TypeError('fetch failed', { cause: Object.assign(new Error('expired'), { apiKey: 'k' }) });
+  log.errorsOf('messaging')(new Error('It failed: fetch failed', { cause }), 'agent a');
+  const told = { cause: { name: 'TypeError', cause: { fields: { apiKey: '…' } } } };
+  expect(said).toMatchObject([['error', 'agent a: It failed: fetch failed, caused by Error: expired', told]]);
+});

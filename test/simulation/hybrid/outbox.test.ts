@@ -88,6 +88,17 @@ it('tells what it had to drop', async () => {
   expect(lost).toEqual([['nobody', 1]]);
 });
 
+it('tells what the handler threw', async () => {
+  await using mesh: SimulatedMesh = await simulateMesh({ nodes: [{}, shop], validators: 1 });
+  const [office, edge] = mesh.nodes as [Mesh, Mesh];
+  const cause = Object.assign(new Error('no stock'), { code: 'EMPTY', shelf: 4 });
+  await office.registry.register('door', () => Promise.reject(new RangeError('refused', { cause })));
+  const lost: unknown[] = [];
+  edge.on('undelivered', ({ error, failure }) => lost.push(error, failure.cause?.cause?.fields));
+  await expect((await edge.outbox.cast('door', 1)).applied()).rejects.toMatchObject({ cause: { cause: { cause } } });
+  expect(lost).toEqual(['The handler of door failed: refused, caused by Error: no stock (EMPTY)', { shelf: 4 }]);
+});
+
 it('drops a message whose time ran out while it waited behind another one', async () => {
   await using mesh: SimulatedMesh = await simulateMesh({ nodes: [{}, shop], validators: 1 });
   const [office, edge] = mesh.nodes as [Mesh, Mesh];

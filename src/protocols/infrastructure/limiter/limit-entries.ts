@@ -1,8 +1,10 @@
 /** The wire format of a shared limit: entries under `limit/<id>`, and `limit/<id>/<key>` for each key in use. */
+
 import { createHash } from 'node:crypto';
 import * as v from 'valibot';
 import type { Value } from '../../../base/value.ts';
 import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
+import { knownZone } from './calendar.ts';
 
 export interface LimitEntry {
   /** The rate per second that the node claims. It never admits more. */
@@ -45,6 +47,7 @@ const termsSchema = v.strictObject({
   burst: v.optional(rate),
   total: v.optional(v.pipe(v.number(), v.minValue(0), v.maxValue(maxTotal))),
   per: v.optional(v.picklist(periods)),
+  timeZone: v.optional(v.pipe(v.string(), v.maxLength(128))),
   strict: v.boolean(),
 });
 export type SharedTerms = v.InferOutput<typeof termsSchema>;
@@ -61,7 +64,11 @@ export function parseTerms(value: Value): SharedTerms | undefined {
 /** Returns a text such as `total is 100 here and 200 there`, or an empty string if the options are equal. */
 export function differenceOf(here: SharedTerms, there: SharedTerms): string {
   const names = Object.keys(termsSchema.entries) as (keyof SharedTerms)[];
-  const differing = names.filter((name) => here[name] !== there[name]);
+  const isAlias = ({ timeZone: one }: SharedTerms, { timeZone: other }: SharedTerms): boolean =>
+    one !== undefined && other !== undefined && knownZone(one) === knownZone(other);
+  const differing = names.filter(
+    (name) => here[name] !== there[name] && !(name === 'timeZone' && isAlias(here, there)),
+  );
   return differing
     .map((name) => `${name} is ${here[name] ?? 'not given'} here and ${there[name] ?? 'not given'} there`)
     .join(', ');

@@ -12,6 +12,7 @@ import { maxFillMs } from '../../coordination/primitives/quotas/reducer.ts';
 import { maxTotal, periods } from '../../coordination/primitives/quotas/totals-reducer.ts';
 import { scope } from '../../sharing/scope.ts';
 import { agents } from '../protected-agents.ts';
+import { knownZone } from './calendar.ts';
 import { maxRate } from './limit-entries.ts';
 import type { RateLimiterOptions } from './limiter.ts';
 import { leastLifetimeMs, quotaTerms } from './quota-terms.ts';
@@ -19,12 +20,19 @@ import { leastLifetimeMs, quotaTerms } from './quota-terms.ts';
 /** One request in twelve days. */
 const leastRate = 1e-6;
 
+const zoneAdvice = "must be the name of a time zone that Node.js knows, such as 'Europe/Berlin'";
+const timeZone = v.pipe(
+  v.string(zoneAdvice),
+  v.check((name) => knownZone(name) !== undefined, zoneAdvice),
+);
+
 const schema = v.strictObject({
   id: text(128),
   requestsPerSecond: v.optional(numberFrom(leastRate, maxRate)),
   burst: v.optional(numberFrom(1, maxRate)),
   total: v.optional(numberFrom(leastRate, maxTotal)),
   per: v.optional(oneOf(...periods), 'day'),
+  timeZone: v.optional(timeZone),
   scope,
   distribution: v.optional(oneOf('weightedByCapacity', 'equal', 'byDemand'), 'byDemand'),
   capacityName: v.optional(text(128), 'cpu'),
@@ -41,9 +49,16 @@ export type LimiterTerms = ReturnType<typeof limiterTerms>;
 
 /** Validates the options. Throws `INVALID_ARGUMENT` with `data.fields`. */
 export function limiterTerms(options: RateLimiterOptions) {
-  const { requestsPerSecond, burst, ...terms } = checkOptions('rate limiter', schema, options, problemsBetween);
+  const {
+    requestsPerSecond,
+    burst,
+    timeZone: zone,
+    ...terms
+  } = checkOptions('rate limiter', schema, options, problemsBetween);
   const rate = requestsPerSecond ?? maxRate;
-  return { ...terms, hasRate: requestsPerSecond !== undefined, rate, burst: burst ?? usualBurst(rate) };
+  // UTC needs nothing that earlier validators lack.
+  const timeZone = zone === undefined || knownZone(zone) === 'UTC' ? undefined : zone;
+  return { ...terms, timeZone, hasRate: requestsPerSecond !== undefined, rate, burst: burst ?? usualBurst(rate) };
 }
 
 const usualBurst = (rate: number): number => Math.max(1, rate / 10);
@@ -55,6 +70,9 @@ function problemsBetween(options: Partial<v.InferOutput<typeof schema>>): Proble
   // An option that failed validation is absent here, and must not also be reported as missing.
   if ('requestsPerSecond' in options && Number.isNaN(rate) && 'total' in options && total === undefined) {
     problems['requestsPerSecond'] = 'is required unless total is set';
+  }
+  if (options.timeZone !== undefined && 'total' in options && total === undefined) {
+    problems['timeZone'] = 'applies to the periods of a total, so it needs total';
   }
   if (!strict && total === undefined) return problems;
   if (within !== 'cluster')

@@ -23,8 +23,10 @@ export interface RateLimiterOptions {
    * Usage beyond a reservation is counted too, and may exceed the total.
    */
   readonly total?: number | undefined;
-  /** The period of `total`, in UTC. Default `day`. */
+  /** The period of `total`. Default `day`. */
   readonly per?: 'hour' | 'day' | 'month' | undefined;
+  /** The time zone in which the periods of `total` begin, such as `America/Los_Angeles`. Default UTC. */
+  readonly timeZone?: string | undefined;
   /** The nodes that share the limit. Default `'cluster'`, which `total` and `strict` require. */
   readonly scope?: Scope | undefined;
   /**
@@ -80,6 +82,8 @@ export interface RateLimiterStatus {
     | {
         readonly tokens: number;
         readonly per: 'hour' | 'day' | 'month';
+        /** Absent for UTC. */
+        readonly timeZone?: string;
         /** The tokens that all nodes have spent in this period. */
         readonly spent: number;
         /** The tokens reserved by running calls. */

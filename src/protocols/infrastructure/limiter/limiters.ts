@@ -1,4 +1,5 @@
 /** Holds a node's rate limiters and applies them to protected calls. */
+
 import { isQuorateError, QuorateError } from '../../../base/errors.ts';
 import { within } from '../../../base/runtime/waiting.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
@@ -6,6 +7,7 @@ import type { AttemptInfo } from '../../messaging/call-policy.ts';
 import { rejected } from '../../messaging/outcome.ts';
 import { Instances } from '../../sharing/instances.ts';
 import type { LimitersTools } from '../tools.ts';
+import { calendarOf, knownZone } from './calendar.ts';
 import { limitKey, parseTerms, type SharedTerms, termsKey, termsPrefix } from './limit-entries.ts';
 import type { RateLimiter, RateLimiterOptions, RateLimiterStatus, Reservation, SharedLimit } from './limiter.ts';
 import { limiterTerms } from './limiter-options.ts';
@@ -66,22 +68,28 @@ export class Limiters {
     );
   }
 
-  async #totalOf(id: string, { total: tokens, per = 'day' }: Pick<SharedTerms, 'total' | 'per'>) {
+  async #totalOf(
+    id: string,
+    { total: tokens, per = 'day', timeZone }: Pick<SharedTerms, 'total' | 'per' | 'timeZone'>,
+  ) {
     const own = this.#limiters.get(id);
     await own?.refresh();
     if (own !== undefined || tokens === undefined) return own?.status().total;
+    // Even an empty report may begin a period, so it must follow the zone.
+    if (timeZone !== undefined && knownZone(timeZone) === undefined) return undefined;
+    const calendar = timeZone === undefined ? undefined : calendarOf(per, timeZone);
     const limit = limitKey(id, '');
     const nothing = { spent: 0, reserved: 0, wants: [] };
     const asked =
       this.#asked.get(limit) ??
       this.#tools.quotas
-        ?.report({ limit, per, total: tokens, ...nothing })
+        ?.report({ limit, per, calendar, total: tokens, ...nothing })
         .catch(() => undefined)
         .finally(() => this.#asked.delete(limit));
     if (asked === undefined) return undefined;
     this.#asked.set(limit, asked);
     const known = await within(this.#tools.clock, answerWithinMs, asked);
-    return known && { tokens, per, spent: known.spent, reserved: known.reserved };
+    return known && { tokens, per, ...(timeZone && { timeZone }), spent: known.spent, reserved: known.reserved };
   }
 
   /**

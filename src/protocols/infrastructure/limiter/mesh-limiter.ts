@@ -8,6 +8,7 @@ import type { SharedEntries } from '../../sharing/shared-entries.ts';
 import { SharedFold } from '../../sharing/shared-fold.ts';
 import { type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
 import type { LimitersTools } from '../tools.ts';
+import { calendarOf } from './calendar.ts';
 import type { WaitOptions } from './lane.ts';
 import { Lanes } from './lanes.ts';
 import {
@@ -60,12 +61,15 @@ export class MeshLimiter implements RateLimiter {
     this.id = terms.id;
     this.terms = terms;
     this.agents = terms.agent === undefined ? undefined : protectedAgents(terms.agent);
-    const { strict, hasRate, total, per } = terms;
+    const { strict, hasRate, total, per, timeZone } = terms;
     this.#most = Math.min(total ?? Infinity, strict && hasRate ? quotaTerms(terms).capacity : terms.burst);
     this.#onDisposed = onDisposed;
     this.#clock = tools.clock;
     this.#lanes = new Lanes(tools, hasRate ? terms : { ...terms, scope: 'node', strict: false });
-    if (total !== undefined) this.#totals = new Lanes(tools, terms, (parts) => new TotalLane(parts, { total, per }));
+    if (total !== undefined) {
+      const calendar = timeZone === undefined ? undefined : calendarOf(per, timeZone);
+      this.#totals = new Lanes(tools, terms, (parts) => new TotalLane(parts, { total, per, calendar }));
+    }
     this.#pauses = new SharedFold(tools, {
       key: pauseKey(terms.id),
       scope: terms.scope,
@@ -236,7 +240,7 @@ export class MeshLimiter implements RateLimiter {
   }
 
   status(): RateLimiterStatus {
-    const { scope, strict, hasRate, rate, total, per } = this.terms;
+    const { scope, strict, hasRate, rate, total, per, timeZone } = this.terms;
     const lane = this.#lanes.whole;
     const { spent = 0, reserved = 0 } = (this.#totals?.whole as TotalLane | undefined)?.known ?? {};
     return {
@@ -244,7 +248,7 @@ export class MeshLimiter implements RateLimiter {
       scope,
       strict,
       requestsPerSecond: hasRate ? rate : undefined,
-      total: total === undefined ? undefined : { tokens: total, per, spent, reserved },
+      total: total === undefined ? undefined : { tokens: total, per, ...(timeZone && { timeZone }), spent, reserved },
       share: this.#lanes.share,
       demand: lane.demand,
       shares: this.#lanes.shares(),
@@ -294,11 +298,12 @@ export class MeshLimiter implements RateLimiter {
 
 const longestWaitMs = 2 ** 31 - 1;
 
-const sharedTerms = ({ id, hasRate, rate, burst, total, per, strict }: LimiterTerms): SharedTerms => ({
+const sharedTerms = ({ id, hasRate, rate, burst, total, per, timeZone, strict }: LimiterTerms): SharedTerms => ({
   id,
   strict,
   ...(hasRate && { requestsPerSecond: rate, burst }),
   ...(total !== undefined && { total, per }),
+  ...(timeZone && { timeZone }),
 });
 
 /** Describes the difference from the first node whose options differ. */

@@ -10,7 +10,13 @@
 import { isQuorateError } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
 import type { TotalState } from '../../coordination/primitives/quotas/quotas.ts';
-import { maxTotal, maxWants, type Period, reservedMs } from '../../coordination/primitives/quotas/totals-reducer.ts';
+import {
+  type Calendar,
+  maxTotal,
+  maxWants,
+  type Period,
+  reservedMs,
+} from '../../coordination/primitives/quotas/totals-reducer.ts';
 import { Lane, type LaneParts } from './lane.ts';
 import { limitKey } from './limit-entries.ts';
 
@@ -30,6 +36,8 @@ const tolerance = 1e-6;
 export interface TotalTerms {
   readonly total: number;
   readonly per: Period;
+  /** Undefined for UTC. */
+  readonly calendar: Calendar | undefined;
 }
 
 export class TotalLane extends Lane {

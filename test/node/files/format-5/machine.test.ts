@@ -80,3 +80,13 @@ test('validators that restart anywhere follow format 5 up to the switch, and agr
     { numRuns: 30 },
   );
 });
+
+test('a total takes the bounds of its period only after the switch, since earlier validators refuse them', () => {
+  const replica = upgrading();
+  const amounts = { total: 9, epoch: 1, number: 1, spent: 0, reserved: 0, wants: [] };
+  const command = { kind: 'totals.report', limit: 'l', per: 'day', ...amounts, span: [0, 1] };
+  const answer = () => decodeValue(replica.step({ client: 0, afterMs: 5, command }).answer);
+  expect(answer()).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'malformed' }] });
+  for (const client of [0, 1, 2]) replica.step(declaring(client));
+  expect(answer()).toMatchObject({ value: ['INVALID_ARGUMENT', { reason: 'other-period' }] });
+});

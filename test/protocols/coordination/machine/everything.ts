@@ -339,6 +339,11 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   make('names.close', { session: token }),
   make('quotas.take', { limit: name, rate: fc.constantFrom(0.1, 10), capacity: fc.constant(20), want: whole(20) }),
   make('totals.report', {
+    ...{ limit: name, per: fc.constant('month'), total: fc.constant(50.5), epoch: whole(2), spent: whole(20) },
+    ...{ number: fc.integer({ min: 1, max: 5 }), reserved: whole(9), wants: fc.array(whole(9)) },
+    span: fc.constantFrom([0, 1], [1_700_000_000_000, 1_700_000_090_000], [1_700_000_000_000, 1_702_000_000_000]),
+  }),
+  make('totals.report', {
     ...{ limit: name, per: fc.constantFrom('hour', 'month'), total: fc.constant(50.5), epoch: whole(2) },
     ...{ number: fc.integer({ min: 1, max: 5 }), spent: whole(20), reserved: whole(9), wants: fc.array(whole(9)) },
   }),

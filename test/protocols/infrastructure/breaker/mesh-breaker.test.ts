@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../../src/base/errors.ts';
 import { classifyOutcome } from '../../../../src/protocols/infrastructure/breaker/mesh-breaker.ts';
-import { streamedReply } from '../../../../src/protocols/messaging/outcome.ts';
+import { handlerFailed, rejected, streamedReply } from '../../../../src/protocols/messaging/outcome.ts';
 
 const of = (code: ErrorCode, reason?: string): string => classifyOutcome(new QuorateError(code, '', { reason }));
 
@@ -37,4 +37,10 @@ test('what the agent, its node or the way there did counts; what the caller did 
   for (const [code, reason] of ignored) expect([code, reason, of(code, reason)]).toEqual([code, reason, 'ignore']);
   expect(classifyOutcome(streamedReply('agent', ''))).toBe('ignore');
   expect(classifyOutcome(new Error('of no code'))).toBe('ignore');
+});
+
+test('a budget that a handler finds spent does not count, but an open breaker behind it does', () => {
+  const inside = (thrown: unknown) => classifyOutcome(handlerFailed('a', '', handlerFailed('b', '', thrown)));
+  const thrown = [new QuorateError('RATE_LIMITED', ''), rejected('c', 'rate-limited'), rejected('c', 'circuit-open')];
+  expect(thrown.map(inside)).toEqual(['ignore', 'ignore', 'failure']);
 });

@@ -4,13 +4,15 @@
  *
  * Totals: a budget per period. Nodes reserve parts of it, and report what they spent.
  */
+
 import * as v from 'valibot';
 import { within } from '../../../../base/runtime/waiting.ts';
 import { understood } from '../../client/answers.ts';
 import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
+import type { Answer } from '../../machine/context.ts';
 import { accepted } from './refusals.ts';
-import type { TotalsCommand } from './totals-reducer.ts';
+import type { Calendar, TotalsCommand } from './totals-reducer.ts';
 
 export interface QuotaRequest {
   /** The name of the bucket, 1 to 256 characters. The first request creates a full bucket. */
@@ -33,6 +35,8 @@ export interface Quota {
 /** A node's usage of a total, and the amounts that it wants to reserve. */
 export interface TotalReport extends Pick<TotalsCommand, 'limit' | 'per' | 'total' | 'spent' | 'reserved'> {
   readonly wants: readonly number[];
+  /** Undefined for UTC. */
+  readonly calendar?: Calendar | undefined;
 }
 
 export interface TotalState {
@@ -54,7 +58,8 @@ export interface Quotas {
   take(request: QuotaRequest, options?: OrderingOptions): Promise<Quota>;
   /**
    * Sends a report, and retries without a deadline until the validators answer. Reports of one total are sent one at a
-   * time. Rejects with `STOPPED`, or with `LIMIT_EXCEEDED` if there are too many totals; then nothing was counted.
+   * time. Rejects with `STOPPED`, with `LIMIT_EXCEEDED` if there are too many totals, or with `WRONG_VERSION`
+   * if the validators take no calendar yet; then nothing was counted.
    */
   report(report: TotalReport): Promise<TotalState>;
 }
@@ -64,6 +69,8 @@ const granted = v.tuple([amount, amount]);
 const totalState = v.tuple([amount, amount, amount, amount]);
 /** How long a stopping node waits for its last reports. */
 const lastReportsMs = 1_000;
+/** How often a report is sent with another period. */
+const maxPeriodTries = 4;
 
 type QuotasTools = Pick<CoordinationTools, 'client' | 'clock' | 'epoch'>;
 
@@ -88,12 +95,7 @@ export class OrderedQuotas implements Quotas {
   }
 
   async report(report: TotalReport): Promise<TotalState> {
-    const { client, epoch } = this.#tools;
-    const send = () => {
-      this.#number += 1;
-      const command = { kind: 'totals.report', ...report, epoch, number: this.#number };
-      return client.repeat(command, { withinMs: Number.POSITIVE_INFINITY, isPatient: true });
-    };
+    const send = (): Promise<Answer> => this.#send(report);
     const before = this.#reports.get(report.limit);
     const answered = before === undefined ? send() : before.then(send, send);
     this.#reports.set(report.limit, answered);
@@ -103,6 +105,21 @@ export class OrderedQuotas implements Quotas {
       return { granted, spent, reserved, endsAt };
     } finally {
       if (this.#reports.get(report.limit) === answered) this.#reports.delete(report.limit);
+    }
+  }
+
+  async #send({ calendar, ...report }: TotalReport): Promise<Answer> {
+    const { client, clock, epoch } = this.#tools;
+    this.#number += 1;
+    const command = { kind: 'totals.report', ...report, epoch, number: this.#number };
+    const options = { withinMs: Number.POSITIVE_INFINITY, isPatient: true };
+    if (calendar === undefined) return client.repeat(command, options);
+    // This node's clock may be wrong, or the period may end on the way. The refusal then tells the agreed time.
+    let time = clock.wallNow();
+    for (let tries = 1; ; tries++) {
+      const answer = await client.repeat({ ...command, span: calendar(time) }, options);
+      if (answer.ok || answer.data['reason'] !== 'other-period' || tries === maxPeriodTries) return answer;
+      time = understood(amount, answer.data['time']);
     }
   }
 

@@ -8,6 +8,7 @@ export const { accepted, refused, tooMany } = defineRefusals({
   },
   reasons: {
     'above-capacity': 'it asks for more than the capacity',
+    'other-period': 'it names a period that does not contain the agreed time',
     'rate-too-low': 'the rate is too low for the capacity',
   },
 });

@@ -1,5 +1,6 @@
 /**
- * Totals: a budget per hour, day or month of agreed time, in UTC. Amounts are reserved first, and spent later.
+ * Totals: a budget per hour, day or month of agreed time. Amounts are reserved first, and spent later. Periods follow
+ * UTC, unless the report that begins one names its bounds. So validators need no data on time zones.
  *
  * Intuition: each node reports what it has spent since its last report, and what its running calls have reserved.
  * It is granted more while the sum over all nodes stays within the total. A node's reservations end when it restarts,
@@ -25,6 +26,19 @@ import { refused, tooMany } from './refusals.ts';
 export const periods = ['hour', 'day', 'month'] as const;
 export type Period = (typeof periods)[number];
 
+/** The start and the end of a period, in milliseconds since 1970. */
+export type Span = readonly [startsAt: number, endsAt: number];
+/** Returns the period that contains a time. */
+export type Calendar = (time: number) => Span;
+
+const hourMs = 60 * 60_000;
+/** No period is longer in any time zone. */
+export const longestMs: Readonly<Record<Period, number>> = {
+  hour: 2 * hourMs,
+  day: 48 * hourMs,
+  month: 33 * 24 * hourMs,
+};
+
 /** Highest total. */
 export const maxTotal = 1e12;
 /** A node's reservations end this long after its last report, in milliseconds of agreed time. */
@@ -35,7 +49,7 @@ export const maxWants = 256;
 
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(maxTotal));
 
-const report = v.strictObject({
+const utcReport = v.strictObject({
   kind: v.literal('totals.report'),
   limit,
   per: v.picklist(periods),
@@ -49,6 +63,8 @@ const report = v.strictObject({
   /** Further amounts to reserve. Each is granted in full or not at all, strictly in order. */
   wants: v.pipe(v.array(amount), v.maxLength(maxWants)),
 });
+
+const report = v.strictObject({ ...utcReport.entries, span: v.optional(v.strictTuple([whole(), whole()])) });
 
 export type TotalsCommand = v.InferOutput<typeof report>;
 
@@ -81,6 +97,7 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
   readonly name = 'totals';
   readonly maxStateBytes = 4 << 20;
   readonly commands = report;
+  readonly commandsInFormat5 = utcReport;
   readonly queries = v.never();
   readonly countsBytes = true;
   readonly #totals = new Map<string, Total>();
@@ -91,6 +108,8 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
     const { time, client, maxBytes } = context;
     const key = `${command.per} ${command.limit}`;
     const known = this.#totals.get(key);
+    const endsAt = known !== undefined && known.endsAt > time ? known.endsAt : endOf(command, time);
+    if (endsAt === undefined) return refused('INVALID_ARGUMENT', { reason: 'other-period', time });
     const more = (known === undefined ? bytesOf(key) : 0) + (known?.shares.has(client) === true ? 0 : shareBytes);
     if (more > 0 && !this.#room.admits(client, more, maxBytes)) {
       return tooMany('total-bytes', maxBytes);
@@ -98,7 +117,7 @@ export class TotalsReducer implements Reducer<TotalsCommand> {
     this.#room.charge(client, more);
     const total = known ?? { by: client, spent: 0, endsAt: 0, shares: new Map<NodeId, Share>() };
     this.#totals.set(key, total);
-    if (total.endsAt <= time) Object.assign(total, { spent: 0, endsAt: endOf(command.per, time) });
+    if (total.endsAt <= time) Object.assign(total, { spent: 0, endsAt });
     for (const [node, share] of total.shares) {
       // Keep the report number, because the same report may arrive again.
       if (share.until <= time) total.shares.set(node, { ...share, reserved: 0, granted: 0 });
@@ -167,9 +186,14 @@ function reported(total: Total, command: TotalsCommand, node: NodeId, time: numb
 
 const reservedOf = ({ shares }: Total): number => [...shares.values()].reduce((sum, { reserved }) => sum + reserved, 0);
 
-function endOf(per: Period, time: number): number {
+/** Returns the end of the period that contains `time`, or undefined if the report names another. */
+function endOf({ per, span }: TotalsCommand, time: number): number | undefined {
+  if (span !== undefined) {
+    const [startsAt, endsAt] = span;
+    return startsAt <= time && time < endsAt && endsAt - startsAt <= longestMs[per] ? endsAt : undefined;
+  }
   const date = new Date(time);
   if (per === 'month') return Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1);
-  const length = per === 'day' ? 24 * 60 * 60_000 : 60 * 60_000;
+  const length = per === 'day' ? 24 * hourMs : hourMs;
   return (Math.floor(time / length) + 1) * length;
 }
