@@ -15,6 +15,7 @@ import {
   wrongFields,
 } from './suite.ts';
 import { begin, codeCases } from './workflow-code.ts';
+import { runCases } from './workflow-runs.ts';
 
 export interface WorkflowsNode {
   readonly workflows: Workflows;
@@ -359,4 +360,4 @@ const cases: Cases<Subject> = {
   },
 };
 
-export const workflowsConformance = suite<Subject>({ ...cases, ...codeCases });
+export const workflowsConformance = suite<Subject>({ ...cases, ...codeCases, ...runCases });

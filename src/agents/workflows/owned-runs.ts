@@ -24,7 +24,6 @@ export interface Assignment {
 export interface OwnedRunsParts {
   /** Returns an execution that has not started, or undefined if this node does not want the run. */
   readonly execute: (assignment: Assignment) => Execution | undefined;
-  readonly isUpgraded: () => boolean;
 }
 
 /** The least time between two checks of all runs, in milliseconds. Below the interval at which `follow` polls. */
@@ -107,7 +106,7 @@ export class OwnedRuns {
         while ((tokens.at(-1) ?? Number.POSITIVE_INFINITY) <= after) tokens.pop();
         after = Math.max(after, Math.min((tokens.at(-1) ?? Number.POSITIVE_INFINITY) - 1, highest));
       }
-      const query = { kind: 'journal.owned', node, after, ...(this.#parts.isUpgraded() && { known: highest }) };
+      const query = { kind: 'journal.owned', node, after, ...(client.isKnownUpgraded && { known: highest }) };
       const answer = await client.query(query, { signal });
       signal.throwIfAborted();
       const page: OwnedPage = understood(ownedSchema, accepted(answer));

@@ -14,7 +14,7 @@ export interface Workflows {
   /**
    * Registers a workflow in this process. The process then executes its share of the runs, including those that another
    * process left unfinished. Call it at startup on every node that should run the workflow. Throws `INVALID_ARGUMENT`,
-   * or `ALREADY_EXISTS` if this process already defines the version.
+   * or `ALREADY_EXISTS` if this process already defines the version and `replace` is not set.
    *
    * @example
    * const release = mesh.workflows.define('release', async (flow, tag: string) => {
@@ -73,9 +73,14 @@ export interface WorkflowOptions {
    * a week, or less when storage is short. A time that you choose is never shortened.
    */
   readonly keepMs?: number;
+  /**
+   * Replaces this process's definition of the same version, if it has one, as a hot reload needs. Running steps finish,
+   * and their runs then go on with the new code, or on another node. Default `false`.
+   */
+  readonly replace?: boolean;
 }
 
-export interface Workflow<Input, Result> {
+export interface Workflow<Input, Result> extends AsyncDisposable {
   readonly name: string;
   readonly version: number;
   /** Starts a run, like `mesh.workflows.start`. The input may be omitted if the workflow takes none. */
@@ -84,6 +89,11 @@ export interface Workflow<Input, Result> {
       ? [input?: Input, options?: StartRunOptions]
       : [input: Input, options?: StartRunOptions]
   ): Promise<WorkflowRun<Result>>;
+  /**
+   * Removes the definition from this process. Resolves when its running steps have finished. Its runs move to other
+   * nodes, or wait for the next `define`. Does nothing if the definition was replaced.
+   */
+  dispose(): Promise<void>;
 }
 
 interface Patience {

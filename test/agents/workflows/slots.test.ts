@@ -21,3 +21,21 @@ it('gives each slot to one at a time, in order, and loses none with those that g
   await enter('e');
   expect(order).toContain('e');
 });
+
+it('counts the slots in use when it is resized, and spares none that was just in use', async () => {
+  let [now, lines, entered] = [0, 0, 0];
+  const slots = new Slots(2, { now: () => now, onLine: () => lines++ });
+  const { signal } = new AbortController();
+  for (const _ of [1, 2, 3, 4]) void slots.enter(signal).then(() => entered++);
+  const after = async (act: () => void): Promise<number> => {
+    act();
+    await new Promise(setImmediate);
+    return entered;
+  };
+  slots.resize(1);
+  expect([await after(() => slots.leave()), await after(() => slots.resize(3)), lines]).toEqual([2, 4, 1]);
+  slots.leave();
+  expect(slots.spare).toBe(0);
+  now += 250;
+  expect(slots.spare).toBe(1);
+});

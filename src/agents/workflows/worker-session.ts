@@ -1,0 +1,135 @@
+/** The lease under which a node executes runs. Each renewal tells the validators what the node defines. */
+import * as v from 'valibot';
+import { isQuorateError } from '../../base/errors.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import { KeptLease, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Definition } from './definitions.ts';
+import { firstTurn, forEver, maxNodeName } from './journal/commands.ts';
+import { accepted } from './journal/refusals.ts';
+
+export interface SessionParts {
+  readonly tools: CoordinationTools;
+  readonly stopping: AbortSignal;
+  readonly served: () => readonly Definition[];
+  /** Called when a lease is acquired, and when it has ended. */
+  readonly onBegin: () => void;
+  readonly onEnd: () => void;
+}
+
+/** Time until the runs of an unresponsive node move to another node. Locks use the same default. */
+export const leaseMs = 10_000;
+/** Delay before a retry after the validators rejected this node's workflows. */
+const refusedMs = 10_000;
+
+export class WorkerSession {
+  readonly #parts: SessionParts;
+  /** Counts the leases of this process. A new lease makes the validators reassign the runs of earlier ones. */
+  #turn = 0;
+  #lease: KeptLease | undefined;
+  /** A new group is upgraded in its first moments, so the first questions are repeated after these pauses. */
+  readonly #upgradeWaitsMs = [20, 80, 300, 600];
+  /** The last agreed time received, and the local time of its receipt. */
+  #agreed = { time: 0, heardAt: 0 };
+
+  constructor(parts: SessionParts) {
+    this.#parts = parts;
+  }
+
+  get hasBegun(): boolean {
+    return this.#turn > 0;
+  }
+
+  agreedNow(): number {
+    return this.#agreed.time + this.#parts.tools.clock.now() - this.#agreed.heardAt;
+  }
+
+  /** Tells the validators what this node serves now. Never rejects: on failure, the next renewal does it. */
+  async announce(options: OrderingOptions = { signal: this.#parts.stopping }): Promise<void> {
+    if (this.hasBegun) await this.#attend(options).catch(() => undefined);
+    else void this.#serve();
+  }
+
+  /** Gives up all runs, and acquires a new lease. */
+  restart(): void {
+    if (this.#lease === undefined) return;
+    this.end();
+    if (!this.#parts.stopping.aborted) void this.#serve();
+  }
+
+  end(): void {
+    this.#lease?.end();
+    this.#lease = undefined;
+    this.#parts.onEnd();
+  }
+
+  async #serve(): Promise<void> {
+    const { tools, stopping: signal, onBegin } = this.#parts;
+    const { client, clock } = tools;
+    this.#turn += 1;
+    try {
+      const lease = await client.retry(
+        async (within) => {
+          const beginning = leaseFromNow(clock, leaseMs);
+          await this.#attend(within);
+          return beginning;
+        },
+        { signal, withinMs: Number.POSITIVE_INFINITY, isPatient: true },
+      );
+      if (signal.aborted) return;
+      this.#lease = new KeptLease({
+        tools,
+        leaseMs,
+        lease,
+        what: 'the workflows of this node',
+        renew: async (within) => void (await this.#attend(within)),
+        onLost: () => this.restart(),
+      });
+      onBegin();
+    } catch (error) {
+      if (signal.aborted || isQuorateError(error, 'STOPPED')) return;
+      tools.onError(error, 'taking runs of workflows');
+      // The validators rejected the announcement. They may have space later.
+      await pause(clock, refusedMs, signal).then(
+        () => void this.#serve(),
+        () => undefined,
+      );
+    }
+  }
+
+  async #attend(options: OrderingOptions): Promise<void> {
+    const { client, clock, epoch, nameOf, self } = this.#parts.tools;
+    const served = this.#parts.served();
+    const isUpgraded = client.isKnownUpgraded;
+    const command = {
+      kind: 'journal.attend',
+      session: [epoch, firstTurn + this.#turn],
+      leaseMs,
+      serves: served.map(({ name, since, version, keepMs }) =>
+        keepMs === undefined ? [name, since, version] : [name, since, version, Math.min(keepMs, forEver)],
+      ),
+      name: nameOf(self).slice(0, maxNodeName),
+      ...(isUpgraded && { spare: served.map(({ slots }) => slots.spare) }),
+    };
+    const answer = await client.submit(command, options);
+    this.#agreed = { time: understood(v.number(), accepted(answer)), heardAt: clock.now() };
+    if (!isUpgraded) void this.#learnFormat();
+  }
+
+  /** Asking first would let a `start` overtake the `define` before it. On failure, the next renewal asks again. */
+  async #learnFormat(): Promise<void> {
+    const { tools, stopping: signal } = this.#parts;
+    try {
+      while (!(await tools.client.isUpgraded({ signal }))) {
+        const waitMs = this.#upgradeWaitsMs.shift();
+        if (waitMs === undefined) return;
+        await pause(tools.clock, waitMs, signal);
+      }
+    } catch (error) {
+      if (!signal.aborted && !isExpected(error)) tools.onError(error, 'taking runs of workflows');
+    }
+  }
+}

@@ -1,0 +1,181 @@
+/** The side of a node that executes runs: it defines workflows, runs what it is assigned, and hands runs over. */
+import { stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { OwnContext } from '../../base/runtime/own-context.ts';
+import { Turns } from '../../base/runtime/turns.ts';
+import { within } from '../../base/runtime/waiting.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { Child } from './children.ts';
+import { type Definition, Definitions } from './definitions.ts';
+import { Execution } from './execution.ts';
+import { flowOver } from './flow.ts';
+import { type Assignment, OwnedRuns } from './owned-runs.ts';
+import { Slots } from './slots.ts';
+import { type Engagement, Spreading } from './spreading.ts';
+import { UnwrittenOutcomes } from './unwritten-outcomes.ts';
+import { leaseMs, WorkerSession } from './worker-session.ts';
+import type { WorkflowOptions } from './workflows.ts';
+
+export interface WorkerParts {
+  readonly tools: CoordinationTools;
+  /** The worker aborts it when it has stopped. */
+  readonly stopping: AbortController;
+  readonly startChild: (
+    child: Child,
+    parent: readonly [id: string, token: number],
+    signal: AbortSignal,
+  ) => Promise<void>;
+}
+
+/** At shutdown: the time that running steps get to finish, and the timeout for notifying the validators. */
+const drainMs = 5_000;
+const leaveMs = 1_000;
+
+export class WorkflowWorker {
+  readonly #parts: WorkerParts;
+  readonly #definitions: Definitions;
+  readonly #session: WorkerSession;
+  readonly #outcomes = new UnwrittenOutcomes();
+  /** Runs execute in this asynchronous context, and not in that of the call that triggered their start. */
+  readonly #context = new OwnContext();
+  readonly #turns: Turns;
+  readonly #engagements = new WeakMap<Execution, Engagement>();
+  readonly #handOvers = new WeakMap<Execution, Promise<void>>();
+  #owned: OwnedRuns | undefined;
+  #isLeaving = false;
+  /** Settles when the validators have been told of the last change of the definitions. */
+  #announced = Promise.resolve();
+
+  constructor(parts: WorkerParts) {
+    const { tools } = parts;
+    const stopping = parts.stopping.signal;
+    this.#parts = parts;
+    this.#turns = new Turns(tools.clock);
+    const spreading = new Spreading({
+      tools,
+      stopping,
+      definitions: () => this.#definitions.all,
+      runsOf: (definition) => this.#runsOf(definition).filter(({ execution }) => !this.#handOvers.has(execution)),
+      handOver: (execution, to) => void this.#handOver(execution, to),
+    });
+    const watcher = { now: () => tools.clock.now(), onLine: () => spreading.wake() };
+    this.#definitions = new Definitions((count) => new Slots(count, watcher));
+    this.#session = new WorkerSession({
+      tools,
+      stopping,
+      served: () => (this.#isLeaving ? [] : this.#definitions.all),
+      onBegin: () => {
+        this.#owned = new OwnedRuns(tools, { execute: (assignment) => this.#execute(assignment) });
+      },
+      onEnd: () => this.#owned?.stop(),
+    });
+  }
+
+  /** Returns the version, and the function that removes the definition. */
+  define(name: string, code: Definition['code'], options: WorkflowOptions): readonly [number, () => Promise<void>] {
+    const [definition, replaced] = this.#definitions.add(name, code, options);
+    this.#announced = this.#session.announce();
+    for (const former of replaced) void this.#retire(former);
+    let retired: Promise<void> | undefined;
+    const dispose = async (): Promise<void> => {
+      if (this.#definitions.remove(definition) && !this.#isLeaving) {
+        this.#announced = this.#session.announce();
+        retired = Promise.all([this.#announced, this.#retire(definition)]).then(() => undefined);
+      }
+      await retired;
+    };
+    return [definition.version, dispose];
+  }
+
+  /** Lets running steps finish, and hands the runs over to other nodes. */
+  async stop(): Promise<void> {
+    const { tools, stopping } = this.#parts;
+    this.#isLeaving = true;
+    if (this.#session.hasBegun) {
+      void this.#session.announce({ timeoutMs: leaveMs });
+      await this.#drain();
+    }
+    stopping.abort(stopped());
+    this.#session.end();
+    if (this.#session.hasBegun) {
+      // On failure, the lease expires instead.
+      await tools.client.submit({ kind: 'journal.leave' }, { timeoutMs: leaveMs }).catch(() => undefined);
+    }
+  }
+
+  get #executions(): readonly Execution[] {
+    return [...(this.#owned?.executions.values() ?? [])];
+  }
+
+  async #drain(): Promise<void> {
+    await within(this.#parts.tools.clock, drainMs, Promise.all(this.#executions.map((execution) => execution.drain())));
+  }
+
+  #runsOf(definition: Definition): readonly Engagement[] {
+    const all = this.#executions.flatMap((execution) => this.#engagements.get(execution) ?? []);
+    return all.filter((run) => run.definition === definition);
+  }
+
+  #handOver(execution: Execution, to?: NodeId): Promise<void> {
+    const handing = this.#handOvers.get(execution) ?? execution.handOver(to);
+    this.#handOvers.set(execution, handing);
+    return handing;
+  }
+
+  /** Hands over the runs of a definition that this node no longer has. */
+  async #retire(definition: Definition): Promise<void> {
+    const [owned, runs] = [this.#owned, this.#runsOf(definition)];
+    const { isKnownUpgraded } = this.#parts.tools.client;
+    await Promise.all(runs.map(({ execution }) => this.#handOver(execution)));
+    if (runs.length > 0 && !isKnownUpgraded) await this.#leaveSession(owned);
+  }
+
+  /** In format 5, a node can give up a run only with all others. */
+  async #leaveSession(owned: OwnedRuns | undefined): Promise<void> {
+    if (owned === this.#owned) await this.#drain();
+    if (owned === this.#owned && !this.#isLeaving) this.#session.restart();
+  }
+
+  /** Gives back a run that was assigned just as its definition was removed. On failure, the next check finds it again. */
+  async #decline({ id, token }: Assignment): Promise<void> {
+    const { tools, stopping } = this.#parts;
+    const owned = this.#owned;
+    await this.#announced;
+    if (!tools.client.isKnownUpgraded) return this.#leaveSession(owned);
+    try {
+      await tools.client.submit({ kind: 'journal.append', id, token, entries: [{ kind: 'left' }] }, stopping);
+    } catch (error) {
+      if (!isExpected(error)) tools.onError(error, `workflow run '${id}'`);
+    }
+  }
+
+  #execute(assignment: Assignment): Execution | undefined {
+    const { id, workflow, version, token, mark } = assignment;
+    const { tools, startChild } = this.#parts;
+    if (this.#isLeaving) return undefined;
+    const definition = this.#definitions.find(workflow, version);
+    if (definition === undefined) {
+      void this.#decline(assignment);
+      return undefined;
+    }
+    const execution = new Execution({
+      tools,
+      id,
+      workflow,
+      token,
+      slots: definition.slots,
+      leaseMs,
+      context: this.#context,
+      mark,
+      turns: this.#turns,
+      outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
+      code: (self, input) => definition.code(flowOver(self, version), input as never),
+      executionOf: (run) => this.#owned?.executions.get(run),
+      startChild: (child, signal) => startChild(child, [id, token], signal),
+      agreedNow: () => this.#session.agreedNow(),
+    });
+    this.#engagements.set(execution, { execution, definition, version });
+    return execution;
+  }
+}
