@@ -137,10 +137,12 @@ export type {
   StateMachineOptions,
 } from './protocols/coordination/primitives/state-machines/state-machines.ts';
 export type {
+  GroupLimits,
   NewTask,
   QueueOptions,
   TakeOptions,
   Task,
+  TaskGroupStatus,
   TaskInfo,
   TaskState,
   Tasks,

@@ -26,7 +26,7 @@ import type { Sent } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Coordination } from '../../protocols/coordination/coordination.ts';
 import { maxValueBytes } from '../../protocols/coordination/machine/limits.ts';
-import { newTaskCommand } from '../../protocols/coordination/primitives/tasks/new-task.ts';
+import { keptTaskCommand, newTaskCommand } from '../../protocols/coordination/primitives/tasks/new-task.ts';
 import { sentences } from '../../protocols/coordination/primitives/tasks/reading.ts';
 import { accepted } from '../../protocols/coordination/primitives/tasks/refusals.ts';
 import type { NewTask, Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
@@ -420,15 +420,19 @@ export class MeshOutbox implements Outbox {
   /** Makes one delivery attempt. Returns false if the receiver is unreachable, and throws if it refuses. */
   async #apply(sending: Sending): Promise<boolean> {
     const { tools } = this.#parts;
-    const { number, item } = sending.message;
+    const { key, number, item } = sending.message;
     const { kind, to: queue, task: done } = item;
     if (kind === 'cast') return this.#deliver(sending);
     const value = await this.#valueOf(sending);
-    sending.command ??=
-      kind === 'task'
-        ? { kind: 'tasks.add', tasks: [newTaskCommand(tools, value as unknown as NewTask)] }
-        : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value, 'as-given') };
     try {
+      const origin = `${this.#owner ?? tools.self} ${key}`;
+      sending.command ??=
+        kind === 'task'
+          ? {
+              kind: 'tasks.add',
+              tasks: [await keptTaskCommand(tools, value as unknown as NewTask, origin, this.#stopping.signal)],
+            }
+          : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value, 'as-given') };
       const command = { ...sending.command, queue, ...(this.#owner === undefined && { sent: number }) };
       const options = { need: kind === 'task' ? 'new' : 'open', signal: this.#stopping.signal } as const;
       accepted(await tools.client.submit(command, options), sentences);

@@ -1,6 +1,7 @@
 /** Commands, queries and answers of the tasks reducer. */
 import * as v from 'valibot';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { maxThrownBytes } from '../../../../base/thrown.ts';
 import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
 
@@ -9,7 +10,10 @@ export const maxNoteBytes = 4_096;
 export const maxCriteriaBytes = 1_024;
 /** Maximum length of a question or an error message, in characters. Longer error messages are truncated. */
 export const maxTextLength = 1_000;
-export const maxQuestions = 8;
+/** Maximum number of answers that a task keeps for its next worker. A note or a failed attempt drops them. */
+export const maxQuestions = 1_000;
+/** The same for workers that find answers by their wording, as in format 5. */
+export const maxWordedQuestions = 8;
 /** Maximum number of questions in one list of open questions. */
 export const maxPageQuestions = 64;
 /** Maximum number of dependencies of one task. */
@@ -29,6 +33,11 @@ export const defaultKeepFailedMs = 30 * 86_400_000;
 export const maxKeepMs = 36_525 * 86_400_000;
 /** An open task fails after this long without activity, so that abandoned tasks free their space. Milliseconds. */
 export const keepOpenMs = 30 * 86_400_000;
+/** How far in the future `notBefore` may be, and the longest `delayMs`. */
+export const maxAheadMs = 366 * 86_400_000;
+/** The range of a group's `requestsPerSecond`. Its end also bounds `concurrency` and `burst`. */
+export const minRate = 1e-7;
+export const maxRate = 1e9;
 /** The largest timestamp that a `Date` can hold. */
 const maxTime = 8.64e15;
 
@@ -45,7 +54,8 @@ const text = v.pipe(v.string(), v.maxLength(maxTextLength));
 const attempts = whole(1, maxAttempts);
 const backoffMs = whole(0, maxBackoffMs);
 
-const newTask = v.strictObject({
+/** What format 5 knows of a new task. */
+const given = {
   key,
   input: storedValue,
   priority: integer,
@@ -57,6 +67,14 @@ const newTask = v.strictObject({
   maxLosses: v.optional(whole(1, 1_000_000)),
   backoffMs,
   trace: v.optional(trace),
+};
+const newTask = v.strictObject({
+  ...given,
+  group: v.optional(name),
+  delayMs: v.optional(whole(0, maxAheadMs)),
+  replace: v.optional(v.literal(true)),
+  /** Random, and the same when the command is resent. Without it, the key of a cancelled task starts nothing. */
+  addId: v.optional(whole()),
 });
 export type NewTaskCommand = v.InferOutput<typeof newTask>;
 
@@ -70,6 +88,18 @@ const keepMs = v.optional(v.union([whole(0, maxKeepMs), v.literal(Number.POSITIV
 /** Sets the retention of the queue. It holds until another is set, or the queue has neither tasks nor waiting workers. */
 const keep = v.strictObject({ doneMs: keepMs, failedMs: keepMs });
 export type Keep = v.InferOutput<typeof keep>;
+const orNone = <S extends v.GenericSchema<unknown, number>>(limit: S) =>
+  v.optional(v.union([limit, v.literal(Number.POSITIVE_INFINITY)]));
+export const limits = v.strictObject({
+  concurrency: orNone(whole(1, maxRate)),
+  requestsPerSecond: orNone(v.pipe(v.number(), v.minValue(minRate), v.maxValue(maxRate))),
+  burst: v.optional(v.pipe(v.number(), v.minValue(1), v.maxValue(maxRate))),
+});
+/** Asks for the fields that format 6 added to an answer. Released clients refuse them. */
+const full = v.optional(v.literal(true));
+/** The position of the first stored answer that the worker has not used. */
+const position = v.optional(whole());
+const questionId = v.pipe(v.string(), v.maxLength(32));
 /** A worker's id. */
 const id = v.pipe(v.string(), v.length(32));
 /** Fields that identify a task and prove that the sender holds it. */
@@ -94,22 +124,51 @@ export const taskCommands = v.variant('kind', [
     /** Increases each time the node starts. Tasks that the node held in earlier epochs return to their queues. */
     epoch: whole(),
     keep: v.optional(keep),
+    /** Also promises to say when a suspect task begins. */
+    full,
   }),
   /** Removes the worker from the wait list, and releases any task assigned to it in the meantime. */
   v.strictObject({ kind: v.literal('tasks.leave'), queue, id }),
-  v.strictObject({ kind: v.literal('tasks.renew'), ...held, note: v.optional(note) }),
+  v.strictObject({
+    kind: v.literal('tasks.renew'),
+    ...held,
+    note: v.optional(note),
+    position,
+    /** Whether the work is under way, so that the loss of its worker counts against the task. */
+    begun: v.optional(v.boolean()),
+  }),
   v.strictObject({ kind: v.literal('tasks.finish'), ...held, result: storedValue, sent }),
   v.strictObject({
     kind: v.literal('tasks.fail'),
     ...held,
     error: text,
+    /** An encoded `Thrown`. */
+    failure: v.optional(encoded(maxThrownBytes)),
     retry: v.boolean(),
-    /** Set if a rate limit refused the work: the time to wait. The attempt then does not count as a failure. */
+    /** Set if a rate limit or the mesh was the cause: the time to wait. The attempt then does not count as a failure. */
     pauseMs: v.optional(whole(0, maxPauseMs)),
   }),
-  v.strictObject({ kind: v.literal('tasks.giveBack'), ...held, note: v.optional(note) }),
-  v.strictObject({ kind: v.literal('tasks.ask'), ...held, question: text }),
-  v.strictObject({ kind: v.literal('tasks.answer'), queue, key, answer: note }),
+  v.strictObject({
+    kind: v.literal('tasks.giveBack'),
+    ...held,
+    note: v.optional(note),
+    position,
+    /** The task is a suspect that cannot begin here now. Other tasks go first. */
+    aside: v.optional(v.literal(true)),
+  }),
+  v.strictObject({ kind: v.literal('tasks.ask'), ...held, question: text, position }),
+  v.strictObject({
+    kind: v.literal('tasks.answer'),
+    queue,
+    key,
+    answer: note,
+    /** The question that the sender named. */
+    question: v.optional(questionId),
+    /** Otherwise the question that it last read, or '' for none. */
+    seen: v.optional(questionId),
+  }),
+  v.strictObject({ kind: v.literal('tasks.pause'), queue, paused: v.boolean() }),
+  v.strictObject({ kind: v.literal('tasks.limit'), queue, group: v.optional(name), limits }),
   v.strictObject({ kind: v.literal('tasks.cancel'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.retry'), queue, key }),
   v.strictObject({ kind: v.literal('tasks.delete'), queue, key }),
@@ -125,15 +184,23 @@ const state = v.picklist(taskStates);
 const turn = v.strictTuple([integer, whole()]);
 
 export const taskQueries = v.variant('kind', [
-  v.strictObject({ kind: v.literal('tasks.get'), queue, key }),
+  v.strictObject({ kind: v.literal('tasks.get'), queue, key, full }),
   /** Lists tasks in the order of their last change. */
-  v.strictObject({ kind: v.literal('tasks.page'), queue, after: v.optional(whole(), 0), state: v.optional(state) }),
+  v.strictObject({
+    kind: v.literal('tasks.page'),
+    queue,
+    after: v.optional(whole(), 0),
+    state: v.optional(state),
+    full,
+  }),
   /** Lists the distinct criteria of ready tasks, ordered by the position of the first task with each. */
   v.strictObject({ kind: v.literal('tasks.criteria'), queue, after: v.optional(turn) }),
   /** Lists the open questions of all queues. */
-  v.strictObject({ kind: v.literal('tasks.questions') }),
+  v.strictObject({ kind: v.literal('tasks.questions'), full }),
   /** Lists queues by name, starting after the name `after`. */
-  v.strictObject({ kind: v.literal('tasks.queues'), after: v.optional(queue) }),
+  v.strictObject({ kind: v.literal('tasks.queues'), after: v.optional(queue), full }),
+  /** Lists groups by name. The tasks without a group have the name ''. */
+  v.strictObject({ kind: v.literal('tasks.groups'), queue, after: v.optional(v.union([v.literal(''), name])) }),
 ]);
 export type TaskQuery = v.InferOutput<typeof taskQueries>;
 
@@ -144,7 +211,10 @@ export const holder = v.strictObject({
   agent: v.optional(v.string()),
   leaseMs: whole(),
   epoch: whole(),
-  /** Whether the worker has confirmed the task. False if the task was assigned while it waited: it may be dead. */
+  /**
+   * Whether its loss counts against the task. False if the task was assigned while the worker waited, since it may be
+   * dead, and until a suspect task begins.
+   */
   knows: v.boolean(),
 });
 export type Holder = v.InferOutput<typeof holder>;
@@ -157,9 +227,9 @@ const cause = v.variant('code', [
 ]);
 export type Cause = v.InferOutput<typeof cause>;
 
-/** A task as queries return it, and as format 5 stored it. Released clients refuse any other field. */
+/** A task as queries return it, and as format 5 stored it. */
 export const taskRecord = v.strictObject({
-  ...newTask.entries,
+  ...given,
   input: bytes(),
   for: v.optional(bytes()),
   state,
@@ -191,6 +261,12 @@ export const taskRecord = v.strictObject({
   /** Each entry is [question, answer, answering node]. */
   answers: v.optional(v.array(v.strictTuple([v.string(), bytes(), knownNode]))),
   result: v.optional(bytes()),
+  // Only with `full`, which leaves out `answers`.
+  group: v.optional(v.string()),
+  replaced: v.optional(v.literal(true)),
+  failure: v.optional(bytes()),
+  questionId: v.optional(v.string()),
+  position,
 });
 export type TaskRecord = v.InferOutput<typeof taskRecord>;
 
@@ -202,16 +278,36 @@ export const openQuestions = v.array(
     queue: v.string(),
     key: v.string(),
     question: v.string(),
+    id: v.optional(v.string()),
     holder: v.optional(v.strictObject({ node: knownNode, agent: v.optional(v.string()) })),
     changedAt: v.number(),
   }),
 );
 
+const queueTerms = v.strictObject({ paused: v.optional(v.literal(true)), perGroup: v.optional(limits) });
+
 /** How many tasks each queue has in each state, in the order of `taskStates`. */
 export const queuesPage = v.strictObject({
-  queues: v.array(v.strictTuple([v.string(), v.array(whole())])),
+  queues: v.array(v.strictTuple([v.string(), v.array(whole()), v.optional(queueTerms)])),
   next: v.optional(v.string()),
 });
+
+export const groupsPage = v.strictObject({
+  groups: v.array(
+    v.strictObject({
+      group: v.string(),
+      waiting: whole(),
+      ready: whole(),
+      running: whole(),
+      limits,
+      heldBack: v.optional(v.picklist(['paused', 'concurrency', 'order', 'rate'])),
+    }),
+  ),
+  next: v.optional(v.string()),
+});
+
+/** The reply to `tasks.ask` with a `position`: the next position, and the answer if there is one yet. */
+export const askReply = v.strictObject({ position: whole(), answer: v.optional(bytes()) });
 
 export const criteriaPage = v.strictObject({ criteria: v.array(bytes()), next: v.optional(turn) });
 

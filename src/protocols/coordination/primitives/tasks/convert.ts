@@ -4,6 +4,7 @@ import type { Value } from '../../../../base/value.ts';
 import { knownNode } from '../../machine/shapes.ts';
 import { holder, type TaskRecord, taskRecord } from './commands.ts';
 import { dependOn } from './dependencies.ts';
+import { withQuestion } from './questions.ts';
 import { noteSent } from './sent.ts';
 import type { TaskStore } from './store.ts';
 import { newTask } from './task.ts';
@@ -41,6 +42,9 @@ function convertTask(store: TaskStore, queue: string, record: TaskRecord, deadli
   if (typeof error === 'string') store.remark(task, 'error', error, record.errorBy ?? record.addedBy);
   else task.cause = error;
   for (const answer of record.answers ?? []) store.addAnswer(task, answer);
+  for (const asked of [...(record.answers ?? []).map(([one]) => one), ...(question === undefined ? [] : [question])])
+    task.asked = withQuestion(task.asked, asked);
+  if (question !== undefined) task.questionId = version;
   // In the other states, the deadline of the task's list takes over.
   const dueAt = state === 'waiting' || state === 'running' || state === 'asking' ? deadline : undefined;
   store.update(task, { state, version, changedAt, turn, failures, losses, token, holder, former, dueAt });

@@ -6,8 +6,13 @@
  * - `spread`: the tasks that depend on the task `number` have not all followed it yet.
  * - `lost`: the processes of the node `name` up to the epoch `number` still have workers.
  * - `sent`: no outbox repeats its commands any more. `name` is a node id, a space and a queue.
+ * - `added`: nobody resends the addition with the id `number` any more.
+ * - `group`: the rate of a group allows more. `name` is a queue, whose length is `number`, and the group.
+ * - `slot`: the lease of the cancelled task with the token `number` would have ended.
+ * - `review`: the queue `name` has new limits, which not all of its tasks and groups have met yet.
+ * - `assign`: the queue `name` has more tasks for its waiting workers.
  */
-type Purpose = 'sweep' | 'waiter' | 'spread' | 'lost' | 'sent';
+type Purpose = 'sweep' | 'waiter' | 'spread' | 'lost' | 'sent' | 'added' | 'group' | 'slot' | 'review' | 'assign';
 
 export const deadlineKey = (purpose: Purpose, number: number, name = ''): string => `${purpose} ${number} ${name}`;
 

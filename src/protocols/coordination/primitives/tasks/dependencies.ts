@@ -137,7 +137,7 @@ function visit(store: TaskStore, { number, cancelled }: Spread, follower: Task):
 }
 
 /** Ends a task that will never run again, and so needs its dependencies no more. */
-function endForGood(store: TaskStore, task: Task, state: 'done' | 'cancelled'): void {
+export function endForGood(store: TaskStore, task: Task, state: 'done' | 'cancelled'): void {
   const { after, needs } = task;
   end(store, task, state, { needs: [] });
   for (const [, number] of after) store.rows.delete(followers, [number, rankOf(task.priority), task.number]);

@@ -4,7 +4,7 @@ import { checked } from '../../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
-import { isQuorateError, limitedForMs, messageOf } from '../../../../base/errors.ts';
+import { isQuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Activity, Facts, TraceContext, Work } from '../../../../base/reporting/telemetry.ts';
 import { ignorePromise, isThenable, neverUnhandled } from '../../../../base/runtime/emitter.ts';
@@ -14,14 +14,17 @@ import { decodeStored, understood } from '../../client/answers.ts';
 import { encodedWithin } from '../../client/arguments.ts';
 import { isExpected, type RetryOptions, type Sent } from '../../client/client.ts';
 import { grantLost, isLossReason, KeptLease, type Lease, type LossReason } from '../../client/lease.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import type { Answer } from '../../machine/context.ts';
 import { maxValueBytes } from '../../machine/limits.ts';
 import { bytes } from '../../machine/shapes.ts';
-import { changesOf, maxNoteBytes, maxPauseMs, maxTextLength, type TaskRecord } from './commands.ts';
-import { askAgainMs, decodeIfSmall, isAbout, sentences } from './reading.ts';
+import { askReply, changesOf, maxNoteBytes, maxTextLength, type TaskRecord } from './commands.ts';
+import { failureOf, isLossOf } from './failure.ts';
+import { askAgainMs, decodeIfSmall, inFull, isAbout, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { Task } from './tasks.ts';
+import { Trial } from './trial.ts';
 
 /** Longest time that releasing a task may delay shutdown, in milliseconds. */
 const giveBackMs = 1_000;
@@ -34,6 +37,10 @@ export interface HeldTaskParts {
   readonly record: TaskRecord;
   readonly lease: Lease;
   readonly leaseMs: number;
+  /** Whether the record has the fields of format 6. */
+  readonly isFull: boolean;
+  /** Aborts when this node begins to stop. */
+  readonly draining: AbortSignal;
   readonly onEnd: (task: HeldTask) => void;
 }
 
@@ -59,8 +66,9 @@ const questionSchema = v.object({
 export class HeldTask<Input = Value, Result = Value> implements Task<Input, Result> {
   readonly key: string;
   input: Input;
-  /** False if the input is large. Then call `fetchInput`. */
-  readonly hasInput: boolean;
+  readonly group: string | undefined;
+  /** False if the input is large, or the task is a suspect. Then call `prepare`. */
+  readonly isPrepared: boolean;
   readonly note: Value;
   readonly failures: number;
   readonly addedBy: NodeId;
@@ -70,8 +78,8 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   readonly #parts: HeldTaskParts;
   readonly #lease: KeptLease;
   readonly #lost = new AbortController();
-  /** Resolves with a function that builds the command that ends the task. The first decision wins. */
-  readonly #decision = Promise.withResolvers<() => Sent>();
+  /** Resolves with a function that builds the command that ends the task, if there is one. The first decision wins. */
+  readonly #decision = Promise.withResolvers<() => Sent | undefined>();
   #ending: Promise<void> | undefined;
   readonly #sent = Promise.withResolvers<void>();
   /** Resolves when the command that ends the task has been sent, unless a large result must go first. */
@@ -80,13 +88,24 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   #unfit: unknown;
   /** Serializes questions: settles when the previous one has been answered. */
   #asked: Promise<unknown> = Promise.resolve();
+  /** The position of the first stored answer that this worker has not used. */
+  #position: number;
+  #isFull: boolean;
+  readonly #trial: Trial | undefined;
 
   constructor(parts: HeldTaskParts) {
     const { tools, record, lease, leaseMs } = parts;
     this.#parts = parts;
     this.key = record.key;
     this.input = decodeIfSmall(record.input);
-    this.hasInput = referenceIn(record.input) === undefined;
+    this.group = record.group || undefined;
+    this.#position = record.position ?? 0;
+    this.#isFull = parts.isFull;
+    if (record.holder?.knows === false)
+      this.#trial = new Trial(tools, record, (begun) =>
+        this.#submit(this.#command('renew', { begun }), this.#patiently),
+      );
+    this.isPrepared = referenceIn(record.input) === undefined && this.#trial === undefined;
     this.note = record.note && decodeStored(record.note);
     this.failures = record.failures;
     this.addedBy = record.addedBy;
@@ -110,16 +129,22 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   /**
-   * Fetches a large input, while the lease is renewed. Returns false if the task was lost meanwhile, or if the attempt
-   * failed because the input cannot be read. If `signal` aborts, gives the task back and throws.
+   * Waits for a suspect's turn and fetches a large input, while the lease is renewed. Returns false if the task was lost
+   * meanwhile, has to wait elsewhere, or its input cannot be read. If `signal` aborts, gives the task back and throws.
    */
-  async fetchInput(signal: AbortSignal): Promise<boolean> {
+  async prepare(signal: AbortSignal): Promise<boolean> {
     const { client } = this.#parts.tools;
     const patiently = { signal: firstOf(signal, this.signal), withinMs: fetchMs, isPatient: true };
     try {
-      this.input = await client.retry((within) => client.loadValue<Input>(this.#parts.record.input, within), patiently);
-      signal.throwIfAborted();
-      if (!this.signal.aborted) return true;
+      if (this.#trial === undefined || (await this.#trial.begin(patiently.signal))) {
+        const { input } = this.#parts.record;
+        this.input = await client.retry((within) => client.loadValue<Input>(input, within), patiently);
+        signal.throwIfAborted();
+        if (!this.signal.aborted) return true;
+      } else {
+        this.#decision.resolve(() => this.#command('giveBack', { aside: true }));
+        await this.#end().catch((failed: unknown) => this.#report(failed, 'giving back'));
+      }
     } catch (error) {
       if (!this.signal.aborted) {
         if (signal.aborted) await this.stop();
@@ -141,7 +166,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   readonly progress = neverUnhandled(async (note: Value): Promise<void> => {
-    await this.#submit(this.#command('renew', { note: encodedNote(note) }));
+    await this.#submit(this.#command('renew', this.#noted(note)));
   });
 
   finish(result?: Result | PromiseLike<Result>): Promise<void> {
@@ -175,7 +200,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   readonly giveBack = neverUnhandled(async (note?: Value): Promise<void> => {
-    const command = this.#command('giveBack', note === undefined ? {} : { note: encodedNote(note) });
+    const command = this.#command('giveBack', note === undefined ? {} : this.#noted(note));
     this.#decision.resolve(() => command);
     await this.#end();
   });
@@ -185,22 +210,53 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const over = firstOf(this.signal, signal);
     const answer = this.#asked.then(() => this.#ask(question, over));
     this.#asked = answer.catch(() => undefined);
-    return untilAborted(answer, over);
+    try {
+      return await untilAborted(answer, over);
+    } finally {
+      await this.#trial?.resume();
+    }
   }
 
   async #ask(question: string, over: AbortSignal): Promise<Value> {
     const { tools, queue } = this.#parts;
-    const answer = await tools.client.until<Uint8Array>({
+    const { position, answer } = await tools.client.until({
       topic: changesOf(queue),
       isReason: isAbout(this.key),
       everyMs: askAgainMs,
       signal: over,
       read: async (signal) => {
-        const given = this.#accepted(await tools.client.submit(this.#command('ask', { question }), { signal }));
-        return given === undefined ? undefined : understood(bytes(), given);
+        const reply = await this.#askOnce(question, signal);
+        if (reply.answer !== undefined) return { position: reply.position, answer: reply.answer };
+        signal.throwIfAborted();
+        this.#position = reply.position;
+        await this.#trial?.rest();
+        return undefined;
       },
     });
+    // Only now: an answer that comes after the caller has given up is for its next call.
+    this.#position = position;
     return decodeStored(answer);
+  }
+
+  async #askOnce(question: string, signal: AbortSignal): Promise<v.InferOutput<typeof askReply>> {
+    const { client } = this.#parts.tools;
+    const position = this.#position;
+    const isFull = await this.#checkFormat({ signal });
+    const command = this.#command('ask', { question, ...(isFull && { position }) });
+    const reply = this.#accepted(await client.submit(command, { signal }));
+    if (isFull) return understood(askReply, reply);
+    return reply === undefined ? { position } : { position: position + 1, answer: understood(bytes(), reply) };
+  }
+
+  /** The validators may have been upgraded since the task was taken. */
+  async #checkFormat(options: OrderingOptions): Promise<boolean> {
+    this.#isFull ||= (await inFull(this.#parts.tools.client, options)).full === true;
+    return this.#isFull;
+  }
+
+  #noted(note: Value): object {
+    const encoded = encodedWithin(maxNoteBytes, 'A note', note, encodePayload);
+    return { note: encoded, ...(this.#isFull && { position: this.#position }) };
   }
 
   /** Fails the task unless it has already ended, or `finish` is waiting for its result. */
@@ -227,17 +283,17 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   #end(): Promise<void> {
     this.#ending ??= (async () => {
       const command = (await this.#decision.promise)();
-      // The lease is renewed until the answer is here, so also while a large result is uploaded.
-      const options = { withinMs: this.#parts.leaseMs, isPatient: true, need: 'open' } as const;
-      const { result } = command;
+      this.#trial?.end();
+      const result = command?.['result'];
       if (!(result instanceof Uint8Array && result.length > maxValueBytes)) this.#sent.resolve();
       try {
-        await this.#submit(command, options);
+        await this.#conclude(command);
       } catch (error) {
-        if (command.kind !== 'tasks.finish' || isExpected(error) || isQuorateError(error, 'GRANT_LOST')) throw error;
+        if (isQuorateError(error, 'GRANT_LOST')) this.#freeSlot();
+        if (command?.kind !== 'tasks.finish' || isExpected(error) || isQuorateError(error, 'GRANT_LOST')) throw error;
         // There is no room for the result. The task says so, and does not wait for room or for the end of its lease.
         this.#unfit = error;
-        await this.#submit(this.#failure(error), options);
+        await this.#conclude(this.#failure(error));
       } finally {
         this.#lease.end();
         this.#activity?.end();
@@ -248,14 +304,34 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     return this.#ending;
   }
 
-  #failure(error: unknown, retry = true): Sent {
+  /** The lease is renewed until the answer is here, so also while a large result is uploaded. */
+  async #conclude(command: Sent | undefined): Promise<void> {
+    if (command === undefined) throw this.#lost.signal.reason;
+    const options = { ...this.#patiently, need: 'open' } as const;
+    if (command.kind !== 'tasks.fail' || this.#isFull) return this.#submit(command, options);
+    const { failure: _, ...inFormat5 } = command;
+    const isFull = await this.#parts.tools.client.retry((within) => this.#checkFormat(within), options);
+    return this.#submit(isFull ? command : inFormat5, options);
+  }
+
+  get #patiently(): RetryOptions {
+    return { withinMs: this.#parts.leaseMs, isPatient: true };
+  }
+
+  /** A cancelled task counts in its group until its worker has stopped. */
+  #freeSlot(): void {
+    const { tools, queue, record } = this.#parts;
+    if (record.group === undefined) return;
+    tools.client
+      .repeat({ kind: 'tasks.leave', queue, id: record.holder?.id })
+      .catch((error: unknown) => this.#report(error, 'leaving'));
+  }
+
+  /** Returns undefined if the work only stopped because it lost the task. That is a loss, and no failed attempt. */
+  #failure(error: unknown, retry = true): Sent | undefined {
     this.#activity?.end(error);
-    const pauseMs = retry ? limitedForMs(error) : undefined;
-    return this.#command('fail', {
-      error: messageOf(error).toWellFormed().slice(0, maxTextLength).toWellFormed(),
-      retry,
-      ...(pauseMs !== undefined && { pauseMs: Math.min(Math.ceil(pauseMs), maxPauseMs) }),
-    });
+    if (retry && this.#lost.signal.aborted && isLossOf(error, this.token)) return undefined;
+    return this.#command('fail', failureOf(error, { retry, isStopping: this.#parts.draining.aborted }));
   }
 
   #command(verb: string, fields: object = {}): Sent {
@@ -279,11 +355,10 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const lost = grantLost(this.key, this.token, reason);
     this.#activity?.end(lost);
     this.#lost.abort(lost);
+    this.#trial?.end(lost);
     this.#parts.onEnd(this as HeldTask);
   }
 }
-
-const encodedNote = (note: Value): Uint8Array => encodedWithin(maxNoteBytes, 'A note', note, encodePayload);
 
 function reasonOf({ data }: Extract<Answer, { ok: false }>): LossReason {
   return isLossReason(data['reason']) ? data['reason'] : 'unknown';

@@ -1,39 +1,55 @@
 /** The commands that only the holder of a task may send. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
-import { type CommandOf, maxBackoffMs, maxQuestions } from './commands.ts';
+import { startOver } from './adding.ts';
+import { type CommandOf, type Holder, maxBackoffMs } from './commands.ts';
 import { fail, finish } from './dependencies.ts';
-import { refused, tooMany } from './refusals.ts';
-import type { TaskStore } from './store.ts';
-import { answersOf, questionOf, type Task } from './task.ts';
+import { ask, forgetQuestions, takeNote } from './questions.ts';
+import { refused } from './refusals.ts';
+import type { Changes, TaskStore } from './store.ts';
+import type { Task } from './task.ts';
 import { regain, requeue } from './transitions.ts';
 import { nextWaiter } from './workers.ts';
 
 type HolderCommand = CommandOf<'renew' | 'finish' | 'fail' | 'giveBack' | 'ask'>;
 
+/** The longest time for which a task that was given back is kept from workers. */
+const givenBackMs = 1_000;
+
 export function applyAsHolder(store: TaskStore, command: HolderCommand, node: NodeId): Answer {
   const task = store.find(command.queue, command.key);
   if (task === undefined) return refused('GRANT_LOST', { reason: 'unknown' });
   const { former } = task;
-  if (former?.node === node && task.token === command.token)
+  if (former?.node === node && task.token === command.token && mayGoOn(store, task, command))
     regain(store, task, { holder: former, losses: task.losses - 1 }, former.leaseMs);
   const { token, holder, state } = task;
   if (token !== command.token || holder?.node !== node) {
     if (isRepeated(command, task)) return done();
     return refused('GRANT_LOST', { reason: state === 'cancelled' ? 'withdrawn' : 'expired' });
   }
-  if (command.kind === 'tasks.ask') return ask(store, task, command.question, node);
-  if (command.kind === 'tasks.finish') finish(store, task, command.result);
+  if (command.kind === 'tasks.ask') return ask(store, task, command, node);
+  if (command.kind === 'tasks.renew') renew(store, task, holder, command);
+  else if (startOver(store, task)) return done();
+  else if (command.kind === 'tasks.finish') finish(store, task, command.result);
   else if (command.kind === 'tasks.fail') failAttempt(store, task, command, node);
-  else {
-    const { note } = command;
-    const dueAt = store.context.time + holder.leaseMs;
-    if (note !== undefined) store.remark(task, 'note', note, node);
-    if (command.kind === 'tasks.giveBack') giveBack(store, task);
-    else if (note === undefined) store.update(task, { dueAt });
-    else store.change(task, { dueAt });
-  }
+  else giveBack(store, task, command, node);
   return done();
+}
+
+/** The slot of a worker whose lease expired may be taken by now. It can then still report how its work ended. */
+function mayGoOn(store: TaskStore, task: Task, { kind }: HolderCommand): boolean {
+  if (task.group === undefined || (kind !== 'tasks.renew' && kind !== 'tasks.ask')) return true;
+  return store.group(store.queue(task.queue), task.group).readmits(task);
+}
+
+function renew(store: TaskStore, task: Task, holder: Holder, { note, position, begun }: CommandOf<'renew'>): void {
+  const changes: Changes = { dueAt: store.context.time + holder.leaseMs };
+  if (begun !== undefined) changes.holder = { ...holder, knows: begun };
+  if (note === undefined) store.update(task, changes);
+  else {
+    takeNote(store, task, note, holder.node, position);
+    store.change(task, changes);
+  }
 }
 
 /** Returns true for a command that has run, and whose reply was lost. */
@@ -42,10 +58,14 @@ function isRepeated({ kind, token }: HolderCommand, task: Task): boolean {
   return kind === 'tasks.finish' ? task.state === 'done' : kind === 'tasks.fail' || kind === 'tasks.giveBack';
 }
 
-function failAttempt(store: TaskStore, task: Task, { error, retry, pauseMs }: CommandOf<'fail'>, node: NodeId): void {
+function failAttempt(store: TaskStore, task: Task, command: CommandOf<'fail'>, node: NodeId): void {
+  const { error, failure, retry, pauseMs } = command;
   const { context } = store;
   const failures = task.failures + Number(pauseMs === undefined);
   store.remark(task, 'error', error, node);
+  if (failure === undefined) store.dropRemark(task, 'failure');
+  else store.remark(task, 'failure', failure, node);
+  if (pauseMs === undefined) forgetQuestions(store, task);
   if (!retry || failures >= task.attempts) {
     fail(store, task, { failures, cause: undefined });
     return;
@@ -55,23 +75,26 @@ function failAttempt(store: TaskStore, task: Task, { error, retry, pauseMs }: Co
       ? Math.min(maxBackoffMs, task.backoffMs * 2 ** (failures - 1))
       : Math.max(pauseMs, task.backoffMs);
   store.dropRemark(task, 'question');
-  // Move the task to the back, so that other tasks run before the retry.
-  requeue(store, task, { failures, cause: undefined, turn: context.nextToken(), notBefore: context.time + backoffMs });
+  requeue(store, task, {
+    failures,
+    cause: undefined,
+    turn: lateTurn(store, task),
+    notBefore: context.time + backoffMs,
+  });
 }
 
-function giveBack(store: TaskStore, task: Task): void {
+/** Lets other tasks run before the next attempt. A task with a group keeps its place, and the group waits its turn. */
+const lateTurn = ({ context }: TaskStore, task: Task): number =>
+  task.group === undefined ? context.nextToken() : task.turn;
+
+function giveBack(store: TaskStore, task: Task, { note, position, aside }: CommandOf<'giveBack'>, node: NodeId): void {
   const { context } = store;
+  if (note !== undefined) takeNote(store, task, note, node, position);
+  if (aside) {
+    requeue(store, task, { turn: lateTurn(store, task), notBefore: context.time + givenBackMs });
+    return;
+  }
   // Delay the task if no worker is waiting. Otherwise the same worker would take it again immediately.
   const goesOn = task.questionBy !== undefined || nextWaiter(context, store.queue(task.queue)) !== undefined;
-  requeue(store, task, goesOn ? {} : { notBefore: context.time + task.backoffMs });
-}
-
-function ask(store: TaskStore, task: Task, question: string, node: NodeId): Answer {
-  const answered = answersOf(store.rows, task).find(([asked]) => asked === question);
-  if (answered !== undefined) return done(answered[1]);
-  if (questionOf(store.rows, task) === question) return done();
-  if (task.answers >= maxQuestions) return tooMany('questions-per-task', maxQuestions);
-  store.remark(task, 'question', question, node);
-  store.change(task, { state: 'asking' });
-  return done();
+  requeue(store, task, goesOn ? {} : { notBefore: context.time + Math.min(task.backoffMs, givenBackMs) });
 }

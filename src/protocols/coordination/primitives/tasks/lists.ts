@@ -3,6 +3,7 @@ import { understood } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { ReadOptions } from '../../client/ordering.ts';
 import { maxPageQuestions, openQuestions, queuesPage, taskPage, taskStates } from './commands.ts';
+import { inFull } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TaskQuestion, TaskQueueStatus } from './tasks.ts';
 
@@ -12,10 +13,16 @@ export async function listQueues(
   options?: ReadOptions,
 ): Promise<TaskQueueStatus[]> {
   const found: TaskQueueStatus[] = [];
-  for await (const { queues } of client.pagesWithin(prefix, { kind: 'tasks.queues' }, queuesPage, options)) {
-    for (const [queue, counts] of queues.filter(([name]) => name.startsWith(prefix))) {
+  const query = { kind: 'tasks.queues', ...(await inFull(client, options)) };
+  for await (const { queues } of client.pagesWithin(prefix, query, queuesPage, options)) {
+    for (const [queue, counts, { paused, perGroup } = {}] of queues.filter(([name]) => name.startsWith(prefix))) {
       const tasks = Object.fromEntries(taskStates.map((state, at) => [state, counts[at] ?? 0]));
-      found.push({ queue, tasks: tasks as TaskQueueStatus['tasks'] });
+      found.push({
+        queue,
+        tasks: tasks as TaskQueueStatus['tasks'],
+        ...(paused && { paused }),
+        ...(perGroup && { perGroup }),
+      });
     }
   }
   return found;
@@ -31,11 +38,16 @@ export async function listQuestions(
   prefix: string,
   options?: ReadOptions,
 ): Promise<TaskQuestion[]> {
-  const oldest = understood(openQuestions, accepted(await client.query({ kind: 'tasks.questions' }, options)));
+  const query = { kind: 'tasks.questions', ...(await inFull(client, options)) };
+  const oldest = understood(openQuestions, accepted(await client.query(query, options)));
   const wanted = oldest.filter(({ queue }) => queue.startsWith(prefix));
   const isComplete = oldest.length < maxPageQuestions || wanted.length === oldest.length;
   if (!isComplete) return questionsByQueue(client, prefix, options);
-  return wanted.map(({ holder, ...question }) => ({ ...question, holder: holder && { agent: undefined, ...holder } }));
+  return wanted.map(({ holder, id, ...question }) => ({
+    ...question,
+    ...(id !== undefined && { id }),
+    holder: holder && { agent: undefined, ...holder },
+  }));
 }
 
 async function questionsByQueue(client: CommandClient, prefix: string, options?: ReadOptions): Promise<TaskQuestion[]> {
@@ -43,14 +55,15 @@ async function questionsByQueue(client: CommandClient, prefix: string, options?:
   const found = new Map<number, TaskQuestion>();
   for (const { queue, tasks: counts } of await listQueues(client, prefix, options)) {
     if (counts.asking === 0) continue;
-    const query = { kind: 'tasks.page', queue, state: 'asking' };
+    const query = { kind: 'tasks.page', queue, state: 'asking', ...(await inFull(client, options)) };
     for await (const { tasks } of client.pages(query, taskPage, ({ next }) => next, options)) {
-      for (const { number, key, question, holder, changedAt } of tasks) {
+      for (const { number, key, question, questionId: id, holder, changedAt } of tasks) {
         if (question === undefined) continue;
         found.set(number, {
           queue,
           key,
           question,
+          ...(id !== undefined && { id }),
           changedAt,
           holder: holder && { node: holder.node, agent: holder.agent },
         });

@@ -1,11 +1,13 @@
 /** Validates and encodes new tasks, and splits them into commands. */
+import { hash } from 'node:crypto';
 import * as v from 'valibot';
-import { checkCall, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { checkCall, invalid, numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { encodedWithin, givenName } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
+import { maxAfter, maxAheadMs, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
+import { inFull } from './reading.ts';
 import type { NewTask } from './tasks.ts';
 
 const defaultAttempts = 5;
@@ -22,6 +24,9 @@ const newTaskArguments = v.object({
   notBefore: v.optional(
     v.union([v.date(), v.pipe(v.number(), v.finite())], 'must be a date, or milliseconds since 1970'),
   ),
+  delayMs: v.optional(numberFrom(0, maxAheadMs)),
+  group: v.optional(givenName),
+  replace: v.optional(v.boolean('must be true or false')),
   attempts: v.optional(wholeFrom(1, maxAttempts)),
   maxLosses: v.optional(wholeFrom(1, 1_000_000)),
   backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
@@ -40,9 +45,31 @@ function newKey(tools: CoordinationTools): string {
   return stamp.toString(16).padStart(14, '0') + Buffer.from(tools.rng.bytes(9)).toString('hex');
 }
 
+/** Returns a random id for `addId`. */
+export const newAddId = ({ rng }: CoordinationTools): number => Buffer.from(rng.bytes(6)).readUIntBE(0, 6);
+
+function checkCombination(
+  { clock }: CoordinationTools,
+  { key, after, notBefore, delayMs, replace }: NewTask<unknown>,
+): void {
+  const refuse = (field: string, problem: string): never => {
+    throw invalid('The task cannot be added', { [field]: problem });
+  };
+  if (notBefore !== undefined && delayMs !== undefined) refuse('delayMs', 'cannot be combined with notBefore');
+  // A simulated clock may really be in 1970.
+  if (typeof notBefore === 'number' && notBefore > 0 && notBefore <= maxAheadMs && clock.wallNow() > 10 * maxAheadMs)
+    refuse(
+      'notBefore',
+      `is a time in milliseconds since 1970, and ${notBefore} is in that year. For a delay, use delayMs`,
+    );
+  if (replace && key === undefined) refuse('replace', 'needs the key of the task to replace');
+  if (replace && after !== undefined && after.length > 0) refuse('replace', 'cannot be combined with after');
+}
+
 /** Encodes a task for the validators. Throws the same argument errors as `add`. */
 export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>): NewTaskCommand {
   checkCall('a task', newTaskArguments, task);
+  checkCombination(tools, task);
   const { input, key = newKey(tools), priority = 0, after = [], notBefore = 0 } = task;
   const { attempts = defaultAttempts, backoffMs = defaultBackoffMs } = task;
   compileCriteria(task.for);
@@ -53,12 +80,30 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
     attempts,
     backoffMs,
     ...(task.maxLosses !== undefined && { maxLosses: task.maxLosses }),
+    ...(task.group !== undefined && { group: task.group }),
+    ...(task.delayMs !== undefined && { delayMs: Math.ceil(task.delayMs) }),
+    ...(task.replace && { replace: true, addId: newAddId(tools) }),
     // The encoding is canonical, so that adding the same task again is recognized.
     input: encodeLarge('The input of a task', input),
     notBefore: Math.max(0, Math.ceil(Number(notBefore))),
     // The encoding is canonical, so that tasks with equal criteria share one ready list.
     ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
   };
+}
+
+/** Encodes a task that an outbox has kept. Whichever node sends the message `origin`, it is one addition. */
+export async function keptTaskCommand(
+  tools: CoordinationTools,
+  task: NewTask<unknown>,
+  origin: string,
+  signal: AbortSignal,
+): Promise<NewTaskCommand> {
+  // An earlier release accepted any number, and what was accepted must be sent.
+  const notBefore =
+    typeof task.notBefore === 'number' ? new Date(Math.max(0, Math.ceil(task.notBefore))) : task.notBefore;
+  const command = newTaskCommand(tools, { ...task, notBefore });
+  if (!command.replace && !(await inFull(tools.client, { signal })).full) return command;
+  return { ...command, addId: hash('sha256', origin, 'buffer').readUIntBE(0, 6) };
 }
 
 /**
@@ -68,8 +113,10 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
 export function firstPart(tasks: readonly NewTaskCommand[], from: number): NewTaskCommand[] {
   let to = from;
   for (let bytes = 0; to < tasks.length; to++) {
-    const { input, key, after, for: criteria } = tasks[to] as NewTaskCommand;
+    const { input, key, after, for: criteria, group, replace } = tasks[to] as NewTaskCommand;
     bytes += 160 + input.length + (criteria?.length ?? 0) + 3 * (key + after.join('')).length;
+    // These write more rows, of which one command may touch only so many.
+    if (group !== undefined || replace) bytes += 400 + 3 * (group?.length ?? 0);
     if (to > from && bytes > maxAddedBytes) break;
   }
   return tasks.slice(from, to);

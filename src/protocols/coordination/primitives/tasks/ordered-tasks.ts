@@ -1,7 +1,6 @@
 /** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
 
-import * as v from 'valibot';
-import { checkCall, checked, functionOf, oneOf, wholeFrom } from '../../../../base/checks/arguments.ts';
+import { checkCall, checked } from '../../../../base/checks/arguments.ts';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
@@ -12,31 +11,41 @@ import { understood } from '../../client/answers.ts';
 import {
   checkNames,
   encodedWithin,
-  givenName,
   orderingArguments,
-  orderingOptions,
   readArguments,
-  readOptions,
   signalArguments,
-  waitingOptions,
 } from '../../client/arguments.ts';
 import type { RetryOptions, Sent } from '../../client/client.ts';
 import { underLease } from '../../client/lease.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
-import { deletedPart, endedStates, maxKeepMs, maxNoteBytes, type NewTaskCommand, taskStates } from './commands.ts';
+import {
+  answerArguments,
+  deleteArguments,
+  getArguments,
+  limitsArguments,
+  listArguments,
+  manageArguments,
+  queueArguments,
+  setLimitsArguments,
+  takeArguments,
+  workArguments,
+  workerArguments,
+} from './arguments.ts';
+import { deletedPart, endedStates, maxNoteBytes, type NewTaskCommand } from './commands.ts';
 import { workOn } from './held-task.ts';
 import { listQuestions, listQueues } from './lists.ts';
-import { firstPart, newTaskCommand } from './new-task.ts';
+import { firstPart, newAddId, newTaskCommand } from './new-task.ts';
 import { TaskReader } from './reader.ts';
-import { sentences } from './reading.ts';
+import { inFull, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
-import { defaultLeaseMs, type Held, type QueueFields, Taker } from './taker.ts';
+import { defaultLeaseMs, type Held, type QueueFields, Taker, type TakerParts } from './taker.ts';
 import type {
+  GroupLimits,
   NewTask,
   QueueOptions,
   Task,
+  TaskGroupStatus,
   TaskInfo,
   TaskQuestion,
   TaskQueueStatus,
@@ -53,37 +62,15 @@ interface Abortable {
   readonly signal?: AbortSignal | undefined;
 }
 
-const takeArguments = v.object({
-  as: v.optional(givenName),
-  leaseMs: v.optional(wholeFrom(minLeaseMs, maxLeaseMs)),
-  ...waitingOptions,
-});
-const workerArguments = v.object({
-  ...v.pick(takeArguments, ['as', 'leaseMs', 'signal']).entries,
-  concurrency: v.optional(wholeFrom(1, 10_000)),
-});
-const workArguments = v.object({ ...workerArguments.entries, handler: functionOf() });
-const getArguments = v.object({ key: givenName, ...readOptions });
-const manageArguments = v.object({ key: givenName, ...orderingOptions });
-const listArguments = v.object({
-  ...readOptions,
-  state: v.optional(oneOf(...taskStates)),
-  largeValues: v.optional(v.boolean('must be true or false')),
-});
-const deleteArguments = v.object({ ...orderingOptions, state: v.optional(oneOf(...endedStates)) });
-const keepMs = v.optional(
-  v.custom<number>(
-    (ms) => ms === Number.POSITIVE_INFINITY || v.is(wholeFrom(0, maxKeepMs), ms),
-    'must be whole milliseconds from 0 to a hundred years, or Infinity',
-  ),
-);
-const queueArguments = v.object({ keepDoneMs: keepMs, keepFailedMs: keepMs });
+/** The caller of `inOrder` gets the outcome. */
+const ignore = (): void => undefined;
 
 export class OrderedTasks implements TaskQueues {
   readonly #tools: CoordinationTools;
   readonly #held: Held = new Map();
   readonly #draining = new AbortController();
   readonly #stopping = new AbortController();
+  #prepared: Promise<void> = Promise.resolve();
 
   constructor(tools: CoordinationTools) {
     this.#tools = tools;
@@ -93,9 +80,18 @@ export class OrderedTasks implements TaskQueues {
     checkNames({ queue });
     const { keepDoneMs: doneMs, keepFailedMs: failedMs } = checked(queueArguments, options ?? {});
     const fields = doneMs === undefined && failedMs === undefined ? { queue } : { queue, keep: { doneMs, failedMs } };
+    const perGroup =
+      options?.perGroup === undefined ? undefined : checkCall('perGroup', limitsArguments, options.perGroup);
     const [draining, stopping] = [this.#draining.signal, this.#stopping.signal];
-    return new TaskQueue<Input, Result>(this.#tools, fields, this.#held, draining, stopping);
+    const shared = { tools: this.#tools, held: this.#held, draining, stopping, inOrder: this.#inOrder };
+    return new TaskQueue<Input, Result>({ ...shared, fields, perGroup });
   }
+
+  readonly #inOrder = async <T>(prepared: Promise<T>): Promise<T> => {
+    const before = this.#prepared;
+    this.#prepared = before.then(() => prepared).then(ignore, ignore);
+    return (await Promise.all([prepared, before]))[0];
+  };
 
   async openQuestions(options?: ReadOptions, prefix = ''): Promise<readonly TaskQuestion[]> {
     checkCall('openQuestions', readArguments, options);
@@ -120,6 +116,13 @@ export class OrderedTasks implements TaskQueues {
   }
 }
 
+interface QueueParts extends Omit<TakerParts, 'ensureLimits'> {
+  readonly perGroup: GroupLimits | undefined;
+  readonly stopping: AbortSignal;
+  /** Resolves after all earlier calls on this node, so that tasks are added in the order of the calls of `add`. */
+  readonly inOrder: <T>(prepared: Promise<T>) => Promise<T>;
+}
+
 class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   readonly name: string;
   readonly #tools: CoordinationTools;
@@ -129,12 +132,17 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   /** Aborts when this node stops taking tasks. */
   readonly #draining: AbortSignal;
   readonly #stopping: AbortSignal;
+  readonly #inOrder: QueueParts['inOrder'];
+  /** The handle's `perGroup`, until the validators have it. */
+  #unsetLimits: GroupLimits | undefined;
 
-  constructor(tools: CoordinationTools, fields: QueueFields, held: Held, draining: AbortSignal, stopping: AbortSignal) {
+  constructor({ tools, fields, held, draining, stopping, inOrder, perGroup }: QueueParts) {
+    this.#inOrder = inOrder;
+    this.#unsetLimits = perGroup;
     this.name = fields.queue;
     this.#tools = tools;
     this.#fields = fields;
-    this.#taker = new Taker(tools, fields, held);
+    this.#taker = new Taker({ tools, fields, held, draining, ensureLimits: (options) => this.#ensureLimits(options) });
     this.#reader = new TaskReader(tools.client, fields.queue);
     this.#draining = draining;
     this.#stopping = stopping;
@@ -145,12 +153,15 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   async add(given: NewTask<Input> | readonly NewTask<Input>[], options?: OrderingOptions): Promise<string | string[]> {
     checkCall('tasks.add', orderingArguments, options);
     const isOne = !Array.isArray(given);
-    const tasks = (isOne ? [given as NewTask<Input>] : (given as readonly NewTask<Input>[])).map((one) =>
-      newTaskCommand(this.#tools, one),
-    );
-    const { telemetry } = this.#tools;
+    const all = isOne ? [given as NewTask<Input>] : (given as readonly NewTask<Input>[]);
+    const tasks = all.map((one) => newTaskCommand(this.#tools, one));
+    const { client, telemetry } = this.#tools;
     const work = () => workOn(this.name, 'send', { 'messaging.batch.message_count': tasks.length });
     await during(telemetry, work, async (trace) => {
+      // Only a key that the user chose can be that of a cancelled task.
+      const named = tasks.filter((_, at) => all[at]?.key !== undefined);
+      const prepared = this.#ensureLimits(options).then(() => (named.length > 0 ? inFull(client, options) : undefined));
+      if ((await this.#inOrder(prepared))?.full) for (const task of named) task.addId ??= newAddId(this.#tools);
       const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
       for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
         part = firstPart(added, at);
@@ -227,14 +238,50 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     return closable(options.signal, (over) => this.#reader.watch(over));
   }
 
-  async answer(key: string, answer: Value, options?: OrderingOptions): Promise<void> {
+  async answer(key: string, answer: Value, options: Parameters<Tasks['answer']>[2] = {}): Promise<void> {
+    checkCall('tasks.answer', answerArguments, options, { key });
+    const { question, ...rest } = options;
     const encoded = encodedWithin(maxNoteBytes, 'An answer', answer, encodePayload);
-    if (await this.#manage('answer', key, options, { answer: encoded })) return;
+    const { seen } = this.#reader;
+    const read = seen.get(key) ?? '';
+    const meant =
+      question === undefined ? (await inFull(this.#tools.client, rest)).full && { seen: read } : { question };
+    if (await this.#submit({ kind: 'tasks.answer', key, answer: encoded, ...meant }, rest)) {
+      if (seen.get(key) === (question ?? read)) seen.delete(key);
+      return;
+    }
     throw new QuorateError(
       'NOT_FOUND',
       `Task '${key}' in '${this.name}' has no open question, or does not exist. Use openQuestions to list them.`,
       { key },
     );
+  }
+
+  async pause(options?: OrderingOptions): Promise<void> {
+    checkCall('tasks.pause', orderingArguments, options);
+    await this.#submit({ kind: 'tasks.pause', paused: true }, options);
+  }
+
+  async resume(options?: OrderingOptions): Promise<void> {
+    checkCall('tasks.resume', orderingArguments, options);
+    await this.#submit({ kind: 'tasks.pause', paused: false }, options);
+  }
+
+  async setLimits(given: GroupLimits, options: Parameters<Tasks['setLimits']>[1] = {}): Promise<void> {
+    checkCall('tasks.setLimits', setLimitsArguments, options, { limits: given });
+    const { group, ...rest } = options;
+    const limits = checkCall('the limits', limitsArguments, given);
+    await this.#submit({ kind: 'tasks.limit', group, limits }, rest);
+    if (group === undefined) this.#unsetLimits = undefined;
+  }
+
+  async #ensureLimits(options: OrderingOptions | undefined): Promise<void> {
+    if (this.#unsetLimits !== undefined) await this.setLimits(this.#unsetLimits, options);
+  }
+
+  groups(options?: ReadOptions): AsyncIterable<TaskGroupStatus> {
+    checkCall('tasks.groups', readArguments, options);
+    return this.#reader.groups(options);
   }
 
   cancel(key: string, options?: OrderingOptions): Promise<boolean> {
@@ -264,9 +311,9 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     return total;
   }
 
-  async #manage(verb: string, key: string, options: OrderingOptions | undefined, fields = {}): Promise<boolean> {
+  async #manage(verb: string, key: string, options: OrderingOptions | undefined): Promise<boolean> {
     checkCall(`tasks.${verb}`, manageArguments, options, { key });
-    return (await this.#submit({ kind: `tasks.${verb}`, key, ...fields }, options)) === true;
+    return (await this.#submit({ kind: `tasks.${verb}`, key }, options)) === true;
   }
 
   async #submit(command: Sent, options: RetryOptions | undefined): Promise<Value> {

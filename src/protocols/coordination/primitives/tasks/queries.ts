@@ -3,8 +3,21 @@ import { encodePayload } from '../../../../base/encoding/payload.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { RowReader } from '../../machine/rows.ts';
 import { maxPageQuestions, type TaskQuery, type TaskRecord, taskStates } from './commands.ts';
+import { groups } from './group.ts';
 import { allLists, queues } from './queue.ts';
-import { asking, heads, listed, lists, numbers, questionOf, rankOf, readTask, recordOf, type Task } from './task.ts';
+import {
+  asking,
+  heads,
+  listed,
+  lists,
+  numbers,
+  questionIdOf,
+  questionOf,
+  rankOf,
+  readTask,
+  recordOf,
+  type Task,
+} from './task.ts';
 import type { TaskState } from './tasks.ts';
 
 /** Maximum number of tasks, and of their bytes, in one page. */
@@ -12,34 +25,37 @@ const maxPageTasks = 128;
 const maxPageBytes = 64 * 1024;
 const maxPageCriteria = 64;
 const maxPageQueues = 64;
+const maxPageGroups = 64;
 
 export function answerTo(query: TaskQuery, rows: RowReader): Value {
   switch (query.kind) {
     case 'tasks.get': {
       const number = rows.get(numbers, [query.queue, query.key]);
-      return number === undefined ? undefined : recordOf(rows, readTask(rows, number) as Task);
+      return number === undefined ? undefined : recordOf(rows, readTask(rows, number) as Task, query.full);
     }
     case 'tasks.page':
-      return page(rows, query.queue, query.after, query.state);
+      return page(rows, query);
     case 'tasks.criteria':
       return criteria(rows, query.queue, query.after);
     case 'tasks.questions':
-      return [...rows.range(asking, []).take(maxPageQuestions)].map(([[number]]) => question(rows, number));
+      return [...rows.range(asking, []).take(maxPageQuestions)].map(([[number]]) => question(rows, number, query.full));
     case 'tasks.queues':
-      return queuesAfter(rows, query.after);
+      return queuesAfter(rows, query.after, query.full);
+    case 'tasks.groups':
+      return groupsAfter(rows, query.queue, query.after);
   }
 }
 
 function listsOf(state: TaskState): number[] {
-  if (state === 'ready') return [lists.ready, lists.plain];
+  if (state === 'ready') return [lists.ready, lists.plain, lists.grouped];
   return state === 'done' ? [lists.done, lists.needed] : [lists[state]];
 }
 
-function page(rows: RowReader, queue: string, after: number, state: TaskState | undefined): Value {
+function page(rows: RowReader, { queue, after, state, full }: Extract<TaskQuery, { kind: 'tasks.page' }>): Value {
   const tasks: TaskRecord[] = [];
   let bytes = 0;
   for (const number of byVersion(rows, queue, state === undefined ? allLists : listsOf(state), after)) {
-    const record = recordOf(rows, readTask(rows, number) as Task);
+    const record = recordOf(rows, readTask(rows, number) as Task, full);
     bytes += encodePayload(record, Number.POSITIVE_INFINITY).length;
     if (tasks.length === maxPageTasks || (bytes > maxPageBytes && tasks.length > 0))
       return { tasks, next: tasks.at(-1)?.version };
@@ -72,20 +88,32 @@ function criteria(rows: RowReader, queue: string, after: readonly [priority: num
   return { criteria: found.map(([, wanted]) => wanted), next: last && [rankOf(last[1]), last[2]] };
 }
 
-function question(rows: RowReader, number: number): Value {
+function question(rows: RowReader, number: number, isFull = false): Value {
   const task = readTask(rows, number) as Task;
   const { queue, key, holder, changedAt } = task;
   const by = holder && { holder: { node: holder.node, ...(holder.agent !== undefined && { agent: holder.agent }) } };
-  return { queue, key, question: questionOf(rows, task), ...by, changedAt };
+  return { queue, key, question: questionOf(rows, task), ...by, changedAt, ...(isFull && { id: questionIdOf(task) }) };
 }
 
-function queuesAfter(rows: RowReader, after: string | undefined): Value {
+function queuesAfter(rows: RowReader, after: string | undefined, isFull = false): Value {
   const found = [
     ...rows.range(queues, [], { after: after === undefined ? undefined : [after] }).take(maxPageQueues + 1),
   ];
-  const counted = found.slice(0, maxPageQueues).map(([[name], [counts]]) => {
+  const counted = found.slice(0, maxPageQueues).map(([[name], row]) => {
+    const [counts, { isPaused, limits } = {}] = [row[0], row[7]];
     const countOf = (state: TaskState): number => listsOf(state).reduce((sum, list) => sum + (counts[list] ?? 0), 0);
-    return [name, taskStates.map(countOf)] as const;
+    const terms = { ...(isPaused && { paused: true }), ...(limits && { perGroup: { ...limits } }) };
+    return [name, taskStates.map(countOf), ...(isFull ? [terms] : [])] as const;
   });
   return { queues: counted, next: found.length > maxPageQueues ? counted.at(-1)?.[0] : undefined };
+}
+
+function groupsAfter(rows: RowReader, queue: string, after: string | undefined): Value {
+  const { isPaused, limits } = rows.get(queues, [queue])?.[7] ?? {};
+  const all = rows.range(groups, [queue], { after: after === undefined ? undefined : [queue, after] });
+  const found = [...all.take(maxPageGroups)].map(([[, group], [[waiting, ready, running], own, reason]]) => {
+    const heldBack = isPaused && ready > 0 ? 'paused' : reason;
+    return { group, waiting, ready, running, limits: { ...limits, ...own }, heldBack };
+  });
+  return { groups: found, next: found[maxPageGroups - 1]?.group };
 }

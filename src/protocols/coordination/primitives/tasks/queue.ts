@@ -10,6 +10,7 @@ import { type Payer, table } from '../../machine/rows.ts';
 import { defaultKeepDoneMs, defaultKeepFailedMs, type Keep, keepOpenMs } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
 import { isReadyList, lists } from './task.ts';
+import type { GroupLimits } from './tasks.ts';
 
 /** Even when space is short, an ended task stays this long, so that whoever waits for its result can read it. */
 const graceMs = 60_000;
@@ -20,6 +21,22 @@ const graceMs = 60_000;
  */
 type Sweep = readonly [changedAt: number, isGrace: boolean];
 
+/** How far new limits have got: the stage of `review` in `limits.ts`, and the last version or group in it. */
+export type Review = readonly [stage: number, after: number | string | undefined];
+
+/** What most queues lack. */
+export interface Terms {
+  readonly isPaused?: true | undefined;
+  /** The time before it does not count towards abandoning a task. */
+  readonly resumedAt?: number | undefined;
+  readonly limits?: GroupLimits | undefined;
+  readonly review?: Review | undefined;
+  /** Set while the review gives the tasks without a group to the group ''. No task may begin meanwhile. */
+  readonly isAdopting?: true | undefined;
+  /** The turn of the tasks without a group, among the groups. */
+  readonly turn?: number | undefined;
+}
+
 type QueueRow = readonly [
   counts: number[],
   sweeps: (Sweep | undefined)[],
@@ -28,23 +45,29 @@ type QueueRow = readonly [
   payer: NodeId,
   keepDoneMs: number | undefined,
   keepFailedMs: number | undefined,
+  terms?: Terms,
 ];
 
-/** A queue has a row while it has tasks or waiting workers. */
+/** A queue has a row while it has tasks, waiting workers or limits, or is paused. */
 export const queues = table<[name: string], QueueRow>('tasks.queue');
 
 export const allLists: readonly number[] = Object.values(lists);
 /** The lists whose tasks may be removed. */
 export const endedLists: readonly number[] = [lists.done, lists.failed, lists.cancelled];
 
+const noTerms: Terms = {};
+
 export class Queue {
   readonly name: string;
+  readonly payer: Payer;
+  /** Whether this call may have let tasks begin, other than by `requeue`. */
+  isStirred = false;
   readonly #context: RowContext;
-  readonly #payer: Payer;
   readonly #counts: number[];
   readonly #sweeps: (Sweep | undefined)[];
   readonly #isStored: boolean;
   #keep: Keep;
+  #terms: Terms | undefined;
   #waiters: number;
   #nextPlace: number;
   #hasChanged = false;
@@ -59,8 +82,27 @@ export class Queue {
     this.#sweeps = row?.[1] ?? [];
     this.#waiters = row?.[2] ?? 0;
     this.#nextPlace = row?.[3] ?? 0;
-    this.#payer = { node: row?.[4] ?? node, name };
+    this.payer = { node: row?.[4] ?? node, name };
     this.#keep = { doneMs: row?.[5], failedMs: row?.[6] };
+    this.#terms = row?.[7];
+  }
+
+  get terms(): Terms {
+    return this.#terms ?? noTerms;
+  }
+
+  setTerms(changes: Terms): void {
+    const entries = Object.entries({ ...this.#terms, ...changes }).filter(([, value]) => value !== undefined);
+    this.#terms = entries.length === 0 ? undefined : Object.fromEntries(entries);
+    this.#hasChanged = true;
+  }
+
+  setPaused(isPaused: boolean): void {
+    const ready = allLists.filter(isReadyList);
+    for (const list of ready) this.cancelSweep(list);
+    const { time } = this.#context;
+    this.setTerms(isPaused ? { isPaused } : { isPaused: undefined, resumedAt: time });
+    for (const list of ready) if (this.count(list) > 0) this.sweepFor(list, time);
   }
 
   get hasWaiters(): boolean {
@@ -73,7 +115,8 @@ export class Queue {
 
   /** Returns when a task that entered this list at `changedAt` must leave it. `isShort`: space is needed. */
   dueAt(list: number, changedAt: number, isShort = false): number {
-    if (isReadyList(list)) return changedAt + keepOpenMs;
+    const { isPaused, resumedAt = 0 } = this.terms;
+    if (isReadyList(list) && !isPaused) return Math.max(changedAt, resumedAt) + keepOpenMs;
     if (!endedLists.includes(list)) return Number.POSITIVE_INFINITY;
     const usualMs = list === lists.failed ? defaultKeepFailedMs : defaultKeepDoneMs;
     return changedAt + (this.#chosenMs(list) ?? (isShort ? graceMs : usualMs));
@@ -128,7 +171,7 @@ export class Queue {
     const sweep = [changedAt, earliest < latest && earliest > this.#context.time] as const;
     this.#sweeps[list] = sweep;
     this.#hasChanged = true;
-    this.#context.schedule(this.#deadline(list, sweep), this.#payer);
+    this.#context.schedule(this.#deadline(list, sweep), this.payer);
   }
 
   cancelSweep(list: number): void {
@@ -148,7 +191,8 @@ export class Queue {
   save(): void {
     if (!this.#hasChanged) return;
     const { rows } = this.#context;
-    if (this.#waiters === 0 && this.#counts.every((count) => count === 0)) {
+    const { isPaused, limits, review } = this.terms;
+    if (this.#waiters === 0 && !(isPaused || limits || review) && this.#counts.every((count) => count === 0)) {
       for (const list of allLists) this.cancelSweep(list);
       if (this.#isStored) rows.delete(queues, [this.name]);
       return;
@@ -159,10 +203,10 @@ export class Queue {
       this.#sweeps,
       this.#waiters,
       this.#nextPlace,
-      this.#payer.node,
+      this.payer.node,
       doneMs,
       failedMs,
     ] as const;
-    rows.put(queues, [this.name], row, this.#payer);
+    rows.put(queues, [this.name], this.#terms === undefined ? row : [...row, this.#terms], this.payer);
   }
 }

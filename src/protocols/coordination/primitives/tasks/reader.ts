@@ -3,17 +3,23 @@ import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError } from '../../../../base/errors.ts';
 import { duration } from '../../../../base/reporting/duration.ts';
 import { endsNormally } from '../../../../base/runtime/closable.ts';
+import { reviveThrown } from '../../../../base/thrown.ts';
 import { isReleased, understood } from '../../client/answers.ts';
 import type { CommandClient } from '../../client/client.ts';
 import type { OrderingOptions, ReadOptions } from '../../client/ordering.ts';
-import { changesOf, type TaskRecord, taskPage, taskRecord } from './commands.ts';
-import { askAgainMs, errorOf, infoOf, isAbout } from './reading.ts';
+import { changesOf, groupsPage, type TaskRecord, taskPage, taskRecord } from './commands.ts';
+import { askAgainMs, errorOf, inFull, infoOf, isAbout } from './reading.ts';
 import { accepted } from './refusals.ts';
-import type { TaskInfo, Tasks } from './tasks.ts';
+import type { TaskGroupStatus, TaskInfo, Tasks } from './tasks.ts';
+
+/** For how many tasks a handle remembers the question that it has read. */
+const maxSeen = 10_000;
 
 export class TaskReader<Input, Result> {
   readonly #client: CommandClient;
   readonly #queue: string;
+  /** The id of the question that each task had when this handle's user last read it, oldest first. */
+  readonly seen = new Map<string, string>();
 
   constructor(client: CommandClient, queue: string) {
     this.#client = client;
@@ -21,7 +27,7 @@ export class TaskReader<Input, Result> {
   }
 
   get(key: string, options: ReadOptions | undefined): Promise<TaskInfo<Input, Result> | undefined> {
-    return this.#read(key, options, async (record) => record && this.#loaded(record, options));
+    return this.#read(key, options, async (record) => record && this.#shown(await this.#loaded(record, options)));
   }
 
   result(key: string, { signal, timeoutMs: afterMs }: OrderingOptions): Promise<Result> {
@@ -45,15 +51,30 @@ export class TaskReader<Input, Result> {
 
   async *list(options: NonNullable<Parameters<Tasks['list']>[0]>): AsyncGenerator<TaskInfo<Input, Result>, void> {
     const { state, largeValues = true, ...rest } = options;
-    const query = { kind: 'tasks.page', queue: this.#queue, state };
+    const query = { kind: 'tasks.page', queue: this.#queue, state, ...(await inFull(this.#client, rest)) };
     const yielded = new NumberSet();
     for await (const { tasks } of this.#client.pages(query, taskPage, ({ next }) => next, rest)) {
       // A task that changes during the listing appears again on a later page.
       for (const record of tasks.filter(({ number }) => yielded.add(number))) {
         const info = largeValues ? await this.#listed(record, rest) : withoutLargeValues<Input, Result>(record);
-        if (info !== undefined) yield info;
+        if (info !== undefined) yield this.#shown(info);
       }
     }
+  }
+
+  async *groups(options: ReadOptions | undefined): AsyncGenerator<TaskGroupStatus, void> {
+    const query = { kind: 'tasks.groups', queue: this.#queue };
+    for await (const { groups } of this.#client.pages(query, groupsPage, ({ next }) => next, options))
+      for (const { group, heldBack, ...rest } of groups) yield { group: group || undefined, ...rest, heldBack };
+  }
+
+  #shown(info: TaskInfo<Input, Result>): TaskInfo<Input, Result> {
+    const { key, questionId } = info;
+    if (questionId === undefined) return info;
+    this.seen.delete(key);
+    this.seen.set(key, questionId);
+    if (this.seen.size > maxSeen) this.seen.delete(this.seen.keys().next().value as string);
+    return info;
   }
 
   async *watch(signal: AbortSignal | undefined): AsyncGenerator<TaskInfo<Input, Result>, void> {
@@ -62,7 +83,8 @@ export class TaskReader<Input, Result> {
     const pages = client.watch({
       topic: changesOf(this.#queue),
       read: async (over) => {
-        const answer = await client.query({ kind: 'tasks.page', queue: this.#queue, after }, { signal: over });
+        const query = { kind: 'tasks.page', queue: this.#queue, after, ...(await inFull(client, { signal: over })) };
+        const answer = await client.query(query, { signal: over });
         return understood(taskPage, accepted(answer));
       },
       isNews: ({ tasks }) => tasks.length > 0,
@@ -75,7 +97,7 @@ export class TaskReader<Input, Result> {
         for (const record of tasks) {
           after = record.version;
           const info = await client.retry((within) => this.#listed(record, within), patiently);
-          if (info !== undefined) yield info;
+          if (info !== undefined) yield this.#shown(info);
         }
       }
     } catch (error) {
@@ -90,13 +112,14 @@ export class TaskReader<Input, Result> {
     use: (record: TaskRecord | undefined) => Promise<T>,
   ): Promise<T> {
     for (let released: number | undefined, within = options; ; within = { ...options, consistency: 'linearizable' }) {
-      const found = accepted(await this.#client.query({ kind: 'tasks.get', queue: this.#queue, key }, within));
+      const query = { kind: 'tasks.get', queue: this.#queue, key, ...(await inFull(this.#client, within)) };
+      const found = accepted(await this.#client.query(query, within));
       const record = found === undefined ? undefined : understood(taskRecord, found);
       try {
         return await use(record);
       } catch (error) {
-        if (!isReleased(error) || record?.number === released) throw error;
-        released = record?.number;
+        if (!isReleased(error) || record?.version === released) throw error;
+        released = record?.version;
       }
     }
   }
@@ -116,7 +139,9 @@ export class TaskReader<Input, Result> {
     if (state !== 'failed' && state !== 'cancelled') return undefined;
     const error = errorOf(record);
     const why = `${state === 'failed' ? 'failed' : 'was cancelled'}${error === undefined ? '.' : `: ${error}`}`;
-    throw new QuorateError('HANDLER_FAILED', `Task '${key}' ${why}`, { key, state, error });
+    const failure = state === 'failed' ? infoOf(record).failure : undefined;
+    const cause = failure && { cause: reviveThrown(failure) };
+    throw new QuorateError('HANDLER_FAILED', `Task '${key}' ${why}`, { key, state, error }, cause);
   }
 
   /** Returns undefined for a task that has been removed meanwhile. */

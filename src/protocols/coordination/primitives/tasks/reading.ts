@@ -1,13 +1,22 @@
 /** Converts the validators' replies about tasks into public types and error messages. */
 import * as v from 'valibot';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
+import { thrownIn } from '../../../../base/thrown.ts';
 import type { Value } from '../../../../base/value.ts';
 import { decodeStored, type Sentences } from '../../client/answers.ts';
+import type { CommandClient } from '../../client/client.ts';
+import type { OrderingOptions } from '../../client/ordering.ts';
 import { type Cause, changeEvent, type TaskRecord } from './commands.ts';
 import type { TaskInfo } from './tasks.ts';
 
 /** Polling interval of a waiting caller, in milliseconds. Polling only makes up for lost events. */
 export const askAgainMs = 10_000;
+
+/** Returns the field that asks for all that format 6 knows, unless the validators would refuse it. Rejects like a read. */
+export async function inFull(client: CommandClient, options?: OrderingOptions): Promise<{ readonly full?: true }> {
+  client.patience(options?.timeoutMs);
+  return (await client.isUpgraded(options)) ? { full: true } : {};
+}
 
 /** Returns a predicate that matches change events of the task `key`. */
 export const isAbout =
@@ -18,8 +27,12 @@ export const isAbout =
 export const sentences: Sentences = {
   NOT_FOUND: ({ key }) =>
     `The dependency '${key}' does not exist, or was cancelled. Nothing was added. Add that task first, or remove it from 'after'.`,
-  ALREADY_EXISTS: ({ key }) =>
-    `Task '${key}' already exists with a different input. Nothing was added. Use another key.`,
+  ALREADY_EXISTS: ({ key, reason }) =>
+    reason === 'needed'
+      ? `Task '${key}' cannot be replaced, because a task that may still run needs its result. Nothing was added. Wait for that task, or use another key.`
+      : `Task '${key}' already exists with a different input or group. Nothing was added. Use another key, or pass replace: true.`,
+  CONFLICT: ({ key, questionId, question }) =>
+    `Task '${key}' now asks '${question}', and this answer may be meant for an earlier question. Nothing was answered. To answer this one, name its id, ${questionId}.`,
 };
 
 function worded(cause: Cause): string {
@@ -62,5 +75,9 @@ export function infoOf<Input, Result>(record: TaskRecord): TaskInfo<Input, Resul
     note: record.note && decodeStored(record.note),
     result: record.result && decodeIfSmall(record.result),
     holder: holder && { node: holder.node, agent: holder.agent },
+    ...(record.group && { group: record.group }),
+    ...(record.replaced && { replaced: true }),
+    ...(record.failure && { failure: thrownIn(decodeStored(record.failure)) }),
+    ...(record.questionId !== undefined && { questionId: record.questionId }),
   };
 }

@@ -4,18 +4,21 @@ import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import type { Need, RowCommandContext, RowContext, RowDeadline, RowReducer } from '../../machine/row-reducer.ts';
 import type { RowReader } from '../../machine/rows.ts';
+import { add } from './adding.ts';
 import { type TaskCommand, type TaskQuery, taskCommands, taskQueries } from './commands.ts';
 import { convert } from './convert.ts';
 import { deadlineIn } from './deadlines.ts';
 import { continueSpread, giveUp } from './dependencies.ts';
 import { applyAsHolder } from './holding.ts';
-import { add, manage } from './managing.ts';
+import { freeSlot, pause, review, setLimits } from './limits.ts';
+import { manage } from './managing.ts';
 import { answerTo } from './queries.ts';
 import { deleteEnded, deleteOne, setRetention, sweep } from './retention.ts';
-import { forgetSent, noteSent, wasSent } from './sent.ts';
+import { forgetAdded, forgetSent, noteSent, wasSent } from './sent.ts';
 import { TaskStore } from './store.ts';
 import { endLease, endWait, leave, loseProcesses, take } from './taking.ts';
 import { requeue } from './transitions.ts';
+import { assignAll } from './turns.ts';
 
 /** A result of up to this many bytes is never refused. Nor is a reference: its value was admitted before the upload. */
 const smallResultBytes = 1_024;
@@ -39,7 +42,10 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
       case 'tasks.ask':
       case 'tasks.answer':
       case 'tasks.retry':
+      case 'tasks.limit':
         return 'open';
+      case 'tasks.pause':
+        return command.paused ? 'open' : 'end';
       default:
         return 'end';
     }
@@ -49,7 +55,7 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
     const { client } = context;
     const sent = 'sent' in command ? command.sent : undefined;
     if (sent !== undefined && wasSent(context.rows, client, command.queue, sent)) return done();
-    return TaskStore.during(context, (store) => {
+    return during(context, (store) => {
       const answer = route(store, command, client);
       if ('keep' in command && command.keep !== undefined) setRetention(store, command.queue, command.keep);
       if (sent !== undefined) noteSent(context, client, command.queue, sent);
@@ -62,7 +68,7 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
   }
 
   expire(deadline: RowDeadline, context: RowContext): void {
-    TaskStore.during(context, (store) => {
+    during(context, (store) => {
       const { key } = deadline;
       if (typeof key === 'number') return expireTask(store, key);
       const { purpose, number, name } = deadlineIn(key);
@@ -70,17 +76,30 @@ export class TasksReducer implements RowReducer<TaskCommand, TaskQuery> {
       else if (purpose === 'waiter') endWait(store, name, number);
       else if (purpose === 'spread') continueSpread(store, number);
       else if (purpose === 'lost') loseProcesses(store, name as NodeId, number);
+      else if (purpose === 'group') store.group(store.queue(name.slice(0, number)), name.slice(number));
+      else if (purpose === 'slot') freeSlot(store, number);
+      else if (purpose === 'review') review(store, store.queue(name));
+      else if (purpose === 'assign') store.queue(name).isStirred = true;
+      else if (purpose === 'added') forgetAdded(context, number);
       else forgetSent(context, name);
     });
   }
 
   lost(node: NodeId, epoch: number, context: RowContext): void {
-    TaskStore.during(context, (store) => loseProcesses(store, node, epoch));
+    during(context, (store) => loseProcesses(store, node, epoch));
   }
 
   convert(snapshot: Value, deadlines: ReadonlyMap<string, number>, context: RowContext): void {
     TaskStore.during(context, (store) => convert(store, snapshot, deadlines));
   }
+}
+
+function during<T>(context: RowContext, call: (store: TaskStore) => T): T {
+  return TaskStore.during(context, (store) => {
+    const result = call(store);
+    assignAll(store);
+    return result;
+  });
 }
 
 function route(store: TaskStore, command: TaskCommand, node: NodeId): Answer {
@@ -95,6 +114,10 @@ function route(store: TaskStore, command: TaskCommand, node: NodeId): Answer {
     case 'tasks.cancel':
     case 'tasks.retry':
       return manage(store, command, node);
+    case 'tasks.pause':
+      return pause(store, command, node);
+    case 'tasks.limit':
+      return setLimits(store, command, node);
     case 'tasks.delete':
       return deleteOne(store, command);
     case 'tasks.deleteEnded':

@@ -1,8 +1,9 @@
-/** The last sequence number that each node's outbox sent to each queue. */
+/** Recognizes commands that are sent again: by the sequence numbers of outboxes, and by the ids of additions. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext, RowDeadline } from '../../machine/row-reducer.ts';
 import { type RowReader, table } from '../../machine/rows.ts';
 import { deadlineKey } from './deadlines.ts';
+import type { Task } from './task.ts';
 
 type Sequence = readonly [epoch: number, count: number];
 
@@ -29,4 +30,29 @@ export function noteSent(context: RowContext, node: NodeId, queue: string, seque
 
 export function forgetSent(context: RowContext, sender: string): void {
   context.rows.delete(sent, [sender]);
+}
+
+/** A client resends a command until its call times out, which is usually after seconds. */
+const keepAddedMs = 3_600_000;
+
+/** The recent additions that the task under their key may not tell of: those that replaced, or were undone. */
+const added = table<[addId: number], readonly [queue: string, key: string]>('tasks.added');
+
+export function wasAdded(rows: RowReader, queue: string, key: string, addId: number): boolean {
+  const row = rows.get(added, [addId]);
+  return row?.[0] === queue && row[1] === key;
+}
+
+type Addition = Pick<Task, 'queue' | 'key' | 'addId' | 'addedBy' | 'addedAt'>;
+
+export function noteAdded(context: RowContext, { queue, key, addId, addedBy, addedAt }: Addition): void {
+  const at = addedAt + keepAddedMs;
+  if (addId === undefined || at <= context.time || context.rows.has(added, [addId])) return;
+  const payer = { node: addedBy, name: queue };
+  context.rows.put(added, [addId], [queue, key], payer);
+  context.schedule({ at, key: deadlineKey('added', addId), kind: 'retention' }, payer);
+}
+
+export function forgetAdded(context: RowContext, addId: number): void {
+  context.rows.delete(added, [addId]);
 }

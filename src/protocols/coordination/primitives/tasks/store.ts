@@ -2,7 +2,8 @@
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { RowContext } from '../../machine/row-reducer.ts';
 import type { Payer, Rows } from '../../machine/rows.ts';
-import { changesOf } from './commands.ts';
+import { changesOf, readyOf } from './commands.ts';
+import { Group, type Offer } from './group.ts';
 import { Queue } from './queue.ts';
 import {
   answers,
@@ -12,6 +13,7 @@ import {
   heads,
   ifShort,
   inputs,
+  isOpen,
   listed,
   listOf,
   lists,
@@ -24,6 +26,7 @@ import {
   records,
   remarks,
   results,
+  shelfOf,
   type Task,
 } from './task.ts';
 import { holdingKey, workers } from './workers.ts';
@@ -33,7 +36,7 @@ export type Changes = Partial<Task>;
 /** How many tasks one call may go through, where their number has no other limit. Each costs about ten rows. */
 export const maxSteps = 100;
 
-const writerOf = { note: 'noteBy', error: 'errorBy', question: 'questionBy' } as const;
+const writerOf = { note: 'noteBy', error: 'errorBy', question: 'questionBy', failure: 'failureBy' } as const;
 
 export class TaskStore {
   readonly context: RowContext;
@@ -43,6 +46,8 @@ export class TaskStore {
   /** One object for each task, so that all parts of the call see its changes. */
   readonly #tasks = new Map<number, Task>();
   readonly #queues = new Map<string, Queue>();
+  /** The groups that may have changed since they were last settled. */
+  readonly #groups = new Map<string, Group>();
 
   private constructor(context: RowContext) {
     this.context = context;
@@ -53,6 +58,7 @@ export class TaskStore {
   static during<T>(context: RowContext, call: (store: TaskStore) => T): T {
     const store = new TaskStore(context);
     const result = call(store);
+    store.settleGroups();
     for (const queue of store.#queues.values()) queue.save();
     return result;
   }
@@ -65,6 +71,36 @@ export class TaskStore {
       this.#queues.set(name, queue);
     }
     return queue;
+  }
+
+  get queues(): Iterable<Queue> {
+    return this.#queues.values();
+  }
+
+  /** `node` pays for the group's row if it is new. The result is valid until `settleGroups`. */
+  group(queue: Queue, name: string, node = queue.payer.node): Group {
+    const key = `${queue.name.length} ${queue.name}${name}`;
+    let group = this.#groups.get(key);
+    if (group === undefined) {
+      group = new Group(this.context, queue, name, node);
+      this.#groups.set(key, group);
+      queue.isStirred = true;
+    }
+    return group;
+  }
+
+  /** Stores the groups that were used, and brings their offers up to date. */
+  settleGroups(): void {
+    for (const group of this.#groups.values()) {
+      const was = group.offer;
+      group.settle((number) => this.task(number) as Task);
+      const { offer, payer } = group;
+      if (isSame(was, offer)) continue;
+      if (was !== undefined) this.#setReady(was, true, payer, false);
+      if (offer !== undefined) this.#setReady(offer, true, payer, true);
+      if (offer?.[3] !== undefined) this.context.emit(readyOf(payer.name), { for: offer[3] });
+    }
+    if (this.#groups.size > 0) this.#groups.clear();
   }
 
   task(number: number): Task | undefined {
@@ -125,8 +161,13 @@ export class TaskStore {
     this.rows.put(answers, [task.number, task.answers++], answer, { node: answer[2], name: task.queue });
   }
 
-  dropAnswers(task: Task): void {
-    while (task.answers > 0) this.rows.delete(answers, [task.number, --task.answers]);
+  /** Drops the answers before a position, or all. */
+  dropAnswers(task: Task, before?: number): void {
+    const [from, to] = [task.position ?? 0, before ?? task.answers];
+    for (let at = from; at < to; at++) this.rows.delete(answers, [task.number, at]);
+    this.steps -= (to - from) >> 3;
+    task.position = before;
+    if (before === undefined) task.answers = 0;
   }
 
   setResult(task: Task, result: Uint8Array): void {
@@ -140,6 +181,7 @@ export class TaskStore {
     this.#unlist(task);
     this.dropRemark(task, 'note');
     this.dropRemark(task, 'error');
+    this.dropRemark(task, 'failure');
     if (task.input === undefined) this.rows.delete(inputs, [number]);
     if (task.state === 'done' && task.result === undefined) this.rows.delete(results, [number]);
     this.rows.delete(numbers, [task.queue, task.key]);
@@ -151,7 +193,11 @@ export class TaskStore {
     const { rows, context } = this;
     const { number, queue } = task;
     const payer = payerOf(task);
+    const home = this.queue(queue, task.addedBy);
+    if (home.terms.limits !== undefined && isOpen(task)) task.group ??= '';
     rows.put(records, [number], pack(task), payer);
+    if (task.group !== undefined) this.group(home, task.group, task.addedBy).follow(before, task);
+    else if (before.token !== task.token && home.count(lists.grouped) > 0) home.setTerms({ turn: task.token });
     if (before.version !== task.version || listOf(before) !== listOf(task)) {
       if (before.version !== 0) this.#unlist(before);
       this.#list(task);
@@ -175,29 +221,37 @@ export class TaskStore {
     const list = listOf(task);
     this.rows.put(listed, [task.queue, list, task.version], task.number, payerOf(task));
     this.queue(task.queue, task.addedBy).enter(list, task.changedAt);
-    if (list === lists.ready) this.#setReady(task, true);
+    if (list === lists.ready) this.#setReady(offerOf(task), false, payerOf(task), true);
   }
 
   #unlist(task: Task): void {
     const list = listOf(task);
     this.rows.delete(listed, [task.queue, list, task.version]);
     this.queue(task.queue).leave(list);
-    if (list === lists.ready) this.#setReady(task, false);
+    if (list === lists.ready) this.#setReady(offerOf(task), false, payerOf(task), false);
   }
 
-  #setReady(task: Task, isReady: boolean): void {
+  #setReady([number, rank, turn, criteria]: Offer, isGrouped: boolean, payer: Payer, isReady: boolean): void {
     const { rows } = this;
-    const { queue, for: criteria } = task;
-    const group = criteriaKey(criteria);
-    const first = () => (criteria === undefined ? undefined : rows.first(ready, [queue, group]));
+    const queue = payer.name;
+    const shelf = shelfOf(criteriaKey(criteria), isGrouped);
+    const first = () => (criteria === undefined ? undefined : rows.first(ready, [queue, shelf]));
     const was = first();
-    if (isReady) rows.put(ready, [queue, group, rankOf(task.priority), task.turn], task.number, payerOf(task));
-    else rows.delete(ready, [queue, group, rankOf(task.priority), task.turn]);
+    if (isReady) rows.put(ready, [queue, shelf, rank, turn], number, payer);
+    else rows.delete(ready, [queue, shelf, rank, turn]);
     const is = first();
     if (criteria === undefined || was?.[1] === is?.[1]) return;
     if (was !== undefined) rows.delete(heads, [queue, was[0][2], was[0][3]]);
-    if (is !== undefined) rows.put(heads, [queue, is[0][2], is[0][3]], criteria, payerOf(this.task(is[1]) as Task));
+    if (is === undefined) return;
+    // The offer of a group that is not settled yet may name a task that is gone.
+    const head = this.task(is[1]);
+    rows.put(heads, [queue, is[0][2], is[0][3]], criteria, head === undefined ? payer : payerOf(head));
   }
 }
+
+const offerOf = (task: Task): Offer => [task.number, rankOf(task.priority), task.turn, task.for];
+
+const isSame = (a: Offer | undefined, b: Offer | undefined): boolean =>
+  a?.[0] === b?.[0] && a?.[1] === b?.[1] && a?.[2] === b?.[2] && criteriaKey(a?.[3]) === criteriaKey(b?.[3]);
 
 export const payerOf = ({ addedBy, queue }: Task): Payer => ({ node: addedBy, name: queue });

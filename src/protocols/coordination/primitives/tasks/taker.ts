@@ -19,7 +19,7 @@ import {
   taskRecord,
 } from './commands.ts';
 import { HeldTask } from './held-task.ts';
-import { askAgainMs, sentences } from './reading.ts';
+import { askAgainMs, inFull, sentences } from './reading.ts';
 import { accepted } from './refusals.ts';
 import type { TakeOptions } from './tasks.ts';
 
@@ -34,6 +34,17 @@ export interface QueueFields {
   readonly keep?: Keep;
 }
 
+export interface TakerParts {
+  readonly tools: CoordinationTools;
+  readonly fields: QueueFields;
+  /** Shared by all queues of this node. */
+  readonly held: Held;
+  /** Aborts when this node stops taking tasks. */
+  readonly draining: AbortSignal;
+  /** Sets the limits of the handle, unless that is done. */
+  readonly ensureLimits: (options: OrderingOptions) => Promise<void>;
+}
+
 interface Wish {
   readonly agent: AgentId | undefined;
   readonly leaseMs: number;
@@ -45,18 +56,18 @@ interface Wish {
 interface Taken {
   readonly record: TaskRecord;
   readonly lease: Lease;
+  readonly isFull: boolean;
 }
 
 export class Taker<Input, Result> {
   readonly #tools: CoordinationTools;
   readonly #fields: QueueFields;
-  /** Shared by all queues of this node. */
-  readonly #held: Held;
+  readonly #parts: TakerParts;
 
-  constructor(tools: CoordinationTools, fields: QueueFields, held: Held) {
-    this.#tools = tools;
-    this.#fields = fields;
-    this.#held = held;
+  constructor(parts: TakerParts) {
+    this.#tools = parts.tools;
+    this.#fields = parts.fields;
+    this.#parts = parts;
   }
 
   /**
@@ -69,19 +80,26 @@ export class Taker<Input, Result> {
     timeoutMs: number | undefined,
     wait: boolean,
   ): Promise<HeldTask<Input, Result> | undefined> {
-    const tools = this.#tools;
+    const { tools, held, draining } = this.#parts;
     const until = tools.clock.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
     for (let withinMs = timeoutMs ?? until; withinMs > 0; withinMs = until - tools.clock.now()) {
       const taken = await this.#await({ agent, leaseMs, wait, signal, withinMs });
       if (taken === undefined) break;
       const { promise, resolve } = Promise.withResolvers<void>();
       const onEnd = (ended: HeldTask): void => {
-        this.#held.delete(ended);
+        held.delete(ended);
         resolve();
       };
-      const task = new HeldTask<Input, Result>({ tools, queue: this.#fields.queue, ...taken, leaseMs, onEnd });
-      this.#held.set(task as HeldTask, timeoutMs === undefined ? promise : undefined);
-      if (task.hasInput || (await task.fetchInput(signal))) return task;
+      const task = new HeldTask<Input, Result>({
+        tools,
+        queue: this.#fields.queue,
+        ...taken,
+        leaseMs,
+        draining,
+        onEnd,
+      });
+      held.set(task as HeldTask, timeoutMs === undefined ? promise : undefined);
+      if (task.isPrepared || (await task.prepare(signal))) return task;
     }
     return undefined;
   }
@@ -130,10 +148,12 @@ export class Taker<Input, Result> {
   async #ask(id: string, wish: Wish, within: OrderingOptions, isAgain = false): Promise<Taken | undefined> {
     const { client, clock, epoch } = this.#tools;
     const { agent, leaseMs, wait } = wish;
+    await this.#parts.ensureLimits(within);
+    const extra = await inFull(client, within);
     const fits = agent === undefined ? [] : await this.#criteriaFor(agent, within);
     const lease = leaseFromNow(clock, leaseMs);
     const waitMs = wait ? maxWaitMs : 0;
-    const command = { kind: 'tasks.take', ...this.#fields, id, agent, fits, leaseMs, waitMs, epoch };
+    const command = { kind: 'tasks.take', ...this.#fields, id, agent, fits, leaseMs, waitMs, epoch, ...extra };
     const answer = await client.submit(command, within);
     // The store is so full that it admits nobody to the wait list. The worker can still poll.
     if (wait && !answer.ok && answer.code === 'LIMIT_EXCEEDED') return this.#ask(id, { ...wish, wait: false }, within);
@@ -141,7 +161,7 @@ export class Taker<Input, Result> {
     if (record === undefined) return undefined;
     // The reply was slow. Repeating the command renews the lease, or reveals that the task is lost.
     if (!isAgain && clock.now() - lease.beganAt > leaseMs / 2) return this.#ask(id, wish, within, true);
-    return { record: understood(taskRecord, record), lease };
+    return { record: understood(taskRecord, record), lease, isFull: extra.full === true };
   }
 
   /** Returns the criteria of ready tasks that this agent meets, starting with those whose tasks are next in line. */

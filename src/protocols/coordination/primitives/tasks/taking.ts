@@ -1,61 +1,54 @@
 /** How workers get tasks, and how they lose them. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { isSuspect, usualMaxLosses } from '../../client/suspects.ts';
 import { type Answer, done } from '../../machine/context.ts';
+import { startOver } from './adding.ts';
 import type { CommandOf, Holder } from './commands.ts';
 import { deadlineKey } from './deadlines.ts';
 import { giveUp } from './dependencies.ts';
+import { freeSlot } from './limits.ts';
 import type { Queue } from './queue.ts';
 import { maxSteps, type TaskStore } from './store.ts';
-import { criteriaKey, lists, ready, recordOf, type Task } from './task.ts';
+import { criteriaKey, lists, recordOf, type Task } from './task.ts';
 import { confirmMs, hold, regain, requeue } from './transitions.ts';
+import { nextTask } from './turns.ts';
 import { epochsOf, findWaiter, heldBy, joinLine, leaveLine, roles, waiterAt, waitUntil, workers } from './workers.ts';
 
-/** Default for `maxLosses`. A task that has lost this many workers is assumed to crash them. */
-const usualLosses = 16;
-
 export function take(store: TaskStore, command: CommandOf<'take'>, node: NodeId): Answer {
-  const { id, agent, leaseMs, waitMs, epoch } = command;
+  const { id, agent, leaseMs, waitMs, epoch, full } = command;
   const { context, rows } = store;
   loseProcesses(store, node, epoch - 1);
   const holder = { node, id, leaseMs, epoch, knows: true, ...(agent !== undefined && { agent }) };
+  // A suspect counts as begun only when its worker says so.
+  const holderOf = ({ losses, maxLosses }: Task): Holder =>
+    full && isSuspect(losses, maxLosses) ? { ...holder, knows: false } : holder;
   const queue = store.queue(command.queue, node);
   const held =
     queue.count(lists.running) + queue.count(lists.asking) === 0 ? undefined : heldBy(rows, queue.name, holder);
   if (held !== undefined) {
     const task = store.task(held) as Task;
-    store.change(task, { holder, dueAt: context.time + leaseMs });
-    return done(recordOf(rows, task));
+    store.change(task, { holder: holderOf(task), dueAt: context.time + leaseMs });
+    return done(recordOf(rows, task, full));
   }
   const task = taskFor(store, queue, ['', ...command.fits.map(criteriaKey)], holder);
   const waiter = findWaiter(rows, queue, holder);
   if (task !== undefined) {
     if (waiter !== undefined) leaveLine(context, queue, waiter);
-    hold(store, task, holder, leaseMs);
-    return done(recordOf(rows, task));
+    hold(store, task, holderOf(task), leaseMs);
+    return done(recordOf(rows, task, full));
   }
   if (waiter !== undefined) waitUntil(context, queue, waiter, context.time + waitMs);
   else if (waitMs > 0) joinLine(context, queue, { ...holder, knows: false }, context.time + waitMs);
   return done();
 }
 
-/** Returns the first ready task among those with these criteria. */
-function firstReady(store: TaskStore, queue: Queue, groups: readonly string[]): Task | undefined {
-  const plain = store.oldest(queue, lists.plain);
-  if (queue.count(lists.ready) === 0) return plain;
-  const firsts = groups.map((group) => store.rows.first(ready, [queue.name, group])).filter((row) => row !== undefined);
-  const [first] = firsts.sort(([a], [b]) => a[2] - b[2] || a[3] - b[3]);
-  if (first === undefined) return plain;
-  const [[, , rank, turn], number] = first;
-  return plain === undefined || (rank || turn - plain.turn) < 0 ? store.task(number) : plain;
-}
-
-function taskFor(store: TaskStore, queue: Queue, groups: readonly string[], holder: Holder): Task | undefined {
+function taskFor(store: TaskStore, queue: Queue, criteria: readonly string[], holder: Holder): Task | undefined {
   for (;;) {
-    const task = firstReady(store, queue, groups);
+    const task = nextTask(store, queue, criteria);
     // Return a task to its former holder if that is another worker of this process. The process was only paused, and
     // that worker may be about to report its result.
     if (task === undefined || !isBeside(holder, task.former) || store.steps <= 0) return task;
-    store.steps -= 1 + (groups.length >> 3);
+    store.steps -= 1 + (criteria.length >> 3);
     regain(store, task, { holder: { ...task.former, knows: false } }, confirmMs);
   }
 }
@@ -69,7 +62,10 @@ export function leave(store: TaskStore, { queue: name, id }: CommandOf<'leave'>,
     const waiter = findWaiter(store.rows, queue, { node, epoch, id });
     if (waiter !== undefined) leaveLine(store.context, queue, waiter);
     const held = heldBy(store.rows, name, { node, epoch, id });
-    if (held !== undefined) requeue(store, store.task(held) as Task);
+    const task = held === undefined ? undefined : store.task(held);
+    if (task !== undefined && !startOver(store, task)) requeue(store, task);
+    const stopping = store.rows.first(workers, [node, epoch, name, roles.stops, id]);
+    if (stopping !== undefined) freeSlot(store, stopping[0][5]);
   }
   return done();
 }
@@ -104,13 +100,15 @@ export function loseProcesses(store: TaskStore, node: NodeId, epoch: number): vo
   if (found.length === 0) return;
   // Remove the waiting workers first, or the released tasks would be assigned to them.
   for (const { queue, role, number } of found) if (role === roles.waits) endWait(store, queue, number);
+  for (const { role, number } of found) if (role === roles.stops) freeSlot(store, number);
   const held = found.filter(({ role }) => role === roles.holds).map(({ number }) => store.task(number) as Task);
   for (const task of held.sort((a, b) => a.version - b.version)) lose(store, task, task.holder as Holder);
 }
 
 /** Takes a task from a holder whose process died or whose lease expired. */
 function lose(store: TaskStore, task: Task, { knows }: Holder, former?: Holder): void {
+  if (startOver(store, task)) return;
   const losses = task.losses + Number(knows);
-  if (losses < (task.maxLosses ?? usualLosses)) requeue(store, task, { losses, former });
+  if (losses < (task.maxLosses ?? usualMaxLosses)) requeue(store, task, { losses, former });
   else giveUp(store, task, { code: 'workers-lost', losses }, { losses });
 }

@@ -3,7 +3,14 @@ import { hash } from 'node:crypto';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type RowReader, table } from '../../machine/rows.ts';
-import { type Cause, type Holder, type TaskRecord, taskStates } from './commands.ts';
+import {
+  type Cause,
+  type Holder,
+  maxWordedQuestions,
+  type NewTaskCommand,
+  type TaskRecord,
+  taskStates,
+} from './commands.ts';
 import type { TaskState } from './tasks.ts';
 
 /** The fields of `TaskRecord` that have the same name mean the same. What may be long is in other rows. */
@@ -46,8 +53,19 @@ export interface Task {
   noteBy: NodeId | undefined;
   errorBy: NodeId | undefined;
   questionBy: NodeId | undefined;
-  /** How many questions have been answered. */
+  /** The position of the next answer. */
   answers: number;
+  readonly addId: number | undefined;
+  /** '' if it was added without one, and its queue has limits. */
+  group: string | undefined;
+  questionId: number | undefined;
+  /** Hashes of the latest questions under this key, the open one included. */
+  asked: readonly number[];
+  /** The position of the first stored answer. Undefined unless a worker has asked by position. */
+  position: number | undefined;
+  /** Whether it has a row in `successors`. */
+  isReplaced: boolean;
+  failureBy: NodeId | undefined;
 }
 
 export type Dependency = readonly [key: string, number: number];
@@ -60,21 +78,24 @@ export const results = table<[number: number], Uint8Array>('tasks.result');
 /** What workers and people add to a task. Each row is charged to its writer. */
 export const remarks = table<[number: number, kind: RemarkKind], string | Uint8Array>('tasks.remark');
 export const answers = table<[number: number, at: number], GivenAnswer>('tasks.answer');
-export type RemarkKind = 'note' | 'error' | 'question';
+export type RemarkKind = 'note' | 'error' | 'question' | 'failure';
+/** What replaces a task when its holder lets go of it. */
+export const successors = table<[number: number], readonly [NewTaskCommand, NodeId]>('tasks.successor');
 
 /** The tasks of each list of a queue, in the order of their last change. */
 export const listed = table<[queue: string, list: number, version: number], number>('tasks.list');
-/** The ready tasks with the same criteria, in the order in which workers get them. */
-export const ready = table<[queue: string, criteria: string, rank: number, turn: number], number>('tasks.ready');
+/** The tasks that workers may take, in that order. See `shelfOf`. Each group has at most one here, in the group's turn. */
+export const ready = table<[queue: string, shelf: string, rank: number, turn: number], number>('tasks.ready');
 /** The criteria of ready tasks, each at the position of its first task. */
 export const heads = table<[queue: string, rank: number, turn: number], Uint8Array>('tasks.head');
 export const asking = table<[number: number]>('tasks.asking');
 
 /**
- * A queue has a list for each state, and two more:
+ * A queue has a list for each state, and three more:
  * - `needed`: the done tasks whose results others need. Retention skips it.
  * - `plain`: the tasks that have been ready since they got their turn, with neither priority nor criteria. Their order of
  *   change is the order in which workers get them, so they need no row in `ready`. Most backlogs consist of them.
+ * - `grouped`: the ready tasks that have a group. They may be held back for any time, so they are never abandoned.
  */
 export const lists = {
   waiting: 0,
@@ -86,11 +107,13 @@ export const lists = {
   cancelled: 6,
   needed: 7,
   plain: 8,
+  grouped: 9,
 };
 
 export function listOf(task: Task): number {
   const { state } = task;
   if (state === 'done' && task.dependents > 0) return lists.needed;
+  if (state === 'ready' && task.group !== undefined) return lists.grouped;
   const isPlain = state === 'ready' && task.version === task.turn + 1 && task.priority === 0 && task.for === undefined;
   return isPlain ? lists.plain : lists[state];
 }
@@ -103,19 +126,27 @@ export const rankOf = (priority: number): number => 0 - priority;
 export const criteriaKey = (criteria: Uint8Array | undefined): string =>
   criteria === undefined ? '' : hash('sha256', criteria, 'hex').slice(0, 32);
 
+/** Tasks are together in `ready` if they have the same criteria, and all or none have a group. */
+export const shelfOf = (criteria: string, isGrouped: boolean): string => (isGrouped ? `+${criteria}` : criteria);
+
+export const isOpen = ({ state }: Task): boolean => state !== 'done' && state !== 'failed' && state !== 'cancelled';
+
 export const ifShort = (value: Uint8Array): Uint8Array | undefined => (value.length <= 32 ? value : undefined);
 
 export const inputOf = (rows: RowReader, task: Task): Uint8Array =>
   task.input ?? (rows.get(inputs, [task.number]) as Uint8Array);
 
+/** Returns as many answers as format 5 could hold. */
 export const answersOf = (rows: RowReader, { number, answers: count }: Task): GivenAnswer[] =>
-  count === 0 ? [] : [...rows.range(answers, [number])].map(([, answer]) => answer);
+  count === 0 ? [] : [...rows.range(answers, [number]).take(maxWordedQuestions)].map(([, answer]) => answer);
 
 export const questionOf = (rows: RowReader, { number, questionBy }: Task): string | undefined =>
   questionBy === undefined ? undefined : (rows.get(remarks, [number, 'question']) as string);
 
+export const questionIdOf = ({ questionBy, questionId }: Task): string | undefined => questionBy && `q${questionId}`;
+
 /** Returns the task as clients read it. */
-export function recordOf(rows: RowReader, task: Task): TaskRecord {
+export function recordOf(rows: RowReader, task: Task, isFull = false): TaskRecord {
   const { number, state, noteBy, errorBy, questionBy } = task;
   const record: TaskRecord = {
     key: task.key,
@@ -145,8 +176,14 @@ export function recordOf(rows: RowReader, task: Task): TaskRecord {
   if (errorBy !== undefined) Object.assign(record, { errorBy, error: rows.get(remarks, [number, 'error']) });
   if (task.cause !== undefined) Object.assign(record, { errorBy: task.addedBy, error: task.cause });
   if (questionBy !== undefined) Object.assign(record, { questionBy, question: questionOf(rows, task) });
-  if (task.answers > 0) record.answers = answersOf(rows, task);
+  if (task.answers > 0 && !isFull) record.answers = answersOf(rows, task);
   if (state === 'done') record.result = task.result ?? rows.get(results, [number]);
+  if (!isFull) return record;
+  if (task.group !== undefined) record.group = task.group;
+  if (task.isReplaced) record.replaced = true;
+  if (task.failureBy !== undefined) record.failure = rows.get(remarks, [number, 'failure']) as Uint8Array;
+  if (questionBy !== undefined) record.questionId = questionIdOf(task);
+  if (task.position !== undefined) record.position = task.position;
   return record;
 }
 
@@ -199,6 +236,13 @@ function fieldsOf(task: Task) {
     task.former && packHolder(task.former),
     task.questionBy,
     task.answers || undefined,
+    task.addId,
+    task.group,
+    task.failureBy,
+    task.questionId,
+    task.asked.length === 0 ? undefined : task.asked,
+    task.position,
+    task.isReplaced || undefined,
   ] as const;
 }
 
@@ -243,14 +287,18 @@ export function readTask(rows: RowReader, number: number): Task | undefined {
     former: row[28] && unpackHolder(row[28]),
     questionBy: row[29],
     answers: row[30] ?? 0,
+    addId: row[31],
+    group: row[32],
+    failureBy: row[33],
+    questionId: row[34],
+    asked: row[35] ?? [],
+    position: row[36],
+    isReplaced: row[37] ?? false,
   };
 }
 
-type Given = Pick<TaskRecord, 'key' | 'input' | 'priority' | 'notBefore' | 'attempts' | 'backoffMs'> &
-  Pick<TaskRecord, 'for' | 'maxLosses' | 'trace'>;
-
 /** Returns a task that is not stored yet. Its fields are in the order of `readTask`, so that V8 sees one shape. */
-export function newTask(number: number, queue: string, given: Given, addedBy: NodeId, addedAt: number): Task {
+export function newTask(number: number, queue: string, given: NewTaskCommand, addedBy: NodeId, addedAt: number): Task {
   return {
     number,
     queue,
@@ -284,5 +332,12 @@ export function newTask(number: number, queue: string, given: Given, addedBy: No
     former: undefined,
     questionBy: undefined,
     answers: 0,
+    addId: given.addId,
+    group: given.group,
+    failureBy: undefined,
+    questionId: undefined,
+    asked: [],
+    position: undefined,
+    isReplaced: false,
   };
 }

@@ -8,6 +8,7 @@
 
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { TraceContext } from '../../../../base/reporting/telemetry.ts';
+import type { Thrown } from '../../../../base/thrown.ts';
 import type { AgentId, Value } from '../../../../base/value.ts';
 import type { Criteria } from '../../../../crdt/registry/criteria.ts';
 import type { InScope, OrderingOptions, ReadOptions } from '../../client/ordering.ts';
@@ -24,10 +25,10 @@ export interface TaskQueues {
   tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions & InScope): Tasks<Input, Result>;
   /**
    * Returns up to 64 unanswered questions from all queues, oldest task first. Answer one with
-   * `tasks(queue).answer(key, answer)`. Rejects like any read.
+   * `tasks(queue).answer(key, answer, { question: id })`. Rejects like any read.
    */
   openQuestions(options?: ReadOptions & InScope): Promise<readonly TaskQuestion[]>;
-  /** Returns the queues that have tasks or waiting workers, sorted by name. Rejects like any read. */
+  /** Returns the queues that have tasks, waiting workers or limits, or are paused, by name. Rejects like any read. */
   queues(options?: ReadOptions & InScope): Promise<readonly TaskQueueStatus[]>;
 }
 
@@ -43,31 +44,75 @@ export interface QueueOptions {
   readonly keepDoneMs?: number | undefined;
   /** For failed tasks, which can be retried for so long. Default: 30 days. */
   readonly keepFailedMs?: number | undefined;
+  /**
+   * The limits of each group of tasks, for the whole mesh. Tasks without a group are one group. The handle calls
+   * `setLimits` with them before it first adds or takes a task. They hold until others are set; `{}` removes them.
+   *
+   * @example
+   * const calls = mesh.coordination.tasks('llm', { perGroup: { concurrency: 2, requestsPerSecond: 1, burst: 10 } });
+   * await calls.add({ group: tenant, input });
+   */
+  readonly perGroup?: GroupLimits | undefined;
+}
+
+/** What one group of tasks may use. `Infinity` lifts a limit that the queue has for its other groups. */
+export interface GroupLimits {
+  /**
+   * How many of its tasks workers may hold at once. With 1 they run strictly in order: a task that has begun is not
+   * overtaken while it waits for its next attempt, for another worker or for an answer.
+   */
+  readonly concurrency?: number | undefined;
+  /** How many attempts may begin in a second, on average. One in a minute is `1 / 60`. */
+  readonly requestsPerSecond?: number | undefined;
+  /** How many attempts may begin at once after a quiet time. Default: a tenth of a second's, and at least 1. */
+  readonly burst?: number | undefined;
+}
+
+export interface TaskGroupStatus {
+  /** Undefined for the tasks without a group. */
+  readonly group: string | undefined;
+  /** The number of its tasks that wait for a time, for other tasks, or without a worker for an answer. */
+  readonly waiting: number;
+  /** The number of its tasks that wait for their turn. */
+  readonly ready: number;
+  /** The number of its tasks that workers hold, and of cancelled ones whose workers have not stopped yet. */
+  readonly running: number;
+  /** The limits in force: its own, and otherwise those of the queue. */
+  readonly limits: GroupLimits;
+  /** Why no worker gets its ready tasks. `order`: a task that has begun must end first. */
+  readonly heldBack: 'paused' | 'concurrency' | 'order' | 'rate' | undefined;
 }
 
 export interface TaskQueueStatus {
   readonly queue: string;
   /** The number of tasks in each state. Ended tasks count until they are removed. */
   readonly tasks: Readonly<Record<TaskState, number>>;
+  /** Set while the queue is paused. */
+  readonly paused?: true;
+  /** Set if the queue has limits for each group. */
+  readonly perGroup?: GroupLimits;
 }
 
 /** A question of a task that waits for a human's answer. */
 export interface TaskQuestion extends Pick<TaskInfo, 'key' | 'holder' | 'changedAt'> {
   readonly queue: string;
   readonly question: string;
+  /** Pass it to `answer`. It never repeats. Missing until all validators are upgraded. */
+  readonly id?: string;
 }
 
 /**
  * The state of a task.
  *
  * - `waiting`: it waits for the tasks in `after`, for `notBefore`, or for its next attempt.
- * - `ready`: the next available worker takes it.
+ * - `ready`: a worker takes it in its turn, unless the queue is paused or its group is at a limit.
  * - `running`: a worker holds it.
  * - `asking`: it waits for a human's answer to `question`.
  * - `done`, `failed`, `cancelled`: it has ended.
  *
  * A task fails when a task in its `after` fails, and waits again when that task is retried. A task that is `ready`, or
- * `asking` without a worker, fails after 30 days without activity.
+ * `asking` without a worker, fails after 30 days without activity. A ready task does not if it has a group, or if its
+ * queue has limits or is paused.
  */
 export type TaskState = 'waiting' | 'ready' | 'running' | 'asking' | 'done' | 'failed' | 'cancelled';
 
@@ -75,11 +120,19 @@ export interface NewTask<Input = Value> {
   /** The input for the worker. At most 64 MiB, encoded. */
   readonly input: Input;
   /**
-   * Identifies the task in its queue. Adding an existing key has no effect if the input is the same, and is rejected
-   * otherwise. Default: a unique key.
+   * Identifies the task in its queue. Adding an existing key has no effect if the input and the group are the same,
+   * and is rejected otherwise. The key of a cancelled task starts a new task. Default: a unique key.
    */
   readonly key?: string | undefined;
-  /** Tasks with higher priority are taken first; ties go to the task added first. An integer, default 0. */
+  /**
+   * Replaces the task with this key, so that it runs with this input and these options, also if it has ended. If a
+   * worker holds it, that attempt ends first, and its outcome is dropped. With `delayMs`, this debounces. It needs
+   * `key`, and excludes `after`.
+   */
+  readonly replace?: boolean | undefined;
+  /** A tenant, a model or a conversation: 1 to 256 characters. Groups take turns, and `perGroup` limits each. */
+  readonly group?: string | undefined;
+  /** Tasks with higher priority are taken first; then groups take turns, oldest task first. An integer, default 0. */
   readonly priority?: number | undefined;
   /**
    * Keys of up to 64 tasks that must be done first. Each must be in the queue, or earlier in the same call. Their
@@ -88,6 +141,8 @@ export interface NewTask<Input = Value> {
   readonly after?: readonly string[] | undefined;
   /** The earliest time at which a worker may take it: a date, or milliseconds since 1970. At most a year from now. */
   readonly notBefore?: Date | number | undefined;
+  /** Instead of `notBefore`: how long the task waits, in milliseconds on the validators' clock. At most a year. */
+  readonly delayMs?: number | undefined;
   /** Only agents that meet these criteria can take the task. The criteria are those of `registry.query`. */
   readonly for?: Criteria | undefined;
   /** Maximum number of attempts, including the first: 1 to 1,000. Default 5. */
@@ -104,6 +159,9 @@ export interface TaskInfo<Input = Value, Result = Value> {
   readonly state: TaskState;
   readonly input: Input;
   readonly priority: number;
+  readonly group?: string;
+  /** Set if the task was replaced while a worker held it. It starts again when that attempt ends. */
+  readonly replaced?: true;
   /** The dependencies that are not done yet. */
   readonly after: readonly string[];
   readonly notBefore: number | undefined;
@@ -112,10 +170,14 @@ export interface TaskInfo<Input = Value, Result = Value> {
   readonly failures: number;
   /** The reason for the last failure, for a delay by a rate limit, or for a cancellation caused by a dependency. */
   readonly error: string | undefined;
+  /** What the worker threw, if `error` is its message: name, code, own fields and causes. */
+  readonly failure?: Thrown;
   /** The last note that its worker saved with `progress`. */
   readonly note: Value;
   /** The question that waits for a human's answer. */
   readonly question: string | undefined;
+  /** The identity of `question`, for `answer`. It never repeats. Missing until all validators are upgraded. */
+  readonly questionId?: string;
   /** Set when the task is done. */
   readonly result: Result | undefined;
   /**
@@ -153,6 +215,7 @@ export interface WorkerOptions extends TakeOptions {
 export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
   readonly key: string;
   readonly input: Input;
+  readonly group?: string | undefined;
   /** The last note that the previous worker saved with `progress`. Continue from there. */
   readonly note: Value;
   /** The number of earlier attempts that failed. */
@@ -183,16 +246,20 @@ export interface Task<Input = Value, Result = Value> extends AsyncDisposable {
    */
   finish(result?: Result | PromiseLike<Result>): Promise<void>;
   /**
-   * Reports that this attempt failed. The task is retried after a delay, unless this was its last attempt or `retry` is
-   * false. A `RATE_LIMITED` error does not count as an attempt: the task is retried when the limit allows it.
+   * Reports that this attempt failed. The task is retried after a delay, unless this was its last attempt, `retry` is
+   * false, or the error is a `NonRetryableError`. A `RATE_LIMITED` error does not count as an attempt: the task is
+   * retried when the limit allows it. Nor does an error which says that this mesh stops or has no quorum.
    */
   fail(error: unknown, options?: { readonly retry?: boolean }): Promise<void>;
   /** Returns the task to the queue for another worker. This does not count as a failure. */
   giveBack(note?: Value): Promise<void>;
   /**
-   * Asks a human a question, and waits for the answer (`tasks.answer`, or `quorate tasks answer`). Answers are stored:
-   * a later worker that asks the same question gets the same answer. A task can have at most 8 questions of at most
-   * 1,000 characters each. `signal` ends the wait, but the question stays open until another one replaces it.
+   * Asks a human a question, and waits for the answer (`tasks.answer`, or `quorate tasks answer`). Each call is a new
+   * question, of at most 1,000 characters. `signal` ends the wait, but the question stays open until another one
+   * replaces it, and asking it again continues the wait.
+   *
+   * A worker that takes the task over gets the answers since the last note, in order, if it asks the same questions.
+   * At most 1,000 are stored. After a failed attempt or `retry`, people are asked again.
    */
   askHuman(question: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<Value>;
 }
@@ -246,7 +313,8 @@ export interface Tasks<Input = Value, Result = Value> {
   get(key: string, options?: ReadOptions): Promise<TaskInfo<Input, Result> | undefined>;
   /**
    * Waits until the task has ended, and returns its result. Throws `NOT_FOUND`, or `HANDLER_FAILED` if the task failed
-   * or was cancelled. Waits indefinitely unless `timeoutMs` is given; then it throws `TIMED_OUT`.
+   * or was cancelled; its `cause` is what the worker threw. Waits indefinitely unless `timeoutMs` is given; then it
+   * throws `TIMED_OUT`.
    */
   result(key: string, options?: OrderingOptions): Promise<Result>;
   /** Lists all tasks, or those in one state, most recently changed last. Pages are fetched as the loop advances. */
@@ -262,8 +330,34 @@ export interface Tasks<Input = Value, Result = Value> {
    * aborts or the mesh stops.
    */
   watch(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<TaskInfo<Input, Result>>;
-  /** Answers the question of a task. Throws `NOT_FOUND` if the task has no open question. */
-  answer(key: string, answer: Value, options?: OrderingOptions): Promise<void>;
+  /**
+   * Answers the question of a task. Without `question`, it reaches only the task's first question, or a newly worded
+   * one that this handle has read. Throws `NOT_FOUND` if the task has no open question, and `CONFLICT` if it has another.
+   */
+  answer(
+    key: string,
+    answer: Value,
+    options?: OrderingOptions & {
+      /** The `questionId` of the task, or the `id` from `openQuestions`. */
+      readonly question?: string | undefined;
+    },
+  ): Promise<void>;
+  /** Lets no worker take a task until `resume`. Running tasks finish, and tasks can still be added. */
+  pause(options?: OrderingOptions): Promise<void>;
+  resume(options?: OrderingOptions): Promise<void>;
+  /**
+   * Sets the limits of each group. With `group`, sets that group's own limits, which override those of the queue one by
+   * one. `{}` removes what was set. Limits stay while the queue is empty.
+   *
+   * @example
+   * await calls.setLimits({ concurrency: 20 }, { group: 'paying-tenant' });
+   */
+  setLimits(limits: GroupLimits, options?: OrderingOptions & { readonly group?: string | undefined }): Promise<void>;
+  /**
+   * Lists the groups that have open tasks or limits of their own, or have used their rate lately, by name. The tasks
+   * without a group are listed only if the queue has limits. Pages are fetched as the loop advances.
+   */
+  groups(options?: ReadOptions): AsyncIterable<TaskGroupStatus>;
   /**
    * Cancels a task and all tasks that depend on it. The worker's `signal` aborts soon after. Resolves with false if the
    * task is unknown, done or already cancelled.

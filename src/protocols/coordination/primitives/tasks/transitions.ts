@@ -1,8 +1,10 @@
 /** How one task moves between its states. `dependencies.ts` passes its end on to other tasks. */
 import { type Cause, type Holder, keepOpenMs, readyOf } from './commands.ts';
+import type { Queue } from './queue.ts';
+import { noteAdded } from './sent.ts';
 import type { Changes, TaskStore } from './store.ts';
-import type { Task } from './task.ts';
-import { leaveLine, nextWaiter } from './workers.ts';
+import { successors, type Task } from './task.ts';
+import { leaveLine, nextWaiter, type Waiter } from './workers.ts';
 
 /** A waiting worker must confirm an assigned task within this time, or it is presumed dead. */
 export const confirmMs = 2_000;
@@ -11,24 +13,28 @@ export const confirmMs = 2_000;
 export function requeue(store: TaskStore, task: Task, changes: Changes = {}): void {
   const { context } = store;
   const { after = task.after, notBefore = task.notBefore } = changes;
+  const queue = store.queue(task.queue);
   const free = (state: Task['state'], dueAt?: number): void =>
     store.change(task, { ...changes, holder: undefined, state, dueAt });
   if (after.length > 0) free('waiting');
   else if (notBefore > context.time) free('waiting', notBefore);
   else if (task.questionBy !== undefined) free('asking', context.time + keepOpenMs);
+  // `assignAll` or `take` decides when it begins.
+  else if (task.group !== undefined || queue.terms.limits || queue.terms.isPaused) free('ready');
   else if (task.for !== undefined) {
     free('ready');
     context.emit(readyOf(task.queue), { for: task.for });
   } else {
-    const queue = store.queue(task.queue);
     const waiter = nextWaiter(context, queue);
     if (waiter === undefined) free('ready');
-    else {
-      leaveLine(context, queue, waiter);
-      hold(store, task, waiter.holder, confirmMs, changes);
-      context.emit(readyOf(task.queue), { id: waiter.holder.id });
-    }
+    else assign(store, queue, waiter, task, changes);
   }
+}
+
+export function assign(store: TaskStore, queue: Queue, waiter: Waiter, task: Task, changes: Changes = {}): void {
+  leaveLine(store.context, queue, waiter);
+  hold(store, task, waiter.holder, confirmMs, changes);
+  store.context.emit(readyOf(task.queue), { id: waiter.holder.id });
 }
 
 export function hold(store: TaskStore, task: Task, holder: Holder, leaseMs: number, changes: Changes = {}): void {
@@ -47,11 +53,14 @@ export function end(store: TaskStore, task: Task, state: 'done' | 'failed' | 'ca
   store.dropRemark(task, 'question');
   // Answers are kept only for a failed task, which can be retried.
   if (state !== 'failed') store.dropAnswers(task);
-  store.change(task, { ...changes, state, holder: undefined, dueAt: undefined });
+  if (state === 'cancelled') noteAdded(store.context, task);
+  if (task.isReplaced) store.rows.delete(successors, [task.number]);
+  store.change(task, { ...changes, state, holder: undefined, dueAt: undefined, isReplaced: false });
 }
 
 /** Replaces the task's error by one of the validators. Must be followed by a change. */
 export function blame(store: TaskStore, task: Task, cause: Cause): void {
   store.dropRemark(task, 'error');
+  store.dropRemark(task, 'failure');
   task.cause = cause;
 }

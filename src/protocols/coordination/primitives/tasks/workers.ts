@@ -14,9 +14,10 @@ export interface Waiter {
   readonly until: number;
 }
 
-export const roles = { waits: 0, holds: 1 };
+/** `stops`: its task was cancelled, and it still counts in the task's group. */
+export const roles = { waits: 0, holds: 1, stops: 2 };
 
-/** `number` is the worker's place in the wait list, or the number of its task. */
+/** `number` is the worker's place in the wait list, the number of its task, or the token of its cancelled task. */
 export const workers =
   table<[node: NodeId, epoch: number, queue: string, role: number, id: string, number: number]>('tasks.worker');
 const line = table<[queue: string, place: number], readonly [PackedHolder, until: number]>('tasks.line');

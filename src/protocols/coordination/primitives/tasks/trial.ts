@@ -1,0 +1,76 @@
+/** A held task that may be what ends its processes. It runs only inside the gate of `client/suspects.ts`. */
+import { Deadline, firstOf } from '../../../../base/runtime/waiting.ts';
+import { usualMaxLosses } from '../../client/suspects.ts';
+import type { CoordinationTools } from '../../client/tools.ts';
+import type { TaskRecord } from './commands.ts';
+
+/** How long a suspect may keep a worker from other tasks. */
+const patienceMs = 250;
+
+export class Trial {
+  readonly #tools: CoordinationTools;
+  readonly #record: TaskRecord;
+  readonly #tell: (begun: boolean) => Promise<void>;
+  readonly #over = new AbortController();
+  #pass: Disposable | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+
+  /** `tell` records with the validators whether the work is under way. */
+  constructor(tools: CoordinationTools, record: TaskRecord, tell: (begun: boolean) => Promise<void>) {
+    this.#tools = tools;
+    this.#record = record;
+    this.#tell = tell;
+  }
+
+  /** Resolves with false if other suspects are in the way. */
+  async begin(signal: AbortSignal): Promise<boolean> {
+    using late = new Deadline(this.#tools.clock, patienceMs);
+    try {
+      await this.#enter(firstOf(signal, late.signal));
+      return true;
+    } catch (error) {
+      if (error === late.signal.reason) return false;
+      throw error;
+    }
+  }
+
+  /** Lets other suspects run while this one only waits. */
+  rest(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#pass === undefined) return;
+      await this.#tell(false);
+      this.#leave();
+    });
+  }
+
+  resume(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#pass === undefined) await this.#enter();
+    });
+  }
+
+  end(reason?: unknown): void {
+    this.#over.abort(reason);
+    this.#leave();
+  }
+
+  async #enter(signal?: AbortSignal): Promise<void> {
+    const { losses, maxLosses = usualMaxLosses } = this.#record;
+    const over = this.#over.signal;
+    this.#pass = await this.#tools.suspects.enter(losses, maxLosses, firstOf(over, signal));
+    if (over.aborted) this.#leave();
+    over.throwIfAborted();
+    await this.#tell(true);
+  }
+
+  #leave(): void {
+    this.#pass?.[Symbol.dispose]();
+    this.#pass = undefined;
+  }
+
+  #inTurn(step: () => Promise<void>): Promise<void> {
+    const stepped = this.#last.then(step);
+    this.#last = Promise.allSettled([stepped]);
+    return stepped;
+  }
+}
