@@ -389,6 +389,26 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   }),
   make('tasks.take', { queue: name, id, fits: fc.constant([]), leaseMs: ms, waitMs: ms, epoch: whole(2) }),
   make('tasks.cancel', { queue: name, key: name }),
+  make('tasks.add', {
+    queue: name,
+    tasks: fc
+      .tuple(
+        fc.record({ key: name, input: stored, addId: whole(50), delayMs: fc.constantFrom(0, 0, 1_000) }),
+        maybe('group', name),
+        maybe('replace', fc.constant(true)),
+      )
+      .map((parts) => [Object.assign({ priority: 0, after: [], notBefore: 0, attempts: 2, backoffMs: 0 }, ...parts)]),
+  }),
+  make('tasks.take', {
+    ...{ queue: name, id, fits: fc.constant([]), leaseMs: ms, waitMs: ms, epoch: whole(2) },
+    full: fc.constant(true),
+  }),
+  make('tasks.pause', { queue: name, paused: fc.constantFrom(true, false, false) }),
+  make(
+    'tasks.limit',
+    { queue: name, limits: fc.constantFrom({}, { concurrency: 1 }, { requestsPerSecond: 0.3, burst: 2 }) },
+    maybe('group', name),
+  ),
   make('schedules.set', {
     name,
     input: stored,
@@ -453,6 +473,8 @@ export const queries = (of: string): Value[] => [
   { kind: 'names.owner', id: of },
   { kind: 'quotas.terms', limit: of },
   { kind: 'tasks.page', queue: of },
+  { kind: 'tasks.page', queue: of, full: true },
+  { kind: 'tasks.groups', queue: of },
   { kind: 'tasks.questions' },
   { kind: 'tasks.queues' },
   { kind: 'journal.get', id: of },

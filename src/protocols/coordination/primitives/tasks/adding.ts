@@ -1,7 +1,7 @@
 /** Adds tasks, and decides what a key that is in use means. */
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
-import { type CommandOf, maxAheadMs, type NewTaskCommand } from './commands.ts';
+import { type CommandOf, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import { dependOn, endForGood, followFailures, spreadFrom } from './dependencies.ts';
 import { refused } from './refusals.ts';
 import { noteAdded, wasAdded } from './sent.ts';
@@ -21,7 +21,7 @@ export function add(store: TaskStore, { queue, tasks }: CommandOf<'add'>, node: 
       if (!isSameWork(store, known, given)) return refused('ALREADY_EXISTS', { key });
       continue;
     }
-    if (given.notBefore > context.time + maxAheadMs) return refused('INVALID_ARGUMENT', { reason: 'too-far-ahead' });
+    if (given.notBefore > context.time + maxDelayMs) return refused('INVALID_ARGUMENT', { reason: 'too-far-ahead' });
     const timed = delayMs === undefined ? given : { ...given, notBefore: context.time + delayMs };
     const refusal = (given.replace ? replace : create)(store, queue, timed, node, known);
     if (refusal !== undefined) return refusal;

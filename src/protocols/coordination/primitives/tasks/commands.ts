@@ -34,7 +34,7 @@ export const maxKeepMs = 36_525 * 86_400_000;
 /** An open task fails after this long without activity, so that abandoned tasks free their space. Milliseconds. */
 export const keepOpenMs = 30 * 86_400_000;
 /** How far in the future `notBefore` may be, and the longest `delayMs`. */
-export const maxAheadMs = 366 * 86_400_000;
+export const maxDelayMs = 366 * 86_400_000;
 /** The range of a group's `requestsPerSecond`. Its end also bounds `concurrency` and `burst`. */
 export const minRate = 1e-7;
 export const maxRate = 1e9;
@@ -71,7 +71,7 @@ const given = {
 const newTask = v.strictObject({
   ...given,
   group: v.optional(name),
-  delayMs: v.optional(whole(0, maxAheadMs)),
+  delayMs: v.optional(whole(0, maxDelayMs)),
   replace: v.optional(v.literal(true)),
   /** Random, and the same when the command is resent. Without it, the key of a cancelled task starts nothing. */
   addId: v.optional(whole()),

@@ -6,7 +6,7 @@ import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { encodedWithin, givenName } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { maxAfter, maxAheadMs, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
+import { maxAfter, maxDelayMs, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
 import { inFull } from './reading.ts';
 import type { NewTask } from './tasks.ts';
 
@@ -24,7 +24,7 @@ const newTaskArguments = v.object({
   notBefore: v.optional(
     v.union([v.date(), v.pipe(v.number(), v.finite())], 'must be a date, or milliseconds since 1970'),
   ),
-  delayMs: v.optional(numberFrom(0, maxAheadMs)),
+  delayMs: v.optional(numberFrom(0, maxDelayMs)),
   group: v.optional(givenName),
   replace: v.optional(v.boolean('must be true or false')),
   attempts: v.optional(wholeFrom(1, maxAttempts)),
@@ -57,7 +57,7 @@ function checkCombination(
   };
   if (notBefore !== undefined && delayMs !== undefined) refuse('delayMs', 'cannot be combined with notBefore');
   // A simulated clock may really be in 1970.
-  if (typeof notBefore === 'number' && notBefore > 0 && notBefore <= maxAheadMs && clock.wallNow() > 10 * maxAheadMs)
+  if (typeof notBefore === 'number' && notBefore > 0 && notBefore <= maxDelayMs && clock.wallNow() > 10 * maxDelayMs)
     refuse(
       'notBefore',
       `is a time in milliseconds since 1970, and ${notBefore} is in that year. For a delay, use delayMs`,
