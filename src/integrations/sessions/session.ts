@@ -5,6 +5,8 @@
 import { basename } from 'node:path';
 import { overlap, parsePatterns } from '../../base/checks/path-patterns.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { ignorePromise } from '../../base/runtime/emitter.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { acquire } from '../../control/shell/acquire.ts';
 import type { Value } from '../../index.ts';
@@ -60,6 +62,8 @@ export class Session {
   readonly #tasks = new Map<string, TakenTask>();
   /** Tasks that the session itself is ending. They must not be reported as lost. */
   readonly #ending = new Set<TakenTask>();
+  /** The questions whose answers the session has not passed on yet. */
+  readonly #questions = new WeakMap<TakenTask, { said: Value; over: AbortController; answer: Promise<Value> }>();
   #lost: string[] = [];
   #asking = 0;
 
@@ -219,7 +223,8 @@ export class Session {
         this.#tasks.size === 0 ? 'To get one, call take_task' : `Yours: ${[...this.#tasks.keys()].join(', ')}`;
       throw new QuorateError('NOT_FOUND', `Task '${key}' is not yours: leave it to others. ${own}.`, { key });
     }
-    const isLast = action !== 'progress' && action !== 'askHuman';
+    if (action === 'askHuman') return this.#askHuman(task, said, signal);
+    const isLast = action !== 'progress';
     if (isLast) this.#ending.add(task);
     try {
       const answer = await this.ask('tasks update', { key, token: task.token, action, said }, signal);
@@ -227,6 +232,30 @@ export class Session {
       return answer;
     } finally {
       this.#ending.delete(task);
+    }
+  }
+
+  /** The request outlasts `signal`. An answer that came just as the caller gave up would otherwise be lost. */
+  async #askHuman(task: TakenTask, said: Value, signal: AbortSignal): Promise<Value> {
+    let open = this.#questions.get(task);
+    if (open === undefined || open.said !== said) {
+      open?.over.abort();
+      const [{ key, token }, over] = [task, new AbortController()];
+      open = {
+        said,
+        over,
+        answer: this.#connected().then((client) =>
+          client.request('tasks update', { key, token, action: 'askHuman', said }, over.signal),
+        ),
+      };
+      ignorePromise(open.answer);
+      this.#questions.set(task, open);
+    }
+    try {
+      const { answer } = open;
+      return await this.#during(() => untilAborted(answer, signal));
+    } finally {
+      if (!signal.aborted && this.#questions.get(task) === open) this.#questions.delete(task);
     }
   }
 
