@@ -171,6 +171,20 @@ describe('a rerun', () => {
     expect(await scene.resultOf(again)).toBe(2);
   });
 
+  it('lets a wait race again that had lost against the step', async () => {
+    await using scene = setUp();
+    let isFixed = false;
+    const poll = () => (isFixed ? new Promise(() => undefined) : Promise.reject(new Error('broken')));
+    const work = scene.workflows.define('work', (flow) =>
+      flow.race([() => flow.event('stop'), () => flow.step('poll', poll)]),
+    );
+    const run = await work.start();
+    expect(await scene.resultOf(run)).toMatchObject({ code: 'WORKFLOW_FAILED' });
+    isFixed = true;
+    const again = await run.rerun({ from: 'poll' });
+    expect(await scene.waitsOf(again)).toMatchObject([{ name: 'stop' }]);
+  });
+
   it('of a stuck run goes on where the code has changed, and the original says so', async () => {
     await using scene = setUp();
     const ran: string[] = [];

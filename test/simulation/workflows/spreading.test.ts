@@ -50,7 +50,8 @@ describe.each(seeds(4))('seed %i', (seed) => {
     const idealMs = (count * steps) / workers.reduce((sum, { concurrency, stepMs }) => sum + concurrency / stepMs, 0);
     // The time to notice, and the last run on the slowest worker.
     expect(tookMs).toBeLessThan(1.15 * idealMs + 5_000 + steps * Math.max(...workers.map(({ stepMs }) => stepMs)));
-    expect(moved).toBeLessThan(1.5 * count);
+    // Nearly all runs must move once, and the second worker passes some on to the third.
+    expect(moved).toBeLessThan(2 * count);
     expect(Math.max(...moves)).toBeLessThanOrEqual(4);
   });
 

@@ -59,11 +59,13 @@ function copySome(change: Change, run: Run, budget: Budget): boolean {
     if (budget.left <= 0) return false;
     budget.left -= copyCost;
     const entry = entryAt(rows, source, run.copying);
-    // What fails during the undoing, such as a child, has probably been cancelled by it.
-    const isOutcome =
-      entry.kind === 'done' || (entry.kind === 'failed' && run.copying < (source.undoingFrom ?? source.length));
+    const { kind, call = 0 } = entry;
+    const isOutcome = kind === 'done' || kind === 'failed';
+    run.hasDiverged ||= isOutcome ? call >= run.reused : kind === 'failing' || kind === 'cancel';
+    // Such as a wait that has lost a race against a later call, or a child that the undoing has cancelled.
+    if (!isOutcome || call >= run.reused || (kind === 'failed' && run.hasDiverged)) continue;
     // With its former time, the sleeps and timeouts that follow would be over at once.
-    if (isOutcome && (entry.call ?? 0) < run.reused) add(rows, run, { ...entry, at: time });
+    add(rows, run, { ...entry, at: time });
   }
   run.copying = undefined;
   source.copiers -= 1;

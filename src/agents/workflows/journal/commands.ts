@@ -75,7 +75,7 @@ const written = v.variant('kind', [
 ]);
 export type Written = v.InferOutput<typeof written>;
 /** The entries with which a run is undone, released or ended. There is always room for them. */
-export const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'left', 'ended']);
+const lastKinds: ReadonlySet<string> = new Set(['failing', 'undone', 'notUndone', 'refused', 'left', 'ended']);
 
 /** A note tells the next owner what this one was doing. It changes nothing else. */
 export const isNote = ({ kind }: { readonly kind: string }): boolean =>

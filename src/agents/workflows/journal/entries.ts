@@ -79,7 +79,6 @@ function steer(run: Run, { kind, at, node, name }: Entry, index: number): void {
   if ((kind === 'cancel' || kind === 'failing') && run.undoing === undefined) {
     run.undoing = kind === 'cancel' ? 'cancelled' : 'failed';
     run.undoneBy = node as NodeId;
-    run.undoingFrom = index;
   }
 }
 

@@ -88,8 +88,8 @@ export interface Run {
   /** For an original: the id of its latest rerun, and how many reruns are still copying. */
   rerunAs: string | undefined;
   copiers: number;
-  /** The index of the entry with which the undoing began. */
-  undoingFrom: number | undefined;
+  /** For a rerun: the copying has passed an entry that is not reused. Later failures may be due to that. */
+  hasDiverged: boolean;
   /** When its waits are next checked for timeouts. */
   timeoutAt: number | undefined;
 }
@@ -140,7 +140,7 @@ export const newRun = (given: Pick<Run, 'number' | 'id' | 'workflow' | 'starter'
   copying: undefined,
   rerunAs: undefined,
   copiers: 0,
-  undoingFrom: undefined,
+  hasDiverged: false,
   timeoutAt: undefined,
 });
 
@@ -154,7 +154,7 @@ export const packRun = (run: Run): readonly Value[] => [
   run.undoneBy, run.cancelledUpTo, run.ended, run.keepMs, run.expiresAt, run.isOverdue, run.isForgotten,
   run.notes, run.isGenerated, run.isReused, run.isMarked, run.isUndoable, run.continued, run.firstInput,
   run.mailbox, run.returned, run.spoiled, run.source, run.rerunOf, run.reused, run.copying,
-  run.rerunAs, run.copiers, run.undoingFrom, run.timeoutAt,
+  run.rerunAs, run.copiers, run.hasDiverged, run.timeoutAt,
 ];
 
 // biome-ignore format: a table
@@ -168,7 +168,7 @@ export const unpackRun = (number: number, at: readonly Value[]): Run => ({
   expiresAt: at[25], isOverdue: at[26], isForgotten: at[27], notes: at[28], isGenerated: at[29],
   isReused: at[30], isMarked: at[31], isUndoable: at[32], continued: at[33], firstInput: at[34],
   mailbox: at[35], returned: at[36], spoiled: at[37], source: at[38], rerunOf: at[39],
-  reused: at[40], copying: at[41], rerunAs: at[42], copiers: at[43], undoingFrom: at[44],
+  reused: at[40], copying: at[41], rerunAs: at[42], copiers: at[43], hasDiverged: at[44],
   timeoutAt: at[45],
 }) as Run;
 

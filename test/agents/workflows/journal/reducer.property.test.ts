@@ -1,11 +1,12 @@
 /** Whatever nodes say in whatever order: one owner for each run, one outcome for each call, and the same after a restart. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { runs } from '../../../simulation/seeds.ts';
 import { day, hour, Journals, nodes } from './journals.ts';
-import { opening, resolved, scripts } from './scripts.ts';
+import { opening, resolved, saidInFormat6, scripts } from './scripts.ts';
 
 describe('journals of workflows', () => {
   it('have one owner and one outcome for each call, whatever is said', () => {
@@ -32,6 +33,31 @@ describe('journals of workflows', () => {
         journals.expectNothingLeftInTheEnd();
       }),
       { numRuns: runs(300) },
+    );
+  });
+
+  it('keep that, and leave nothing behind, when runs continue, are repeated or reopened', () => {
+    const expected = /^(NOT_FOUND|NOT_PERMITTED|ALREADY_EXISTS|STALE_TOKEN|IDENTITY_IN_USE|not-undoable)$/;
+    fc.assert(
+      fc.property(scripts([4_000, 8 * day], saidInFormat6), (planned) => {
+        const journals = new Journals();
+        const tokens = new Map<string, number>();
+        for (const first of opening)
+          journals.say(0, { ...(first as object), ...(first === opening[0] && { session: [1, firstTurn] }) });
+        for (const { client, afterMs, said } of planned) {
+          const [code, data] = journals.say(...resolved(journals, client, said), afterMs) as [
+            string,
+            { reason: string },
+          ];
+          if (data !== undefined) expect(code === 'INVALID_ARGUMENT' ? data.reason : code).toMatch(expected);
+          check(journals, tokens);
+        }
+        for (const state of ['waiting', 'paused', 'stuck']) {
+          expect(journals.list({ state })).toEqual(journals.list().filter((run) => run.state === state));
+        }
+        journals.expectNothingLeftInTheEnd();
+      }),
+      { numRuns: runs(200) },
     );
   });
 });

@@ -1,5 +1,6 @@
 /** Random sequences of what nodes may say to the journal. */
 import fc from 'fast-check';
+import { firstTurn } from '../../../../src/agents/workflows/journal/commands.ts';
 import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import type { Value } from '../../../../src/base/value.ts';
 import { type Journals, nodes } from './journals.ts';
@@ -55,9 +56,39 @@ const said = fc.oneof(
   }),
 );
 
-export function scripts(longPauses: readonly number[]) {
+const added = fc.oneof(
+  fc.record({ kind: fc.constantFrom('began', 'idle', 'left') }),
+  fc.record({ kind: fc.constant('waits'), call, name, timeoutMs: fc.constantFrom(0, 5_000, 10 ** 12) }),
+  fc.record({ kind: fc.constant('continued'), value, unread: fc.array(fc.nat(6), { maxLength: 4 }) }),
+);
+/** What only format 6 knows. */
+export const saidInFormat6 = fc.oneof(
+  { weight: 10, arbitrary: said },
+  {
+    weight: 4,
+    arbitrary: fc.record({
+      kind: fc.constant('append'),
+      which: fc.nat(4),
+      isLate: fc.constant(false),
+      entries: fc.array(fc.oneof(entry, added, added), { minLength: 1, maxLength: 3 }),
+    }),
+  },
+  fc.record({ kind: fc.constant('child'), which: fc.nat(4), id, workflow, input: value, undoable: fc.constant(true) }),
+  fc.record({ kind: fc.constant('journal.tell'), id, what: fc.constant('undo') }),
+  fc.record({ kind: fc.constant('journal.rerun'), id, as: id, reused: fc.nat(4) }),
+  fc.record({ kind: fc.constant('journal.delete'), id }),
+  fc.record({
+    kind: fc.constant('journal.attend'),
+    session: fc.constant([1, firstTurn]),
+    leaseMs: fc.constant(60_000),
+    serves: fc.array(versions, { minLength: 1, maxLength: 3 }),
+    spare: fc.array(fc.nat(2), { maxLength: 3 }),
+  }),
+) as typeof said;
+
+export function scripts(longPauses: readonly number[], what = said) {
   const afterMs = fc.oneof({ weight: 20, arbitrary: fc.constantFrom(0, 10) }, fc.constantFrom(...longPauses));
-  const step = fc.record({ client: fc.nat(2), afterMs, said, restarts: fc.boolean() });
+  const step = fc.record({ client: fc.nat(2), afterMs, said: what, restarts: fc.boolean() });
   return fc.array(step, { minLength: 1, maxLength: 100, size: 'max' });
 }
 
@@ -69,8 +100,8 @@ export function resolved(journals: Journals, sender: number, given: Said): reado
   const runs = nodes.flatMap((_, owner) => journals.owned(owner).map((run) => [owner, ...run] as const));
   const [owner, run, , , token] = runs[given.which % Math.max(1, runs.length)] ?? [sender, 'a', '', 0, 1];
   if (given.kind === 'child') {
-    const { id, workflow, input } = given;
-    return [owner, { kind: 'journal.start', id, workflow, input, parent: [run, token] }];
+    const { which: _, ...start } = given;
+    return [owner, { ...start, kind: 'journal.start', parent: [run, token] }];
   }
   // Token 1 is the number of the first run: no owner ever has it.
   const { isLate, entries } = given;
