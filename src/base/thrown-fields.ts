@@ -16,13 +16,16 @@ const secret = [
   '(?:api|access|private|secret|subscription|signing|network)[-_]?keys?|\\b(?:auth|pass|pwd)',
 ].join('|');
 const secretName = new RegExp(`(?:${secret})$`, 'i');
-/** Credentials in a query or form, in JSON, in a URL, and in a header. The group that matches precedes the secret. */
+/** `key` is a credential only among the parameters of a request. */
+const secretParameter = /(?:params|query)\.(?:key|sig)$/i;
+/** Credentials in a query or form, JSON, a URL, a header and PEM. The group that matches precedes the secret. */
 const secretText = new RegExp(
   [
     `((?:${secret}|[?&](?:key|sig))=)[^&\\s"]+`,
     `((?:${secret})" ?: ?")(?:[^"\\\\]|\\\\.)+`,
     '(://)[^/\\s@"]+(?=@)',
     '(\\bbearer )[\\w.~+/=-]{8,}',
+    '(private key-----)[^]+',
   ].join('|'),
   'gi',
 );
@@ -75,6 +78,8 @@ export function copyFields(source: unknown, names: readonly string[], room: numb
 class Copier {
   #room: number;
   readonly #path: object[] = [];
+  /** The name of the field that is being copied. */
+  #within = '';
 
   constructor(room: number) {
     this.#room = room;
@@ -83,8 +88,13 @@ class Copier {
   field(name: string, value: unknown, depth: number): Value {
     if (name === '__proto__' || name.length > maxNameLength || !name.isWellFormed()) return undefined;
     const isFencingToken = name === 'token' && typeof value === 'number';
-    if (value !== undefined && !isFencingToken && secretName.test(name)) return gap;
-    return this.#copy(value, depth);
+    const outer = this.#within;
+    const isSecret = secretName.test(name) || secretParameter.test(`${outer}.${name}`);
+    if (value !== undefined && isSecret && !isFencingToken) return gap;
+    this.#within = name;
+    const copy = this.#copy(value, depth);
+    this.#within = outer;
+    return copy;
   }
 
   #copy(value: unknown, depth: number): Value {
@@ -104,7 +114,7 @@ class Copier {
     const room = Math.max(this.#room, 1);
     // The margin lets the pattern see the end of a credential that begins before the cut.
     const seen = cutText(text, room + 1_024);
-    const kept = cutText(seen.replace(secretText, `$1$2$3$4${gap}`), room);
+    const kept = cutText(seen.replace(secretText, `$1$2$3$4$5${gap}`), room);
     this.#room -= 1 + kept.length;
     return kept;
   }

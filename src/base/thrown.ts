@@ -281,7 +281,7 @@ export function withCauses(text: string, thrown: Thrown): string {
 
 function explain({ name, message, code, fields, cause, errors = [] }: Thrown, said: string): string {
   const label = code ?? (typeof fields?.['code'] === 'number' ? String(fields['code']) : undefined);
-  const head = headOf(name, said.endsWith(`: ${message}`) ? '' : message);
+  const head = headOf(name, `: ${said}`.endsWith(`: ${message}`) ? '' : message);
   const coded = label === undefined || message.includes(label) ? head : `${head} (${label})`;
   const untold = errors.filter((error) => error.cause !== undefined || !message.includes(error.message));
   const members = untold.length === 0 ? '' : ` [${untold.map((error) => explain(error, '')).join('; ')}]`;

@@ -65,12 +65,14 @@ describe('real errors', () => {
     const config = {
       url: 'https://me:hunter2@example.com/v1?key=hunter2&page=2',
       headers: { Authorization: 'hunter2', 'x-api-key': 'hunter2', accept: 'text/plain' },
+      params: { key: 'hunter2' },
+      tls: { key: '-----BEGIN PRIVATE KEY-----\nhunter2' },
       auth: { username: 'me', password: 'hunter2' },
       data: '{"client_secret":"a \\" hunter2","max_tokens":5}',
       raw: ['Bearer hunter2hunter2', new Map([['set-cookie', 'hunter2']])],
     };
     const request = Object.assign(new Socket(), { header: 'hunter2' });
-    const response = { status: 401, config, request, data: { maxTokens: 5, token: 7 } };
+    const response = { status: 401, config, request, data: { maxTokens: 5, token: 7, key: 'order-1' } };
     const told = describeThrown(errorWith({ config, request, response, accessToken: 'hunter2' }));
     expect(Buffer.from(encodePayload(told, maxThrownBytes)).includes('hunter2')).toBe(false);
     expect(told.fields).not.toHaveProperty('request');
