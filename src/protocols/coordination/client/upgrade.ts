@@ -44,6 +44,6 @@ export class Upgrade {
 const notUpgraded = (kind: string): QuorateError =>
   new QuorateError(
     'WRONG_VERSION',
-    `The validators cannot do this yet (${kind}): large values, retentions and the quota need every validator to run this release. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`,
+    `The validators cannot do this yet (${kind}): what is new in this release, such as large values or a time zone, needs every validator to run it. Nothing was changed. Upgrade and start the remaining validators; 'quorate doctor' names them.`,
     { kind, reason: 'not-upgraded' },
   );
