@@ -72,7 +72,7 @@ export class MeshSchedules implements Schedules {
       if (found === undefined) return undefined;
       try {
         const input = inputIn(found.definition, await client.loadValue<Value>(found.input, options));
-        return { ...(await statusOf(found, shownNext)), input };
+        return { ...(await statusOf(found, shownNext, this.#tools)), input };
       } catch (error) {
         // Otherwise the schedule got another input meanwhile.
         if (!isReleased(error)) throw error;
@@ -87,7 +87,7 @@ export class MeshSchedules implements Schedules {
     if (!(await client.isUpgraded(patience))) return;
     const query = { kind: 'schedules.list', prefix, after, stalled };
     for await (const { schedules } of client.pages(query, schedulesPage, ({ next }) => next, patience)) {
-      for (const schedule of schedules) yield await statusOf(schedule, 1);
+      for (const schedule of schedules) yield await statusOf(schedule, 1, this.#tools);
     }
   }
 
@@ -127,7 +127,7 @@ export class MeshSchedules implements Schedules {
   }
 }
 
-async function statusOf(shown: Shown, count: number): Promise<ScheduleStatus> {
+async function statusOf(shown: Shown, count: number, { onError }: CoordinationTools): Promise<ScheduleStatus> {
   const { name, definition, createdAt, changedAt, isPaused, recent, queued, counts, problem } = shown;
   const isOver = shown.next === undefined && queued === 0;
   return {
@@ -136,7 +136,7 @@ async function statusOf(shown: Shown, count: number): Promise<ScheduleStatus> {
     definition: shownForm(definition),
     createdAt,
     changedAt,
-    next: isPaused ? [] : await nextTicks(shown, count),
+    next: isPaused ? [] : await nextTicks(shown, count, onError),
     recent: recent.map(tickFrom),
     queued,
     counts,
@@ -144,7 +144,7 @@ async function statusOf(shown: Shown, count: number): Promise<ScheduleStatus> {
   };
 }
 
-async function nextTicks({ definition, createdAt, next, isPlanned }: Shown, count: number): Promise<number[]> {
+async function nextTicks({ definition, createdAt, next, isPlanned }: Shown, count: number, onError: CoordinationTools['onError']): Promise<number[]> {
   const { timing } = definition;
   if (next === undefined) return [];
   if ('at' in timing) return [timing.at];
@@ -155,8 +155,9 @@ async function nextTicks({ definition, createdAt, next, isPlanned }: Shown, coun
     for (let tick = calendar.after(next); tick !== undefined; tick = calendar.after(tick)) {
       if (ticks.push(tick) === count) break;
     }
-  } catch {
-    // This machine may lack the zone. If the validators cannot compute the ticks either, `problem` says so.
+  } catch (error) {
+    // This machine may lack the zone. That must not hide the schedule, or those listed after it.
+    onError(error, 'computing the next ticks of a schedule');
   }
   return ticks;
 }
