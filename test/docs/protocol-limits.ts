@@ -339,6 +339,15 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['result of a machine', 'maxResultBytes', 'machinesShare'],
   ],
   'docs/protocol/certificates.md': [['proof in a certificate', 'maxProofBytes', 'maxProofBytes']],
+  'docs/protocol/schedules.md': [
+    ['name of a schedule', 'maxScheduleName'],
+    ['cron expression', 'maxCronLength'],
+    ['shortest interval', 'minEveryMs'],
+    ['ticks in a plan, and queued ticks of a schedule', 'maxBacklog', 'callsQueue'],
+    ['starts in one `fire`', 'maxStarts', 'restart'],
+    ['replaced timings that a schedule keeps', 'maxFormer', 'SchedulesReducer'],
+    ['schedules that one `deleteAll` deletes', 'maxDeleted', 'SchedulesReducer'],
+  ],
   'docs/protocol/barrier.md': [
     ['participants of a barrier', 'maxParticipants', 'nameSchema'],
     ['lease of an arrival, shortest', 'minLeaseMs', 'maxParticipants'],

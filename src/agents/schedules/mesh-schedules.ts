@@ -144,7 +144,11 @@ async function statusOf(shown: Shown, count: number, { onError }: CoordinationTo
   };
 }
 
-async function nextTicks({ definition, createdAt, next, isPlanned }: Shown, count: number, onError: CoordinationTools['onError']): Promise<number[]> {
+async function nextTicks(
+  { definition, createdAt, next, isPlanned }: Shown,
+  count: number,
+  onError: CoordinationTools['onError'],
+): Promise<number[]> {
   const { timing } = definition;
   if (next === undefined) return [];
   if ('at' in timing) return [timing.at];

@@ -20,7 +20,7 @@ export function placeOf(target: Target): Place {
 }
 
 export function startCommand(target: Target, id: string, input: Uint8Array): Sent {
-  if (target.kind === 'workflow') return { kind: 'journal.start', id, workflow: target.name, input };
+  if (target.kind === 'workflow') return { kind: 'journal.start', id, workflow: target.name, input, generated: true };
   const { priority, backoffMs } = target.kind === 'queue' ? target : { priority: 0, backoffMs: callBackoffMs };
   const task = { key: id, input, priority, after: [], notBefore: 0, attempts: target.attempts, backoffMs };
   return { kind: 'tasks.add', queue: placeOf(target), tasks: [task] };
