@@ -20,13 +20,23 @@ export const paint = {
 } as const;
 
 const goodStates = ['alive', 'healthy', 'closed', 'ok', 'running', 'done'];
-const doubtfulStates = ['suspect', 'degraded', 'halfOpen', 'warning', 'starting', 'waiting', 'paused', 'undoing'];
+const doubtfulStates = [
+  'suspect',
+  'degraded',
+  'halfOpen',
+  'warning',
+  'starting',
+  'waiting',
+  'paused',
+  'undoing',
+  'retrying',
+];
 
 /** Colours the state of a member, an agent, a breaker or a monitor. */
 export function paintState(state: string): string {
   if (goodStates.includes(state)) return paint.green(state);
   if (doubtfulStates.includes(state)) return paint.yellow(state);
-  return state === 'left' ? paint.dim(state) : paint.red(state);
+  return ['left', 'withdrawn', 'undone'].includes(state) ? paint.dim(state) : paint.red(state);
 }
 
 /** Formats a table whose columns are as wide as their widest cell. Cells may contain colour codes. */

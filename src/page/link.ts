@@ -68,6 +68,25 @@ export async function askOnce<Answer>(operation: string, input: object = {}, sig
   return undefined as Answer;
 }
 
+const wakers = new Set<() => void>();
+
+/** Tells those who poll that the user has changed something. */
+export function changed(): void {
+  for (const wake of wakers) wake();
+}
+
+/** Resolves at the next `changed`, or after a time. */
+export function nextChange(withinMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      wakers.delete(wake);
+      resolve();
+    };
+    wakers.add(wake);
+    setTimeout(wake, withinMs);
+  });
+}
+
 /** Yields the body as text. Some browsers do not support `for await` on a stream. */
 async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<string, void> {
   const reader = body.pipeThrough(new TextDecoderStream() as TransformStream<Uint8Array, string>).getReader();

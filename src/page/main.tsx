@@ -4,12 +4,14 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LinkState } from './link.ts';
 import { Nodes } from './nodes.tsx';
 import { Now } from './now.tsx';
-import { Agents, Agreement, Held, Protection, RecentEvents, SlowCalls, Unused, Variables, Work } from './parts.tsx';
+import { Agents, Agreement, Held, Protection, RecentEvents, SlowCalls, Unused, Variables } from './parts.tsx';
 import { Mesh } from './pieces.tsx';
+import { Schedules } from './schedules.tsx';
 import { Results } from './search.tsx';
 import { Sheet, thingIn } from './sheet.tsx';
 import { current, start } from './state.ts';
 import { Storage } from './storage.tsx';
+import { Work } from './work.tsx';
 
 function App() {
   const { link, mesh, now } = current();
@@ -89,6 +91,7 @@ function App() {
               <Nodes />
               <Held />
               <Work />
+              <Schedules />
               <Agents />
               <Variables />
               <Protection />

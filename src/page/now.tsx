@@ -1,7 +1,8 @@
 /** The top of the page: a one-sentence summary, followed by the concerns and their advice. */
 import { headlineOf } from '../control/overview/headline.ts';
 import type { Concern } from '../control/overview/overview.ts';
-import { Acts, Ago, count, Dot, isThere, type Mood, plural, useMesh } from './pieces.tsx';
+import { Acts } from './acts.tsx';
+import { Ago, count, Dot, isThere, linkTo, type Mood, plural, useMesh } from './pieces.tsx';
 
 const moodOf: Readonly<Record<Concern['sort'], Mood>> = {
   decide: 'doubtful',
@@ -31,7 +32,7 @@ export function Now({ isLost }: { readonly isLost: boolean }) {
         {concerns.length > 0 && (
           <ul class="concerns">
             {concerns.map((concern) => (
-              <Item key={`${concern.sort} ${concern.what}`} {...concern} isSaid={concern === said} />
+              <Item key={keyOf(concern)} {...concern} isSaid={concern === said} />
             ))}
           </ul>
         )}
@@ -40,8 +41,12 @@ export function Now({ isLost }: { readonly isLost: boolean }) {
   );
 }
 
+/** Two questions may have the same text, but their answers differ in their input. */
+const keyOf = ({ sort, what, about, acts }: Concern): string =>
+  JSON.stringify([sort, sort === 'decide' ? acts?.[0]?.input : undefined, about, what]);
+
 /** Shows a concern. `isSaid` omits its title, because the headline already shows it. */
-function Item({ sort, what, why, advice, since, acts, isSaid }: Concern & { readonly isSaid: boolean }) {
+function Item({ sort, what, why, advice, since, acts, about, isSaid }: Concern & { readonly isSaid: boolean }) {
   return (
     <li class={moodOf[sort]}>
       <Dot mood={moodOf[sort]} />
@@ -49,7 +54,12 @@ function Item({ sort, what, why, advice, since, acts, isSaid }: Concern & { read
         {!isSaid && <h3>{what}</h3>}
         {why !== undefined && <p>{why}</p>}
         {advice !== undefined && <p class="advice">{advice}</p>}
-        {acts !== undefined && acts.length > 0 && <Acts acts={acts} />}
+        {about !== undefined && (
+          <p class="soft">
+            <a href={linkTo(about.sort, about.id)}>Open the {about.sort}</a>
+          </p>
+        )}
+        {acts !== undefined && acts.length > 0 && <Acts acts={acts} isAnswer={sort === 'decide'} />}
       </div>
       <Ago at={since} />
     </li>

@@ -1,7 +1,7 @@
 /** The sections of the page. A section is shown only if the mesh uses its feature. */
 import type { AgentRow, Hold, Overview } from '../control/overview/overview.ts';
+import { Acts } from './acts.tsx';
 import {
-  Acts,
   Ago,
   count,
   Dot,
@@ -133,62 +133,6 @@ function Share({ states }: { readonly states: readonly string[] }) {
     <span class="share" aria-hidden="true">
       {parts}
     </span>
-  );
-}
-
-const taskStates = ['done', 'running', 'asking', 'ready', 'waiting', 'failed', 'cancelled'] as const;
-
-export function Work() {
-  const { mesh } = useMesh();
-  const { queues, runs } = mesh;
-  if (queues.length + runs.length === 0) return null;
-  return (
-    <Section title="Work">
-      {queues.map(({ queue, tasks }) => {
-        const all = taskStates.reduce((sum, state) => sum + (tasks[state] ?? 0), 0);
-        const words = taskStates.flatMap((state) => (tasks[state] ? [`${count(tasks[state])} ${state}`] : []));
-        return (
-          <a key={queue} class="group" href={linkTo('queue', queue)}>
-            <b>{queue}</b>
-            <span class="share" aria-hidden="true">
-              {taskStates.map((state) =>
-                tasks[state] ? <i key={state} class={`task-${state}`} style={{ flexGrow: tasks[state] }} /> : null,
-              )}
-            </span>
-            <small>{all === 0 ? 'empty' : words.join(', ')}</small>
-          </a>
-        );
-      })}
-      {runs.length > 0 && (
-        <Few of={runs} most={6}>
-          {(some) => (
-            <ul class="rows">
-              {some.map(({ id, workflow, state, node, steps, startedAt, waitsFor }) => (
-                <li key={id}>
-                  <Dot mood={moodOf(state)} />
-                  <div>
-                    <a href={linkTo('run', id)}>
-                      <b>{id}</b>
-                    </a>{' '}
-                    <small>{workflow}</small>
-                    <p>
-                      {state}, {plural(steps, 'step')} done
-                      {waitsFor.length > 0 && `, waits for ${waitsFor.map(({ name }) => name).join(', ')}`}
-                      {node !== undefined && (
-                        <>
-                          , on <NodeName id={node} />
-                        </>
-                      )}
-                    </p>
-                  </div>
-                  <Ago at={startedAt} />
-                </li>
-              ))}
-            </ul>
-          )}
-        </Few>
-      )}
-    </Section>
   );
 }
 
@@ -386,6 +330,7 @@ export function Unused() {
     ...(mesh.agents.length === 0 ? [['Agents', "mesh.registry.register('ada', handler)"]] : []),
     ...(mesh.queues.length === 0 ? [['Tasks', "mesh.coordination.tasks('builds').add(…)"]] : []),
     ...(mesh.runs.length === 0 ? [['Workflows', "mesh.workflows.define('release', …)"]] : []),
+    ...(mesh.schedules.length === 0 ? [['Schedules', "mesh.schedules.set('digest', …)"]] : []),
     ...(mesh.variables.length === 0 ? [['Variables', "mesh.variables.float('temperature', …)"]] : []),
     ...(mesh.breakers.length + mesh.limits.length === 0 ? [['Breakers', 'mesh.infrastructure.circuitBreaker(…)']] : []),
   ];

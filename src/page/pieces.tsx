@@ -1,8 +1,7 @@
 /** Components and formatting helpers that all sections of the page share. */
 import { type ComponentChildren, createContext } from 'preact';
 import { useContext, useState } from 'preact/hooks';
-import type { Act, Overview } from '../control/overview/overview.ts';
-import { AskError, askOnce } from './link.ts';
+import type { Overview } from '../control/overview/overview.ts';
 import type { Point } from './state.ts';
 
 export interface Shown {
@@ -68,6 +67,30 @@ export function Section(props: {
       </header>
       {children}
     </section>
+  );
+}
+
+export function Title({ children, sort }: { readonly children: string; readonly sort: string }) {
+  return (
+    <header>
+      <small>{sort}</small>
+      <h2 id="sheet-title">{children}</h2>
+    </header>
+  );
+}
+
+export function Facts({ of }: { readonly of: Readonly<Record<string, string | undefined>> }) {
+  return (
+    <dl class="facts">
+      {Object.entries(of).map(([name, value]) =>
+        value === undefined || value === '' ? null : (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ),
+      )}
+    </dl>
   );
 }
 
@@ -139,54 +162,6 @@ export function Line({ points, label }: { readonly points: readonly Point[]; rea
     <svg class="line" viewBox={`0 0 ${width} ${height}`} preserveAspectRatio="none" role="img" aria-label={label}>
       <path d={`M${points.map(([at, value]) => `${x(at)} ${y(value)}`).join('L')}`} />
     </svg>
-  );
-}
-
-/** Shows a button for each action. If an action fails or is not allowed, also shows the equivalent command. */
-export function Acts({ acts }: { readonly acts: readonly Act[] }) {
-  const [said, setSaid] = useState<string>();
-  const [shown, setShown] = useState<Act>();
-  const [answer, setAnswer] = useState('');
-  const run = async (act: Act): Promise<void> => {
-    setSaid(undefined);
-    setShown(undefined);
-    if (act.asks !== undefined && answer === '') {
-      setShown(act);
-      return;
-    }
-    try {
-      await askOnce(act.operation, { ...act.input, ...(act.asks && { [act.asks]: answer }) });
-      setSaid('Done.');
-    } catch (error) {
-      setShown(act);
-      setSaid(
-        error instanceof AskError && error.code === 'REFUSED'
-          ? 'This page is read-only. Type this instead:'
-          : String((error as Error).message),
-      );
-    }
-  };
-  return (
-    <div class="acts">
-      {acts.map((act) => (
-        <button type="button" key={act.label} onClick={() => void run(act)}>
-          {act.label}
-        </button>
-      ))}
-      {shown?.asks !== undefined && (
-        <input
-          aria-label={shown.asks}
-          placeholder={`Your ${shown.asks}`}
-          value={answer}
-          onInput={({ currentTarget }) => setAnswer(currentTarget.value)}
-          onKeyDown={({ key }) => {
-            if (key === 'Enter' && answer !== '') void run(shown);
-          }}
-        />
-      )}
-      {said !== undefined && <span role="status">{said}</span>}
-      {shown !== undefined && said !== undefined && <Command text={shown.command} />}
-    </div>
   );
 }
 

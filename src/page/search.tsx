@@ -1,5 +1,6 @@
 /** Searches all named items of the overview. */
 import type { Overview } from '../control/overview/overview.ts';
+import { moodOfSchedule } from '../control/overview/words.ts';
 import { Dot, Few, linkTo, type Mood, moodOf, useMesh } from './pieces.tsx';
 
 interface Found {
@@ -84,6 +85,13 @@ function everything(mesh: Overview): Found[] {
       about: `${workflow}, ${state}`,
       mood: moodOf(state),
       href: linkTo('run', id),
+    })),
+    ...mesh.schedules.map((schedule) => ({
+      sort: 'schedule',
+      name: schedule.name,
+      about: `${schedule.target.name}, ${schedule.when}`,
+      mood: moodOfSchedule(schedule),
+      href: linkTo('schedule', schedule.name),
     })),
     ...mesh.variables.map(
       ({ name, value }) =>

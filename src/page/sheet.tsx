@@ -1,33 +1,11 @@
 /** The detail sheet for one item. While it is open, it polls the node for data that the overview does not include. */
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { askOnce } from './link.ts';
-import { Ago, Command, count, Dot, figure, Line, moodOf, ms, NodeName, plural, State, useMesh } from './pieces.tsx';
+import { useEffect, useRef } from 'preact/hooks';
+import { Ago, Command, Facts, figure, Line, ms, NodeName, plural, State, Title, useMesh } from './pieces.tsx';
+import { useAnswer } from './polling.ts';
+import { RunSheet } from './run.tsx';
+import { ScheduleSheet } from './schedules.tsx';
 import { historyOf } from './state.ts';
-
-const againMs = 2_000;
-
-/** Polls an operation. `answer` is undefined until the first reply arrives. */
-function useAnswer<Answer>(operation: string, input: object): { readonly answer?: Answer; readonly problem?: string } {
-  const [state, setState] = useState<{ readonly answer?: Answer; readonly problem?: string }>({});
-  const text = JSON.stringify(input);
-  useEffect(() => {
-    const over = new AbortController();
-    const { signal } = over;
-    const look = async (): Promise<void> => {
-      while (!signal.aborted) {
-        const next = await askOnce<Answer>(operation, JSON.parse(text), signal).then(
-          (answer) => ({ answer }),
-          (error: Error) => ({ problem: error.message }),
-        );
-        if (!signal.aborted) setState((before) => ('answer' in next ? next : { ...before, ...next }));
-        await new Promise((resolve) => setTimeout(resolve, againMs));
-      }
-    };
-    void look();
-    return () => over.abort();
-  }, [operation, text]);
-  return state;
-}
+import { QueueSheet } from './work.tsx';
 
 const sheets = {
   node: NodeSheet,
@@ -35,6 +13,7 @@ const sheets = {
   variable: VariableSheet,
   run: RunSheet,
   queue: QueueSheet,
+  schedule: ScheduleSheet,
 } as const;
 export type Thing = { readonly sort: keyof typeof sheets; readonly id: string };
 
@@ -50,6 +29,7 @@ export function Sheet({ sort, id, onClose }: Thing & { readonly onClose: () => v
   return (
     <dialog
       ref={dialog}
+      class={sort}
       aria-labelledby="sheet-title"
       onClose={onClose}
       onClick={({ target }) => {
@@ -69,30 +49,6 @@ export function Sheet({ sort, id, onClose }: Thing & { readonly onClose: () => v
 
 interface Of {
   readonly id: string;
-}
-
-function Title({ children, sort }: { readonly children: string; readonly sort: string }) {
-  return (
-    <header>
-      <small>{sort}</small>
-      <h2 id="sheet-title">{children}</h2>
-    </header>
-  );
-}
-
-function Facts({ of }: { readonly of: Readonly<Record<string, string | undefined>> }) {
-  return (
-    <dl class="facts">
-      {Object.entries(of).map(([name, value]) =>
-        value === undefined || value === '' ? null : (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>{value}</dd>
-          </div>
-        ),
-      )}
-    </dl>
-  );
 }
 
 interface Why {
@@ -235,78 +191,6 @@ function VariableSheet({ id }: Of) {
         ))}
       </ul>
       <Facts of={{ Rule: rule }} />
-    </>
-  );
-}
-
-interface Run {
-  readonly startedAt: number;
-  readonly history: readonly {
-    readonly at: number;
-    readonly what: string;
-    readonly name?: string;
-    readonly node: string;
-    readonly tries?: number;
-  }[];
-}
-
-const maxEvents = 500;
-
-function RunSheet({ id }: Of) {
-  const { mesh } = useMesh();
-  const run = mesh.runs.find((one) => one.id === id);
-  const { answer, problem } = useAnswer<Run>('workflows show', { id, last: maxEvents });
-  return (
-    <>
-      <Title sort={run?.workflow ?? 'run'}>{id}</Title>
-      {run !== undefined && (
-        <p class="lead">
-          <State of={run.state} /> {plural(run.steps, 'step')} done
-        </p>
-      )}
-      {problem !== undefined && <p>{problem}</p>}
-      <ol class="events">
-        {answer?.history.toReversed().map(({ at, what, name, node, tries = 1 }) => (
-          <li key={`${at} ${what} ${name}`}>
-            <Dot mood={moodOf(what)} />
-            <p>
-              <b>{what}</b> {name ?? <NodeName id={node} />} {tries > 1 && `after ${tries} tries`}
-            </p>
-            <span>{figure((at - answer.startedAt) / 1_000)} s</span>
-          </li>
-        ))}
-      </ol>
-      {answer?.history.length === maxEvents && <p>These are the last {maxEvents} events.</p>}
-    </>
-  );
-}
-
-function QueueSheet({ id }: Of) {
-  const { mesh } = useMesh();
-  const found = mesh.queues.find(({ queue }) => queue === id);
-  if (found === undefined) return <Title sort="queue">{`${id} is empty`}</Title>;
-  return (
-    <>
-      <Title sort="queue">{id}</Title>
-      <Facts
-        of={Object.fromEntries(
-          Object.entries(found.tasks).map(([state, number]) => [state, number === 0 ? undefined : count(number)]),
-        )}
-      />
-      <ul class="rows">
-        {found.shown.map(({ key, state, node, agent, said, changedAt }) => (
-          <li key={key}>
-            <Dot mood={moodOf(state)} />
-            <div>
-              <b>{key}</b> <small>{state}</small>
-              <p>
-                {agent} {node !== undefined && <NodeName id={node} />} {said}
-              </p>
-            </div>
-            <Ago at={changedAt} />
-          </li>
-        ))}
-      </ul>
     </>
   );
 }

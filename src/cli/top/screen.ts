@@ -2,6 +2,7 @@
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { headlineOf } from '../../control/overview/headline.ts';
 import type { Concern, Overview } from '../../control/overview/overview.ts';
+import { moodOfSchedule, ticksInWords } from '../../control/overview/words.ts';
 import { ago, figure, inUse, milliseconds, paint, plural } from '../../control/text.ts';
 import { beside, type Mood, row, signOf, wrap } from './lines.ts';
 
@@ -109,6 +110,7 @@ function main(mesh: Overview, width: number, now: number): string[] {
     ...few('Work', [...queues.map(queueRow), ...runs.map((run) => runRow(run, nameOf, now))], (line) =>
       row(line, width),
     ),
+    ...schedulesOf(mesh, width, now),
     ...few(
       'Agents',
       [...byCapability].sort(([, a], [, b]) => b - a),
@@ -151,11 +153,19 @@ function main(mesh: Overview, width: number, now: number): string[] {
   ];
 }
 
+/** A node of an earlier release sends no schedules. */
+function schedulesOf({ schedules = [] }: Overview, width: number, now: number): string[] {
+  return few('Schedules', schedules, (one) =>
+    row({ mood: moodOfSchedule(one), name: one.name, about: ticksInWords(one, now) }, width),
+  );
+}
+
 const taskStates = ['running', 'asking', 'ready', 'waiting', 'failed', 'done'] as const;
 
-function queueRow({ queue, tasks }: Overview['queues'][number]) {
+function queueRow({ queue, tasks, isPaused }: Overview['queues'][number]) {
   const about = taskStates.flatMap((state) => (tasks[state] ? [`${tasks[state]} ${state}`] : [])).join(', ');
-  return { mood: (tasks['failed'] ?? 0) > 0 ? 'bad' : 'good', name: queue, about: about || 'empty' } as const;
+  const mood = (tasks['failed'] ?? 0) > 0 ? 'bad' : isPaused ? 'doubtful' : 'good';
+  return { mood, name: queue, about: `${isPaused ? 'paused; ' : ''}${about || 'empty'}` } as const;
 }
 
 function runRow(

@@ -5,8 +5,8 @@ import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import { readStorage } from '../diagnosis/storage.ts';
 import { operation } from '../operation.ts';
-import { readHeld } from '../overview/agreed.ts';
-import { concernsOfWork } from '../overview/concerns.ts';
+import { nothingHeld, readHeld } from '../overview/agreed.ts';
+import { concernsOfWork, workUnread } from '../overview/concerns.ts';
 import { agentsOf } from '../overview/known.ts';
 
 export const doctor = operation({
@@ -26,13 +26,15 @@ export const doctor = operation({
 /** Reports failed and stuck work, like the dashboard. These are warnings, because the node itself is healthy. */
 async function checkWork(mesh: Mesh, signal: AbortSignal): Promise<Finding[]> {
   const held = await readWork(mesh, signal).catch(messageOf);
-  const work = typeof held === 'string' ? { queues: [], runs: [] } : held;
-  const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }).map(({ what, why, advice = '' }) =>
-    warn('work', why === undefined ? what : `${what}: ${why}`, advice),
+  const work = typeof held === 'string' ? nothingHeld : held;
+  const findings = concernsOfWork({ ...work, agents: agentsOf(mesh) }).map(({ what, why, advice, acts = [] }) =>
+    warn(
+      'work',
+      why === undefined ? what : `${what}: ${why}`,
+      [advice, ...acts.map(({ command }) => command)].join(' ').trim(),
+    ),
   );
-  if (typeof held !== 'string') return findings;
-  const advice = "Check the validators with 'quorate validators', then run this again.";
-  return [...findings, warn('work', `tasks and workflow runs were not checked: ${held}`, advice)];
+  return typeof held === 'string' ? [...findings, workUnread(held)] : findings;
 }
 
 /** Reads the tasks and workflow runs. Rejects at once if there is not a quorum, instead of waiting for a timeout. */

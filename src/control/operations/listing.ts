@@ -16,10 +16,10 @@ export const limit = option('--limit <n>', `only the first n (at most ${maxListe
   schema: v.pipe(whole.schema, v.maxValue(maxListed, `must be at most ${maxListed}`)),
 });
 
-export const tooLong = (narrowing: string): QuorateError =>
+export const tooLong = (narrowing?: string): QuorateError =>
   new QuorateError(
     'LIMIT_EXCEEDED',
-    `This list has more than ${maxListed.toLocaleString('en-US')} items. Ask for the first ones with --limit, or for a part with ${narrowing}.`,
+    `This list has more than ${maxListed.toLocaleString('en-US')} items. Ask for the first ones with --limit${narrowing ? `, or for a part with ${narrowing}` : ''}.`,
     { limit: maxListed },
   );
 
@@ -28,12 +28,12 @@ interface Bounds<Item> {
   /** The fields that hold the application's values. */
   readonly values: readonly (keyof Item)[];
   /** The flag that makes the list shorter. */
-  readonly narrowing: string;
+  readonly narrowing?: string;
 }
 
 /** Collects a list. Without a limit it is whole, or else refused: a script must not mistake a part for all. */
-export async function collect<Item extends object & { readonly omittedBytes?: number }>(
-  items: AsyncIterable<Item>,
+export async function collect<Item extends object>(
+  items: AsyncIterable<Item & { readonly omittedBytes?: number }>,
   { limit: most, values, narrowing }: Bounds<Item>,
 ): Promise<Item[]> {
   const found: Item[] = [];

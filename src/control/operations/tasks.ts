@@ -1,19 +1,25 @@
 /** Operations on task queues. */
-import { QuorateError } from '../../base/errors.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, names, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
-import { plainValue } from '../json.ts';
+import { plainValue, preview } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
+import { answerTo } from '../overview/acts.ts';
+import { errorLines } from '../overview/excerpts.ts';
+import { limitsInWords } from '../overview/words.ts';
 import { ago, paint, plural, table } from '../text.ts';
 import { HeldByClients } from './held.ts';
 import { collect, limit, maxListed, omitted, tooLong } from './listing.ts';
+import { queue, queues } from './queues.ts';
+import { sameScope } from './scope.ts';
 
 type Info = NonNullable<Awaited<ReturnType<ReturnType<Mesh['coordination']['tasks']>['get']>>>;
 type Queue = Awaited<ReturnType<Mesh['coordination']['queues']>>[number];
 type Listed = readonly Info[] | readonly Queue[];
 type Task = NonNullable<Awaited<ReturnType<ReturnType<Mesh['coordination']['tasks']>['take']>>>;
 
-const queue = argument('<queue>', 'the name of the queue', text);
 const key = argument('<key>', 'the key of the task', text);
 const timeoutMs = timeout();
 
@@ -33,8 +39,8 @@ export const tasks: readonly Operation[] = [
     async *run(mesh, { queue: name, ...options }, { signal }) {
       const task = await mesh.coordination.tasks(name).take({ ...options, signal });
       if (task === undefined) return;
-      const { key: taken, token, input, note, failures } = task;
-      yield* heldTasks.hold(mesh, taken, task, { key: taken, token, input, note, failures }, signal);
+      const { key: taken, token, input, group, note, failures } = task;
+      yield* heldTasks.hold(mesh, taken, task, { key: taken, token, input, group, note, failures }, signal);
     },
   }),
   operation({
@@ -61,13 +67,14 @@ export const tasks: readonly Operation[] = [
     summary: 'list the open questions of tasks in all queues',
     input: { timeoutMs },
     run: (mesh, options, { signal }) => mesh.coordination.openQuestions({ ...options, signal }),
-    text(found, { nameOf }) {
+    text(found, { nameOf }, asked) {
       if (found.length === 0) return `${paint.dim('No task has an open question.')}\n`;
-      const rows = found.map(({ queue: name, key: of, holder, changedAt, question }) => {
-        const by = holder === undefined ? '' : (holder.agent ?? nameOf(holder.node));
-        return [name, of, by, ago(changedAt, Date.now()), question.slice(0, 200)];
+      const blocks = found.map(({ queue: name, key: of, id, holder, changedAt, question }) => {
+        const by = holder === undefined ? '' : `, held by ${holder.agent ?? nameOf(holder.node)}`;
+        const command = answerTo(name, of, id).command + sameScope(asked);
+        return `${paint.bold(of)} of ${name}${by}, asks for ${ago(changedAt, Date.now())}: ${question}\n  ${paint.dim(command)}\n`;
       });
-      return `${table(['QUEUE', 'TASK', 'WORKER', 'SINCE', 'QUESTION'], rows)}${paint.dim('Answer with quorate tasks answer QUEUE TASK ANSWER')}\n`;
+      return blocks.join('');
     },
   }),
   operation({
@@ -107,10 +114,13 @@ export const tasks: readonly Operation[] = [
     input: { queue, key, timeoutMs },
     run: async (mesh, { queue: name, key: wanted, ...options }, { signal }) =>
       (await mesh.coordination.tasks(name).get(wanted, { ...options, signal })) ?? missing(name, [wanted]),
-    text: ({ state, input, note, question, error, result }) =>
-      Object.entries({ state, input, note, question, error, result })
+    text({ key: of, state, group, input, note, question, questionId, error, failure, result }, _, asked) {
+      const answer = question && answerTo(asked.queue, of, questionId).command + sameScope(asked);
+      const whole = failure === undefined ? error : errorLines(failure).join(`\n${' '.repeat(9)}`);
+      return Object.entries({ state, group, input, note, question, answer, error: whole, result })
         .map(([label, value]) => (value === undefined ? '' : `${paint.dim(label.padEnd(8))} ${plainValue(value)}\n`))
-        .join(''),
+        .join('');
+    },
   }),
   operation({
     name: 'tasks add',
@@ -126,6 +136,9 @@ export const tasks: readonly Operation[] = [
       ),
       priority: option('--priority <n>', 'tasks with a higher priority are taken first (default 0)', wholeFrom()),
       after: option('--after <keys>', 'tasks that must finish first: a,b,c', names),
+      group: option('--group <name>', 'its tenant or model: groups take turns, and each has its limits', text),
+      delayMs: option('--delay <ms>', 'how long it waits before a worker may take it', wholeFrom(0)),
+      replace: option('--replace', 'replace the task with this key; with --delay, this debounces', flag),
       timeoutMs,
     },
     run: (mesh, { queue: name, timeoutMs: within, ...task }, { signal }) =>
@@ -188,12 +201,33 @@ export const tasks: readonly Operation[] = [
   operation({
     name: 'tasks answer',
     summary: 'answer the question of a task that waits for a human',
-    input: { queue, key, answer: argument('<answer>', 'JSON, or plain text', json), timeoutMs },
-    run: (mesh, { queue: name, key: wanted, answer, ...options }, { signal }) =>
-      mesh.coordination.tasks(name).answer(wanted, answer, { ...options, signal }),
+    input: {
+      queue,
+      key,
+      answer: argument('<answer>', 'JSON, or plain text', json),
+      question: option('--question <id>', "the id of the question; without it, only a task's first is answered", text),
+      timeoutMs,
+    },
+    async run(mesh, { queue: name, key: wanted, answer, question, ...options }, { signal }) {
+      try {
+        await mesh.coordination.tasks(name).answer(wanted, answer, { question, ...options, signal });
+      } catch (error) {
+        if (!isQuorateError(error, 'CONFLICT')) throw error;
+        throw withCommand(error, name, wanted);
+      }
+    },
     text: () => 'answered\n',
   }),
+  ...queues,
 ];
+
+/** Rewords the refusal of an answer, with the question that is open now and the command that answers it. */
+function withCommand(refusal: QuorateError, name: string, wanted: string): QuorateError {
+  const { question, questionId } = refusal.data;
+  const { command } = answerTo(name, wanted, String(questionId));
+  const message = `Nothing was answered: task '${wanted}' has asked again, and you may have meant an earlier question. Now it asks: ${printable(String(question))}\nTo answer that: ${command}`;
+  return new QuorateError(refusal.code, message, refusal.data);
+}
 
 function missing(name: string, keys: readonly string[], state = 'exists'): never {
   throw new QuorateError('NOT_FOUND', `No task '${keys.join("', '")}' in '${name}' ${state}.`, { keys });
@@ -206,24 +240,29 @@ function describe(all: Listed, { nameOf }: Reader, { queue: name }: { readonly q
   }
   if (name === undefined) {
     const states = ['ready', 'running', 'asking', 'waiting', 'failed', 'done', 'cancelled'] as const;
-    const rows = (all as readonly Queue[]).map(({ queue: of, tasks: counts }) => [
-      paint.bold(of),
-      ...states.map((state) => String(counts[state])),
-    ]);
-    return table(['QUEUE', ...states.map((state) => state.toUpperCase())], rows);
+    const rows = (all as readonly Queue[]).map(({ queue: of, tasks: counts, paused, perGroup }) => {
+      const limits = limitsInWords(perGroup);
+      const notes = [paused ? paint.yellow('paused') : '', limits && `each group: ${limits}`];
+      return [paint.bold(of), ...states.map((state) => String(counts[state])), notes.filter(Boolean).join('; ')];
+    });
+    return table(['QUEUE', ...states.map((state) => state.toUpperCase()), ''], rows);
   }
   const now = Date.now();
+  const hasGroups = (all as readonly Info[]).some(({ group }) => group !== undefined);
   const rows = (all as readonly Info[]).map((task) => {
-    const { holder, question, error, note, result, omittedBytes } = task;
+    const { holder, group = '', question, questionId, error, failure, note, result, omittedBytes } = task;
     const by = holder === undefined ? '' : (holder.agent ?? nameOf(holder.node));
-    const said = question ?? (task.state === 'failed' ? error : undefined) ?? result ?? note;
+    const asked = questionId === undefined ? question : `(${questionId}) ${question}`;
+    const failed = failure?.cause === undefined ? error : explainThrown(failure);
+    const said = asked ?? (task.state === 'failed' ? failed : undefined) ?? result ?? note;
     return [
       task.key,
+      ...(hasGroups ? [group] : []),
       task.state,
       by,
       ago(task.changedAt, now),
-      said !== undefined ? plainValue(said).slice(0, 80) : omittedBytes ? omitted(omittedBytes) : '',
+      said !== undefined ? preview(said, 80) : omittedBytes ? omitted(omittedBytes) : '',
     ];
   });
-  return table(['TASK', 'STATE', 'WORKER', 'SINCE', 'DETAILS'], rows);
+  return table(['TASK', ...(hasGroups ? ['GROUP'] : []), 'STATE', 'WORKER', 'SINCE', 'DETAILS'], rows);
 }

@@ -3,18 +3,25 @@ import { userInfo } from 'node:os';
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Mesh } from '../../node/mesh.ts';
-import { argument, flag, json, option, text, timeout, wholeFrom, words } from '../field.ts';
-import { plainValue, preview, toJson } from '../json.ts';
+import { argument, flag, json, oneOf, option, text, timeout, wholeFrom, words } from '../field.ts';
+import { plainValue } from '../json.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
 import { ago, paint, paintState, plural, table } from '../text.ts';
 import { omitted } from './listing.ts';
+import { runPage } from './run-page.ts';
+import {
+  describeEvent,
+  describeRun,
+  describeStep,
+  describeSteps,
+  failureOf,
+  id,
+  oneStep,
+  type Patience,
+  type Status,
+  withCommands,
+} from './runs.ts';
 
-type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
-type Run = ReturnType<Mesh['workflows']['get']>;
-type Event = Awaited<ReturnType<Run['history']>>[number];
-type Patience = NonNullable<Parameters<Run['pause']>[0]>;
-
-const id = argument('<id>', 'the id of the run', text);
 const timeoutMs = timeout();
 
 /** Returns the user's name, or the user id if the user has no passwd entry, as in some containers. */
@@ -50,6 +57,11 @@ export const workflows: readonly Operation[] = [
     input: {
       workflow: option('--workflow <name>', 'only runs of this workflow', text),
       open: option('--open', 'only runs that have not ended', flag),
+      state: option(
+        '--state <state>',
+        'only waiting, running, paused, stuck, undoing, done, failed or cancelled',
+        oneOf('waiting', 'running', 'paused', 'stuck', 'undoing', 'done', 'failed', 'cancelled'),
+      ),
       limit: option('--limit <n>', 'maximum number of runs (default 100)', wholeFrom(1)),
       timeoutMs,
     },
@@ -63,9 +75,14 @@ export const workflows: readonly Operation[] = [
         String(run.steps),
         run.node === undefined ? '' : nameOf(run.node),
         ago(run.startedAt, run.endedAt ?? Date.now()),
-        run.waitsFor.map(({ kind, name }) => `${kind} ${name}`).join(', '),
+        run.waitsFor.map(describeWait).join(', '),
       ]);
-      return table(['RUN', 'WORKFLOW', 'STATE', 'STEPS', 'NODE', 'FOR', 'WAITS FOR'], rows);
+      // Runs that wait for the same workflow have similar reasons.
+      const halted = new Map(
+        runs.flatMap(({ state, workflow, reason }) => (reason ? [[`${state} ${workflow}`, reason]] : [])),
+      );
+      const reasons = [...halted.values()].map((reason) => `${paint.yellow(reason)}\n`);
+      return table(['RUN', 'WORKFLOW', 'STATE', 'STEPS', 'NODE', 'FOR', 'WAITS FOR'], rows) + reasons.join('');
     },
   }),
   operation({
@@ -76,10 +93,41 @@ export const workflows: readonly Operation[] = [
     async run({ workflows: all }, { id: wanted, last, ...options }, { signal }) {
       const run = all.get(wanted);
       const status = await run.status({ ...options, signal });
-      return { ...status, history: await run.history({ last, largeValues: false, ...options, signal }) };
+      const error = await failureOf(run, status, { ...options, signal });
+      return { ...status, error, history: await run.history({ last, largeValues: false, ...options, signal }) };
     },
     text: (run, reader) =>
       describeRun(run, reader) + run.history.map((event) => describeEvent(event, run.startedAt, reader)).join(''),
+  }),
+  operation({
+    name: 'workflows steps',
+    isReading: true,
+    summary: 'list the steps of a run with their times, results and errors',
+    input: {
+      id,
+      last: option('--last <n>', 'only the last n steps', wholeFrom(1)),
+      step: option('--step <n>', 'only the step with this number, with its whole values and error', wholeFrom(1)),
+      timeoutMs,
+    },
+    async run({ workflows: all }, { id: wanted, last, step, ...options }, { signal }) {
+      const [run, patience] = [all.get(wanted), { ...options, signal }];
+      return step === undefined
+        ? run.steps({ last, largeValues: false, ...patience })
+        : [await oneStep(run, step, patience)];
+    },
+    text: (steps, _, { step }) => (step === undefined ? describeSteps(steps) : steps.map(describeStep).join('')),
+  }),
+  operation({
+    name: 'workflows input',
+    isReading: true,
+    summary: 'print the input of a run, up to 16 MiB',
+    input: { id, timeoutMs },
+    async run({ workflows: all }, { id: wanted, ...options }, { signal }) {
+      const [started] = await all.get(wanted).history({ first: 1, ...options, signal });
+      return { input: started?.value, omittedBytes: started?.omittedBytes };
+    },
+    text: ({ input, omittedBytes }) => `${omittedBytes === undefined ? plainValue(input) : omitted(omittedBytes)}\n`,
+    outcome: ({ omittedBytes }) => (omittedBytes === undefined ? undefined : 'failure'),
   }),
   operation({
     name: 'workflows result',
@@ -112,6 +160,26 @@ export const workflows: readonly Operation[] = [
   runCommand('pause', 'keep a run from starting further steps'),
   runCommand('resume', 'continue a run that is paused or stuck, or whose node makes no progress'),
   runCommand('cancel', 'cancel a run, and undo its finished steps'),
+  operation({
+    name: 'workflows rerun',
+    summary: 'start a new run that reuses the early steps of one that has ended or is stuck',
+    input: {
+      id,
+      from: option(
+        '--from <step>',
+        'the name or number of the first step to run again (default: the one that failed)',
+        text,
+      ),
+      as: option('--as <id>', 'the id of the new run', text),
+      timeoutMs,
+    },
+    async run({ workflows: all }, { id: wanted, from, as, ...options }, { signal }) {
+      const step = /^\d+$/.test(from ?? '') ? Number(from) : from;
+      const again = await all.get(wanted).rerun({ from: step, id: as, ...options, signal });
+      return again.status({ signal });
+    },
+    text: describeRun,
+  }),
   operation({
     name: 'workflows delete',
     summary: 'delete runs that have ended, and free their space',
@@ -155,7 +223,11 @@ export const workflows: readonly Operation[] = [
     summary: 'approve or reject a request of a run',
     input: {
       id,
-      name: argument('<name>', 'the name of the approval', text),
+      name: argument(
+        '<question>',
+        "the id of the question, from 'workflows show'; a name answers only its first",
+        text,
+      ),
       reject: option('--reject', 'reject instead of approving', flag),
       by: option('--by <name>', 'who decides (default: your user name)', text, userName),
       note: option('--note <text>', 'the reason for the decision', text),
@@ -164,11 +236,16 @@ export const workflows: readonly Operation[] = [
     async run({ workflows: all }, { id: wanted, name, reject = false, by, note, ...options }, { signal }) {
       const run = all.get(wanted);
       const patience: Patience = { ...options, signal };
-      await run.approve(name, { approved: !reject, by, ...(note && { note }) }, patience);
+      try {
+        await run.approve(name, { approved: !reject, by, ...(note && { note }) }, patience);
+      } catch (error) {
+        throw isQuorateError(error, 'NOT_FOUND') ? await withCommands(error, run, reject, patience) : error;
+      }
       return run.status(patience);
     },
     text: describeRun,
   }),
+  ...runPage,
 ];
 
 const deletedAtOnce = 200;
@@ -199,15 +276,8 @@ async function deleteEnded(
   }
 }
 
-function describeRun({ id: run, workflow, state, steps, node, waitsFor }: Status, { nameOf }: Reader): string {
-  const where = node === undefined ? '' : ` on ${nameOf(node)}`;
-  const lines = [`${paint.bold(run)} (${workflow}) is ${paintState(state)}${where}, ${plural(steps, 'step')} done`];
-  for (const { kind, name, question } of waitsFor) {
-    const asked = question === undefined ? '' : `: ${preview(toJson(question), 40_000)}`;
-    lines.push(`  waits for the ${kind} ${paint.yellow(name)}${asked}`);
-    if (kind === 'approval') lines.push(paint.dim(`    quorate workflows approve ${run} ${name}`));
-  }
-  return `${lines.join('\n')}\n`;
+function describeWait({ id: question, kind, name }: Status['waitsFor'][number]): string {
+  return kind === 'approval' && question !== undefined ? `${kind} ${name} (${question})` : `${kind} ${name}`;
 }
 
 function describeStarted(
@@ -217,19 +287,5 @@ function describeStarted(
   const { workflow, id: of } = run;
   if (defined === undefined || defined.includes(workflow)) return describeRun(run, reader);
   const meant = didYouMean(workflow, defined);
-  return `${describeRun(run, reader)}  ${paint.yellow(`No node defines workflow '${workflow}'${meant}`)}; the run waits until one does, or: quorate workflows cancel ${of}\n`;
-}
-
-function describeEvent(
-  { at, what, node, name, tries = 1, value, omittedBytes }: Event,
-  since: number,
-  { nameOf }: Reader,
-): string {
-  const facts = [
-    name ?? (['taken', 'lost', 'left'].includes(what) ? nameOf(node) : ''),
-    tries > 1 ? `(try ${tries})` : '',
-    value === undefined ? '' : paint.dim(toJson(value).slice(0, 120)),
-    omittedBytes === undefined ? '' : omitted(omittedBytes),
-  ].filter((fact) => fact !== '');
-  return `  ${((at - since) / 1_000).toFixed(3).padStart(10)} s  ${what.padEnd(9)} ${facts.join(' ')}\n`;
+  return `${describeRun({ ...run, reason: undefined }, reader)}  ${paint.yellow(`No node defines workflow '${workflow}'${meant}`)}; the run waits until one does, or: quorate workflows cancel ${of}\n`;
 }

@@ -15,7 +15,11 @@ export function act(
   label: string,
   operation: string,
   input: Readonly<Record<string, string>>,
-  { asks, flags = {} }: Pick<Act, 'asks'> & { readonly flags?: Readonly<Record<string, string | true>> } = {},
+  {
+    asks,
+    warning,
+    flags = {},
+  }: Pick<Act, 'asks' | 'warning'> & { readonly flags?: Readonly<Record<string, string | true>> } = {},
 ): Act {
   const words = [...Object.values(input), ...(asks === undefined ? [] : [asks.toUpperCase()])].map(quoted);
   const options = Object.entries(flags).flatMap(([name, value]) => [
@@ -30,5 +34,26 @@ export function act(
     input: { ...input, ...flags },
     command: ['quorate', operation, ...options, ...end, ...words].join(' '),
     ...(asks !== undefined && { asks }),
+    ...(warning !== undefined && { warning }),
   };
 }
+
+/** Returns the two answers to one question of a run. A node or validators of an earlier release give it no id. */
+export function approvalsOf(
+  run: string,
+  { id, name }: { readonly id?: string | undefined; readonly name: string },
+): readonly [approve: Act, reject: Act] {
+  const input = { id: run, name: id ?? name };
+  return [
+    act('Approve', 'workflows approve', input),
+    act('Reject', 'workflows approve', input, { flags: { reject: true } }),
+  ];
+}
+
+/** Returns the action that answers one question of a task. */
+export function answerTo(queue: string, key: string, question: string | undefined): Act {
+  return act('Answer', 'tasks answer', { queue, key }, { asks: 'answer', flags: question ? { question } : {} });
+}
+
+export const cancellingOf = (id: string): Act =>
+  act('Cancel', 'workflows cancel', { id }, { warning: 'Cancel the run, and undo its steps?' });

@@ -1,12 +1,15 @@
 /**
- * The parts of the overview that are read from the validators: their health, and the locks, claims, queues and runs.
+ * The parts of the overview that are read from the validators: their health, and the locks, claims and work.
  */
 import { messageOf } from '../../base/errors.ts';
+import { explainThrown } from '../../base/thrown.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { plainValue } from '../json.ts';
 import { act } from './acts.ts';
 import { short } from './known.ts';
-import type { Agreement, Hold, Overview, QueueRow, RunRow, TaskRow } from './overview.ts';
+import type { Agreement, Hold, Overview, QueueRow, TaskRow } from './overview.ts';
+import { readRuns } from './runs.ts';
+import { readSchedules } from './schedules.ts';
 
 type Coordination = Mesh['coordination'];
 type Info = NonNullable<Awaited<ReturnType<ReturnType<Coordination['tasks']>['get']>>>;
@@ -15,7 +18,6 @@ const timeoutMs = 2_000;
 const maxQueues = 50;
 const maxTasks = 30;
 const maxHolds = 500;
-const maxRuns = 100;
 /** Tasks in these states are listed individually. */
 const shownStates = ['asking', 'failed', 'running'] as const;
 
@@ -37,23 +39,26 @@ export async function readAgreement({ coordination }: Mesh, signal: AbortSignal)
   }
 }
 
-/** Reads the locks, claims, queues and workflow runs. Rejects if the validators do not answer. */
-export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Overview, 'holds' | 'queues' | 'runs'>> {
-  const { coordination, workflows } = mesh;
+type Held = Pick<Overview, 'holds' | 'queues' | 'runs' | 'schedules'>;
+export const nothingHeld: Held = { holds: [], queues: [], runs: [], schedules: [] };
+
+/** Reads the locks, claims, queues, runs and schedules. Rejects if the validators do not answer. */
+export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Held> {
+  const { coordination } = mesh;
   const patience = { timeoutMs, signal };
   // A slightly stale state is good enough here, and needs only one validator.
   const cheaply = { ...patience, consistency: 'local' } as const;
-  const [claims, grants, found, runs] = await Promise.all([
+  const [claims, grants, found, runs, schedules] = await Promise.all([
     coordination.claims(cheaply),
     coordination.held({ limit: maxHolds, ...cheaply }),
     coordination.queues(cheaply),
-    workflows.list({ limit: maxRuns, ...patience }),
+    readRuns(mesh, patience),
+    readSchedules(mesh, patience),
   ]);
-  // Newer runs that have ended must not hide an older one that is stuck or waits for approval.
-  const open = runs.length < maxRuns ? [] : await workflows.list({ open: true, limit: maxRuns, ...patience });
-  const older = open.filter(({ id }) => !runs.some((run) => run.id === id));
   const queues: QueueRow[] = [];
-  for (const { queue, tasks } of found.slice(0, maxQueues)) {
+  // Queues that are well must not hide one that needs a person.
+  const chosen = new Set(found.toSorted((a, b) => Number(isNotable(b)) - Number(isNotable(a))).slice(0, maxQueues));
+  for (const { queue, tasks, paused: isPaused = false, perGroup } of found.filter((one) => chosen.has(one))) {
     const shown: TaskRow[] = [];
     for (const state of shownStates) {
       if (tasks[state] === 0) continue;
@@ -62,7 +67,8 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Ov
         if (shown.length >= maxTasks) break;
       }
     }
-    queues.push({ queue, tasks, shown });
+    const acts = [isPaused ? act('Resume', 'tasks resume', { queue }) : act('Pause', 'tasks pause', { queue })];
+    queues.push({ queue, tasks, shown, isPaused, perGroup, acts });
   }
   return {
     holds: [
@@ -71,9 +77,14 @@ export async function readHeld(mesh: Mesh, signal: AbortSignal): Promise<Pick<Ov
       ...queues.flatMap(holdsOfTasks),
     ],
     queues,
-    runs: [...runs, ...older].map(runRow),
+    runs,
+    schedules,
   };
 }
+
+type Queue = Awaited<ReturnType<Coordination['queues']>>[number];
+const isNotable = ({ tasks, paused }: Queue): boolean =>
+  tasks.asking + tasks.failed > 0 || (paused === true && tasks.ready + tasks.waiting > 0);
 
 type Grant = Awaited<ReturnType<Coordination['held']>>[number];
 
@@ -90,17 +101,12 @@ function holdOfClaim({ paths, purpose, agent, node, token, until }: Claim): Hold
   return { sort: 'claim', name: short(paths.join(' ')), node, agent, purpose, isHeld: token !== undefined, until };
 }
 
-function taskRow({ key, state, holder, failures, question, error, note, changedAt }: Info): TaskRow {
-  const said = question ?? (state === 'failed' ? error : undefined) ?? note;
-  return {
-    key,
-    state,
-    node: holder?.node,
-    agent: holder?.agent,
-    failures,
-    said: said === undefined || said === null ? undefined : short(plainValue(said)),
-    changedAt,
-  };
+function taskRow(task: Info): TaskRow {
+  const { key, state, group, holder, failures, question, questionId, error, failure, note, changedAt } = task;
+  const told = (state === 'failed' ? (failure?.cause ? explainThrown(failure) : error) : undefined) ?? note;
+  // A question is never cut: the answer may depend on its end.
+  const said = question ?? (told === undefined || told === null ? undefined : short(plainValue(told)));
+  return { key, state, group, node: holder?.node, agent: holder?.agent, failures, said, questionId, changedAt };
 }
 
 function holdsOfTasks({ queue, shown }: QueueRow): Hold[] {
@@ -112,28 +118,11 @@ function holdsOfTasks({ queue, shown }: QueueRow): Hold[] {
         name: `${queue} / ${key}`,
         node,
         agent,
-        purpose: said,
+        purpose: said && short(said),
         isHeld: true,
         since: changedAt,
         act: act('Reassign', 'tasks retry', { queue, key }),
       } as const,
     ];
   });
-}
-
-/** Formats a question, which usually has a few fields: `tag: v2, notes: Faster search`. */
-function inWords(value: unknown): string {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return plainValue(value);
-  return Object.entries(value)
-    .map(([name, field]) => `${name}: ${plainValue(field)}`)
-    .join(', ');
-}
-
-type Run = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
-
-function runRow({ id, workflow, state, node, steps, startedAt, endedAt, waitsFor }: Run): RunRow {
-  const waits = waitsFor.map(({ kind, name, since, question }) => {
-    return { kind, name, since, question: question === undefined ? undefined : short(inWords(question)) };
-  });
-  return { id, workflow, state, node, steps, startedAt, endedAt, waitsFor: waits };
 }

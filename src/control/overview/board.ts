@@ -10,9 +10,9 @@ import type { Mesh } from '../../node/mesh.ts';
 import { diagnose } from '../diagnosis/diagnosis.ts';
 import type { Facts } from '../facts.ts';
 import { toJson } from '../json.ts';
-import { readAgreement, readHeld } from './agreed.ts';
+import { nothingHeld, readAgreement, readHeld } from './agreed.ts';
 import { CallLog } from './call-log.ts';
-import { concernsOf } from './concerns.ts';
+import { concernsOf, workUnread } from './concerns.ts';
 import {
   agentsOf,
   breakersOf,
@@ -43,8 +43,6 @@ export async function* watchOverview(mesh: Mesh, facts: Facts, signal: AbortSign
   yield* board.watch(signal);
 }
 
-const nothing: Pick<Overview, 'holds' | 'queues' | 'runs'> = { holds: [], queues: [], runs: [] };
-
 class Board {
   readonly #mesh: Mesh;
   readonly #facts: Facts;
@@ -53,7 +51,9 @@ class Board {
   readonly #parts = new Map<Part, { readonly value: unknown; readonly text: string }>();
   /** The findings of the latest diagnosis, and of the one before it. */
   #found: readonly (readonly Finding[])[] = [];
-  #held = nothing;
+  #held = nothingHeld;
+  /** Why the latest read of the work failed. */
+  #unread: string | undefined;
   #seen = new Map<string, number>();
   #agentsChanged = true;
   #looking: AbortController | undefined;
@@ -158,10 +158,12 @@ class Board {
     ]);
     if (signal.aborted) return;
     const problem = typeof held === 'string' ? held : undefined;
+    this.#unread = problem;
     if (typeof held !== 'string') this.#held = { ...held, holds: this.#dated(held.holds) };
     this.#set('agreement', { ...agreement, problem: agreement.problem ?? problem });
     this.#set('queues', this.#held.queues);
     this.#set('runs', this.#held.runs);
+    this.#set('schedules', this.#held.schedules);
     this.#set('holds', [...this.#held.holds]);
     this.#judge();
   }
@@ -204,7 +206,10 @@ class Board {
     const known = [...findings.map(({ check }) => check), ...(agreement.validators.length > 0 ? ['agreement'] : [])];
     const others = seenTwice.filter(({ check }) => !known.includes(check));
     const parts = { members, agents, agreement, ...this.#held };
-    this.#set('concerns', concernsOf([...findings, ...others], parts, now));
+    const concerns = concernsOf([...findings, ...others], parts, now);
+    // Other concerns usually say why the work cannot be read. Without any, it must not seem that all is well.
+    const unread = this.#unread === undefined ? [] : [workUnread(this.#unread)];
+    this.#set('concerns', concerns.length > 0 ? concerns : concernsOf(unread, parts, now));
     this.#set('isLooking', this.#found.length === 0);
   }
 

@@ -1,19 +1,17 @@
 /** Derives the concerns: pending decisions, failures and stuck work, each with a reason and advice. Pure. */
 
 import { endOfId } from '../../base/identity/node-id.ts';
-import type { Finding } from '../../base/reporting/finding.ts';
-import { few, plural } from '../text.ts';
+import { type Finding, warn } from '../../base/reporting/finding.ts';
+import { few } from '../text.ts';
 import { act } from './acts.ts';
 import type { Concern, MemberRow, Overview } from './overview.ts';
+import { maxEach, maxNamed, ofQueues, ofRuns, ofSchedules } from './work-concerns.ts';
 
-type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'holds'> & {
+type Parts = Pick<Overview, 'members' | 'agents' | 'queues' | 'runs' | 'schedules' | 'holds'> & {
   readonly agreement: Pick<Overview['agreement'], 'validators' | 'quorum'>;
 };
-type Work = Pick<Parts, 'agents' | 'queues' | 'runs'>;
+type Work = Pick<Parts, 'agents' | 'queues' | 'runs' | 'schedules'>;
 
-const maxNamed = 4;
-/** The maximum number of concerns of each kind. */
-const maxEach = 20;
 /** Checks that are not shown. `ofMembers` covers members, feeds repair themselves, and limits are meant to reject. */
 const leftOut = ['members', 'feeds', 'limits'];
 /** The lag in batches at which a validator is reported. Two healthy validators may differ by 16. */
@@ -27,7 +25,8 @@ const order: readonly Concern['sort'][] = ['broken', 'decide', 'doubtful', 'stuc
 export function concernsOf(findings: readonly Finding[], parts: Parts, now: number): Concern[] {
   const all = [
     ...ofRuns(parts),
-    ...ofTasks(parts),
+    ...ofQueues(parts),
+    ...ofSchedules(parts),
     ...findings.filter(isConcern).map(ofFinding),
     ...ofValidators(parts, findings),
     ...ofUnready(parts),
@@ -38,9 +37,17 @@ export function concernsOf(findings: readonly Finding[], parts: Parts, now: numb
   return all.sort((a, b) => order.indexOf(a.sort) - order.indexOf(b.sort));
 }
 
-/** Returns the concerns about runs, tasks and agents that have failed or are stuck. */
+/** Returns the concerns about runs, queues, schedules and agents that have failed or are stuck. */
 export function concernsOfWork(work: Work): Concern[] {
-  return [...ofRuns(work), ...ofTasks(work), ...ofAgents(work)].filter(({ sort }) => sort !== 'decide');
+  return [...ofRuns(work), ...ofQueues(work), ...ofSchedules(work), ...ofAgents(work)].filter(
+    ({ sort }) => sort !== 'decide',
+  );
+}
+
+/** Returns the finding that the work could not be read. */
+export function workUnread(why: string): Finding {
+  const advice = "Check the validators with 'quorate validators', then run this again.";
+  return warn('work', `tasks and workflow runs were not checked: ${why}`, advice);
 }
 
 function isConcern({ check, level, found }: Finding): boolean {
@@ -54,54 +61,6 @@ function ofFinding({ level, found, advice, since }: Finding): Concern {
 }
 
 const capital = (text: string): string => text.replace(/^[a-z]/, (letter) => letter.toUpperCase());
-
-function* ofRuns({ runs }: Work): Generator<Concern> {
-  const notable = runs.filter(
-    ({ state, waitsFor }) =>
-      state === 'stuck' || state === 'waiting' || waitsFor.some(({ kind }) => kind === 'approval'),
-  );
-  for (const { id, workflow, state, waitsFor, startedAt } of notable.slice(0, maxEach)) {
-    for (const { kind, name, since, question } of waitsFor) {
-      if (kind !== 'approval') continue;
-      const acts = [
-        act('Approve', 'workflows approve', { id, name }),
-        act('Reject', 'workflows approve', { id, name }, { flags: { reject: true } }),
-      ];
-      yield { sort: 'decide', what: `${id} asks: ${name}?`, why: question ?? `A run of ${workflow}`, since, acts };
-    }
-    if (state === 'stuck' || state === 'waiting') {
-      const why =
-        state === 'stuck'
-          ? 'Its code no longer matches its history, its processes have crashed repeatedly, or the storage is full.'
-          : `No live node defines the workflow '${workflow}' in its version.`;
-      const advice = state === 'stuck' ? 'Fix the cause, then resume it.' : 'Start a node that defines it.';
-      const acts = [
-        act(state === 'stuck' ? 'Resume' : 'Cancel', `workflows ${state === 'stuck' ? 'resume' : 'cancel'}`, { id }),
-      ];
-      yield { sort: 'stuck', what: `${id} is ${state}`, why, advice, since: startedAt, acts };
-    }
-  }
-}
-
-function* ofTasks({ queues }: Work): Generator<Concern> {
-  for (const { queue, tasks, shown } of queues) {
-    for (const { key, state, said, changedAt: since } of shown.slice(0, maxEach)) {
-      if (state !== 'asking') continue;
-      const acts = [act('Answer', 'tasks answer', { queue, key }, { asks: 'answer' })];
-      yield { sort: 'decide', what: said ?? 'A task has a question.', why: `Task ${key} of ${queue}`, since, acts };
-    }
-    const failed = shown.filter(({ state }) => state === 'failed');
-    const [first] = failed;
-    if (first === undefined) continue;
-    const acts = failed.length === 1 ? [act('Try again', 'tasks retry', { queue, key: first.key })] : [];
-    const what = `${plural(tasks['failed'] ?? failed.length, 'task')} of ${queue} failed`;
-    const advice = `Fix the cause, then try again: ${few(
-      failed.map(({ key }) => key),
-      maxNamed,
-    )}.`;
-    yield { sort: 'broken', what, why: first.said, advice, since: first.changedAt, acts };
-  }
-}
 
 const isGone = ({ state }: MemberRow): boolean => state === 'unreachable' || state === 'removed';
 

@@ -22,6 +22,8 @@ export interface Overview {
   readonly storage: readonly StorageRow[];
   readonly queues: readonly QueueRow[];
   readonly runs: readonly RunRow[];
+  /** The first hundred by name, and stalled ones. */
+  readonly schedules: readonly ScheduleRow[];
   readonly variables: readonly VariableRow[];
   readonly breakers: readonly BreakerRow[];
   readonly limits: readonly LimitRow[];
@@ -49,6 +51,8 @@ export interface Act {
   readonly command: string;
   /** The input field that the user must fill in. */
   readonly asks?: string;
+  /** What the user must confirm first. */
+  readonly warning?: string;
 }
 
 export interface Concern {
@@ -63,6 +67,8 @@ export interface Concern {
   /** Milliseconds since 1970, like all timestamps in this file. */
   readonly since?: number | undefined;
   readonly acts?: readonly Act[];
+  /** The item whose details say more. */
+  readonly about?: { readonly sort: 'run' | 'queue' | 'schedule'; readonly id: string } | undefined;
 }
 
 export interface Hold {
@@ -165,6 +171,15 @@ export interface QueueRow {
   readonly tasks: Readonly<Record<string, number>>;
   /** The first few tasks that are running, waiting for an answer, or failed. */
   readonly shown: readonly TaskRow[];
+  readonly isPaused?: boolean;
+  readonly perGroup?: GroupLimits | undefined;
+  readonly acts?: readonly Act[];
+}
+
+export interface GroupLimits {
+  readonly concurrency?: number | undefined;
+  readonly requestsPerSecond?: number | undefined;
+  readonly burst?: number | undefined;
 }
 
 export interface TaskRow {
@@ -175,6 +190,8 @@ export interface TaskRow {
   readonly failures: number;
   /** The task's question, its error, or its worker's last note. */
   readonly said: string | undefined;
+  readonly questionId?: string | undefined;
+  readonly group?: string | undefined;
   readonly changedAt: number;
 }
 
@@ -186,12 +203,38 @@ export interface RunRow {
   readonly steps: number;
   readonly startedAt: number;
   readonly endedAt: number | undefined;
+  /** Why it is stuck or waiting, and what to do. */
+  readonly reason?: string | undefined;
   readonly waitsFor: readonly {
+    readonly id?: string | undefined;
     readonly kind: string;
     readonly name: string;
     readonly since: number;
     readonly question: string | undefined;
+    /** Whether the question is longer than `question`. */
+    readonly isCut?: boolean;
   }[];
+}
+
+export interface ScheduleRow {
+  readonly name: string;
+  readonly state: string;
+  /** Its timing, in words. */
+  readonly when: string;
+  readonly target: { readonly sort: 'workflow' | 'queue' | 'agent'; readonly name: string };
+  readonly next: number | undefined;
+  readonly last: TickRow | undefined;
+  /** Why it is stalled. */
+  readonly problem: { readonly since: number; readonly message: string } | undefined;
+  readonly acts: readonly Act[];
+}
+
+export interface TickRow {
+  readonly at: number;
+  readonly state: string;
+  /** The id of the run, or the key of the task. */
+  readonly id: string | undefined;
+  readonly error: string | undefined;
 }
 
 export interface VariableRow {

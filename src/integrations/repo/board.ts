@@ -6,6 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { ControlClient } from '../../control/client.ts';
 import { parseJson } from '../../control/field.ts';
 import { plainValue } from '../../control/json.ts';
+import { act, answerTo, approvalsOf } from '../../control/overview/acts.ts';
 import { readable } from '../../control/shell/readable.ts';
 import { few, paint, table } from '../../control/text.ts';
 import type { ClaimStatus, Value, WorkflowStatus } from '../../index.ts';
@@ -29,7 +30,7 @@ export interface Question {
   readonly text: string;
   /** The operation that answers the question. `input` is its input, without the answer itself. */
   readonly operation: 'tasks answer' | 'workflows approve';
-  readonly input: Readonly<Record<string, string>>;
+  readonly input: Readonly<Record<string, Value>>;
 }
 
 export interface Board {
@@ -69,22 +70,27 @@ function holdersOf({ paths, owner }: ClaimStatus, all: readonly ClaimStatus[]): 
   return [...new Map(rivals.map((claim) => [claim.owner ?? claim.token, claim])).values()];
 }
 
-const ofTask = ({ queue, key, holder, question }: TaskQuestion): Question => ({
+const ofTask = ({ queue, key, id, holder, question }: TaskQuestion): Question => ({
   asker: holder?.agent ?? `task ${key} of ${queue}`,
   text: question,
   operation: 'tasks answer',
-  input: { queue, key },
+  input: answerTo(queue, key, id).input,
 });
 
 const ofRun = ({ id, waitsFor }: WorkflowStatus): readonly Question[] =>
   waitsFor
     .filter(({ kind }) => kind === 'approval')
-    .map(({ name, question }) => ({
+    .map((wait) => ({
       asker: `workflow ${id}`,
-      text: `${name}? ${question === undefined ? '' : plainValue(question)} (yes or no, then why)`,
+      text: `${wait.name}? ${questionOf(id, wait)} (yes or no, then why)`,
       operation: 'workflows approve',
-      input: { id, name },
+      input: approvalsOf(id, wait)[0].input,
     }));
+
+function questionOf(run: string, { question, omittedBytes }: WorkflowStatus['waitsFor'][number]): string {
+  if (omittedBytes === undefined) return question === undefined ? '' : plainValue(question);
+  return `Too long to show here. Read it first: ${act('Show', 'workflows show', { id: run }).command}`;
+}
 
 /** Formats the board. `numberOf` returns the number that the user types to answer a question. */
 export function describeBoard({ work, others, questions }: Board, numberOf: (question: Question) => number): string {

@@ -32,6 +32,7 @@ export interface TakenTask {
   readonly key: string;
   readonly token: number;
   readonly input: Value;
+  readonly group?: string | undefined;
   /** The last note of the previous worker. */
   readonly note: Value;
   readonly failures: number;

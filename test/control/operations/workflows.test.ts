@@ -52,13 +52,13 @@ it('starts a run, shows what it asks, and answers', async () => {
   await quorate('start', 'release', 'v2', '--id', 'r2');
   const run = mesh.workflows.get('r2');
   for await (const { waitsFor } of run.watch()) if (waitsFor.length > 0) break;
-  expect(await quorate()).toMatch(/^r2 +release +running +1 +here +\d+ s +approval publish$/m);
+  expect(await quorate()).toMatch(/^r2 +release +running +1 +here +\d+ s +approval publish \(q\S+\)$/m);
   expect(await quorate('pause', 'r2')).toContain('r2 (release) is paused on here, 1 step done');
   await quorate('resume', 'r2');
   expect(await quorate('approve', 'r2', 'deploy')).toContain(
     "Run 'r2' is not waiting for the approval 'deploy'. Pending approvals: publish",
   );
-  expect(await quorate('show', 'r2')).toContain('quorate workflows approve r2 publish');
+  expect(await quorate('show', 'r2')).toContain(`quorate workflows approve r2 ${(await run.status()).waitsFor[0]?.id}`);
   await quorate('approve', 'r2', 'publish', '--by', 'ada');
   expect(await run.result()).toBe('v2 by ada');
   expect(await quorate('show', 'r2')).toMatch(

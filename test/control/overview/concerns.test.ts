@@ -11,6 +11,7 @@ const nothing = {
   agents: [],
   queues: [],
   runs: [],
+  schedules: [],
   holds: [],
   agreement: { validators: [], quorum: 0 },
 };
@@ -46,7 +47,7 @@ it('puts what is broken first, then what waits for a person, with what to do', (
       steps: 1,
       startedAt: 1,
       endedAt: undefined,
-      waitsFor: [{ kind: 'approval', name: 'publish', since: 7, question: 'tag: v2' }],
+      waitsFor: [{ id: 'q2-ab', kind: 'approval', name: 'publish', since: 7, question: 'tag: v2' }],
     },
   ];
   const findings = [warn('clock', 'it was set', 'Steer it.'), fail('disk', 'the disk is full', 'Free some room.')];
@@ -57,8 +58,8 @@ it('puts what is broken first, then what waits for a person, with what to do', (
     ['doubtful', 'It was set'],
   ]);
   expect(found[1]?.acts?.map(({ command }) => command)).toEqual([
-    'quorate workflows approve release-2 publish',
-    'quorate workflows approve --reject release-2 publish',
+    'quorate workflows approve release-2 q2-ab',
+    'quorate workflows approve --reject release-2 q2-ab',
   ]);
   expect(found[0]?.advice).toBe('Free some room.');
 });
@@ -68,6 +69,31 @@ it('reports a stuck run behind many newer ones that are done', () => {
   const done = Array.from({ length: 50 }, (_, at) => ({ ...run, id: `new-${at}`, state: 'done' }));
   const runs = [...done, { ...run, id: 'old', state: 'stuck' }];
   expect(concernsOf([], { ...nothing, runs }, now)).toMatchObject([{ what: 'old is stuck' }]);
+});
+
+it('reports a stuck run behind many questions, and the runs that wait for one workflow as one thing', () => {
+  const run = { workflow: 'release', node: undefined, steps: 1, startedAt: 1, endedAt: undefined, waitsFor: [] };
+  const many = (state: string, more = {}) =>
+    Array.from({ length: 30 }, (_, at) => ({ ...run, id: `${state}-${at}`, state, ...more }));
+  const waitsFor = [{ kind: 'approval', name: 'publish', since: 7, question: undefined }];
+  const runs = [
+    ...many('running', { waitsFor }),
+    ...many('waiting'),
+    { ...run, id: 'kid', state: 'stuck', reason: 'No room.' },
+  ];
+  expect(concernsOf([], { ...nothing, runs }, now).filter(({ sort }) => sort === 'stuck')).toMatchObject([
+    { what: 'kid is stuck', why: 'No room.', acts: [{ command: 'quorate workflows resume kid' }] },
+    { what: 'waiting-0, waiting-1, waiting-2, waiting-3, 26 more are waiting' },
+  ]);
+});
+
+it('reports a schedule that cannot start its work', () => {
+  const target = { sort: 'queue', name: 'mail' } as const;
+  const well = { name: 'a', state: 'active', when: '', target, next: 1, last: undefined, problem: undefined, acts: [] };
+  const schedules = [well, { ...well, name: 'b', state: 'stalled', problem: { since: 5, message: 'No room.' } }];
+  expect(concernsOf([], { ...nothing, schedules }, now)).toMatchObject([
+    { sort: 'broken', what: 'Schedule b cannot start its work', why: 'No room.', since: 5 },
+  ]);
 });
 
 it('tells of a whole zone that cannot be reached as of one thing', () => {

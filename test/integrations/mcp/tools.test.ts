@@ -120,6 +120,22 @@ describe('tasks', () => {
     expect(await again).toBe('The answer: on Monday');
   });
 
+  it('name the question, keep an answer that came between two calls, and ask anew after it', async () => {
+    const ada = await sessionOf('ada');
+    await todo().add({ key: 'deploy', input: 'Deploy', group: 'acme' });
+    expect(await ada.use('take_task')).toContain('Do task deploy (for acme)');
+    const ask = () => ada.use('update_task', { task: 'deploy', status: 'ask_human', text: 'Now?', waitSeconds: 0 });
+    const question = /as question (\S+)\./.exec(await ask())?.[1] ?? 'none';
+    await todo().answer('deploy', 'yes', { question });
+    await expect.poll(ask).toBe('The answer: yes');
+    expect(await ask()).toMatch(/^No human has answered yet/);
+  });
+
+  it('tell of a pause', async () => {
+    await todo().pause();
+    expect(await (await sessionOf('ada')).use('take_task')).toMatch(/^A human has paused/);
+  });
+
   it('go to another agent when the session ends, and the agent hears of a task that it lost', async () => {
     const [ada, bo] = [await sessionOf('ada'), await sessionOf('bo')];
     await todo().add([

@@ -1,5 +1,6 @@
 /** Tools for work that a team shares: each task has one agent at a time. */
 import * as z from 'zod';
+import type { TaskQuestion, TaskQueueStatus } from '../../../admin.ts';
 import { isQuorateError } from '../../../base/errors.ts';
 import { plainValue, preview } from '../../../control/json.ts';
 import { plural } from '../../../control/text.ts';
@@ -28,9 +29,12 @@ export const tasks = {
     async run(session, { waitSeconds: seconds = 0 }, signal) {
       const task = await session.take(seconds * 1_000, signal);
       if (task === undefined) {
-        return `There is no task in '${session.queue}' now. Call again with waitSeconds, or stop here.${others(session)}`;
+        const none = (await isPaused(session, signal))
+          ? `A human has paused '${session.queue}'.`
+          : `There is no task in '${session.queue}' now.`;
+        return `${none} Call again with waitSeconds, or stop here.${others(session)}`;
       }
-      const { key, input, note, failures } = task;
+      const { key, input, group, note, failures } = task;
       const failed = failures === 0 ? '' : `\nIt has failed before: ${plural(failures, 'time')}.`;
       const before = note === undefined ? '' : `\nThe agent before you said: ${plainValue(note)}`;
       const whole = plainValue(input);
@@ -38,7 +42,7 @@ export const tasks = {
         whole.length <= maxInput
           ? ''
           : `\nThis is only the start of its ${plural(whole.length, 'character')}. For all, run: quorate tasks get ${session.queue} ${key} --json > FILE`;
-      return `Do task ${key}, then call update_task: ${preview(whole, maxInput)}${rest}${failed}${before}${others(session, key)}`;
+      return `Do task ${key}${group === undefined ? '' : ` (for ${group})`}, then call update_task: ${preview(whole, maxInput)}${rest}${failed}${before}${others(session, key)}`;
     },
   }),
   update_task: tool({
@@ -64,6 +68,11 @@ function others({ tasks: all }: Session, key?: string): string {
   return rest.length === 0 ? '' : `\nYou also have ${named.join(', ')}: give back what you do not work on.`;
 }
 
+async function isPaused(session: Session, signal: AbortSignal): Promise<boolean> {
+  const all = (await session.ask('tasks list', {}, signal)) as unknown as readonly TaskQueueStatus[];
+  return all.some(({ queue, paused }) => queue === session.queue && paused);
+}
+
 async function ask(
   session: Session,
   task: string,
@@ -78,7 +87,10 @@ async function ask(
     return `The answer: ${plainValue(answer)}`;
   } catch (error) {
     if (signal.aborted || !late.aborted || isQuorateError(error)) throw error;
-    return 'No human has answered yet. Do what does not depend on it, then ask the same again.';
+    const open = (await session.ask('tasks questions', {}, signal)) as unknown as readonly TaskQuestion[];
+    const id = open.find(({ queue, key }) => queue === session.queue && key === task)?.id;
+    const named = id === undefined ? '' : ` Humans see it as question ${id}.`;
+    return `No human has answered yet. Do what does not depend on it, then ask the same again.${named}`;
   }
 }
 

@@ -1,0 +1,181 @@
+/** The reads behind the dashboard's details of a run and of a task. They have no commands, and bounded replies. */
+import { isQuorateError } from '../../base/errors.ts';
+import { explainThrown } from '../../base/thrown.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { argument, option, text, wholeFrom } from '../field.ts';
+import { preview } from '../json.ts';
+import { type Operation, operation } from '../operation.ts';
+import { act, approvalsOf, cancellingOf } from '../overview/acts.ts';
+import type { Excerpt, RunPage, RunWait, StepRow, Unfolded } from '../overview/details.ts';
+import { errorExcerptOf, errorLines, excerptOf, unread } from '../overview/excerpts.ts';
+import type { Act } from '../overview/overview.ts';
+import { queue } from './queues.ts';
+import { failureOf, id, oneStep, type Patience, type Run, type Status, type Step } from './runs.ts';
+
+const maxSteps = 100;
+/** The number of open children whose state is read. */
+const maxChildren = 16;
+/** A larger value is not fetched to show its beginning. */
+const maxFetchedBytes = 8 << 20;
+
+export const runPage: readonly Operation[] = [
+  operation({
+    name: 'workflows timeline',
+    isReading: true,
+    summary: 'read the state of a run, and a page of its steps without their values',
+    input: { id, before: option('--before <n>', 'only steps with a lower number', wholeFrom(1)) },
+    run: ({ workflows }, { id: wanted, before }, { signal }) => readPage(workflows, wanted, before, { signal }),
+  }),
+  operation({
+    name: 'workflows unfold',
+    isReading: true,
+    summary: 'read the beginning of the values of a run, or of one of its steps',
+    input: { id, step: option('--step <n>', 'the number of the step', wholeFrom(1)) },
+    async run({ workflows }, { id: wanted, step }, { signal }): Promise<Unfolded> {
+      const run = workflows.get(wanted);
+      const status = await run.status({ largeValues: false, signal });
+      return step === undefined ? unfoldRun(run, status, { signal }) : unfoldStep(run, status, step, { signal });
+    },
+  }),
+  operation({
+    name: 'tasks unfold',
+    isReading: true,
+    summary: 'read the beginning of the input of a task, and its error',
+    input: { queue, key: argument('<key>', 'the key of the task', text) },
+    async run({ coordination }, named, { signal }): Promise<Unfolded> {
+      const { input, error, failure } = (await coordination.tasks(named.queue).get(named.key, { signal })) ?? {};
+      const { command } = act('Get', 'tasks get', named);
+      const failed = failure === undefined ? excerptOf('Error', error, command) : errorExcerptOf(failure);
+      return {
+        excerpts: [...excerptOf('Input', input, command), ...failed],
+        acts: [act('Try again', 'tasks retry', named)],
+      };
+    },
+  }),
+];
+
+async function readPage(
+  all: Mesh['workflows'],
+  of: string,
+  before: number | undefined,
+  patience: Patience,
+): Promise<RunPage> {
+  const run = all.get(of);
+  const status = await run.status({ largeValues: false, ...patience });
+  const { waitsFor, steps: done, reason, ...facts } = status;
+  const [steps, failure] = await Promise.all([
+    run.steps({ last: maxSteps, before, largeValues: false, ...patience }),
+    failureOf(run, status, patience),
+  ]);
+  const halted = await haltedChildren(all, steps, patience);
+  const ofChildren = [...halted].map(([child, why]) => `It waits for its child ${child}. ${why}`);
+  return {
+    ...facts,
+    trouble: failure === undefined ? (reason === undefined ? ofChildren : [reason]) : errorLines(failure),
+    waits: waitsFor.map((wait) => waitOf(of, wait)),
+    acts: actsOf(status),
+    steps: steps.map((step) => stepRow(step, halted)),
+    lastStep: Math.max(done + waitsFor.length, steps.at(-1)?.number ?? 0),
+    now: Date.now(),
+  };
+}
+
+/** Returns the reasons of the children that cannot go on, by id. */
+async function haltedChildren(
+  all: Mesh['workflows'],
+  steps: readonly Step[],
+  patience: Patience,
+): Promise<Map<string, string>> {
+  const open = steps.flatMap(({ child, endedAt }) => (endedAt === undefined && child !== undefined ? [child] : []));
+  const found = await Promise.all(
+    open.slice(0, maxChildren).map((child) =>
+      all
+        .get(child)
+        .status({ largeValues: false, ...patience })
+        .catch((error: unknown) => {
+          // The parent notes a child before it starts it.
+          if (!isQuorateError(error, 'NOT_FOUND')) throw error;
+        }),
+    ),
+  );
+  return new Map(found.flatMap((child) => (child?.reason === undefined ? [] : [[child.id, child.reason]])));
+}
+
+function stepRow(step: Step, halted: ReadonlyMap<string, string>): StepRow {
+  const { number, kind, name, startedAt, endedAt, tries, error, child } = step;
+  const why = halted.get(child ?? '');
+  const state = why === undefined ? step.state : 'stuck';
+  const said = why ?? (error && explainThrown(error));
+  return { number, kind, name, state, startedAt, endedAt, tries, error: said && preview(said, 200), child };
+}
+
+function waitOf(run: string, wait: Status['waitsFor'][number]): RunWait {
+  const { kind, name, since, question, omittedBytes } = wait;
+  const { command } = act('Show', 'workflows show', { id: run }, { flags: { last: '1', json: true } });
+  const [shown] = omittedBytes ? [unread('Question', omittedBytes, command)] : excerptOf('Question', question, command);
+  if (kind !== 'approval') return { kind, name, since, question: shown, acts: [] };
+  const [approve, reject] = approvalsOf(run, wait);
+  const warning = 'This page does not show the whole question. Have you read it?';
+  return { kind, name, since, question: shown, acts: [shown?.whole ? { ...approve, warning } : approve, reject] };
+}
+
+const canRerun = ({ state, endedAt }: Status): boolean => endedAt !== undefined || state === 'stuck';
+
+function actsOf({ id: of, state, endedAt }: Status): Act[] {
+  const input = { id: of };
+  if (state === 'failed')
+    return [
+      act('Run again', 'workflows rerun', input, {
+        warning: 'Start a new run from the first step that failed or was undone?',
+      }),
+    ];
+  if (endedAt !== undefined || state === 'undoing') return [];
+  const isHalted = state === 'paused' || state === 'stuck';
+  return [
+    isHalted ? act('Resume', 'workflows resume', input) : act('Pause', 'workflows pause', input),
+    cancellingOf(of),
+  ];
+}
+
+/** Reads something without its large values, and then again with them if they are not too large. */
+async function withinReason<Item extends { readonly omittedBytes?: number } | undefined>(
+  read: (largeValues: boolean) => Promise<Item>,
+): Promise<Item> {
+  const small = await read(false);
+  return small?.omittedBytes === undefined || small.omittedBytes > maxFetchedBytes ? small : read(true);
+}
+
+async function unfoldRun(run: Run, status: Status, patience: Patience): Promise<Unfolded> {
+  const eventOf = async (label: string, end: { first: 1 } | { last: 1 }, command: string): Promise<Excerpt[]> => {
+    const event = await withinReason(
+      async (largeValues) => (await run.history({ ...end, largeValues, ...patience }))[0],
+    );
+    return event?.omittedBytes ? [unread(label, event.omittedBytes, command)] : excerptOf(label, event?.value, command);
+  };
+  const input = await eventOf('Input', { first: 1 }, act('Input', 'workflows input', { id: run.id }).command);
+  const { command } = act('Result', 'workflows result', { id: run.id });
+  const result = status.state === 'done' ? await eventOf('Result', { last: 1 }, command) : [];
+  return { excerpts: [...input, ...result], acts: [] };
+}
+
+async function unfoldStep(run: Run, status: Status, number: number, patience: Patience): Promise<Unfolded> {
+  const step = await withinReason((largeValues) => oneStep(run, number, { largeValues, ...patience }));
+  const { command } = act('Show', 'workflows steps', { id: run.id }, { flags: { step: String(number) } });
+  const hasSucceeded = step.state === 'done' || step.state === 'undone';
+  const warning = `Start a new run that repeats this step and all later ones?${status.state === 'stuck' ? ' This run then ends.' : ''}`;
+  const rerun = act(
+    'Run again from here',
+    'workflows rerun',
+    { id: run.id },
+    { flags: { from: String(number) }, warning },
+  );
+  return {
+    excerpts: [
+      ...excerptOf(step.kind === 'approval' ? 'Question' : 'Input', step.input, command),
+      ...excerptOf('Result', step.result, command),
+      ...(step.omittedBytes === undefined ? [] : [unread('Not read', step.omittedBytes, command)]),
+      ...(step.error === undefined ? [] : errorExcerptOf(step.error, hasSucceeded ? 'Earlier try' : 'Error')),
+    ],
+    acts: canRerun(status) ? [rerun] : [],
+  };
+}

@@ -1,0 +1,163 @@
+/** What the operations on workflow runs share: reading a run, and describing it. */
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { describeThrown, explainThrown, type Thrown, thrownIn } from '../../base/thrown.ts';
+import type { Mesh } from '../../node/mesh.ts';
+import { argument, text } from '../field.ts';
+import { plainValue, preview, toJson } from '../json.ts';
+import type { Reader } from '../operation.ts';
+import { act, approvalsOf } from '../overview/acts.ts';
+import { errorLines } from '../overview/excerpts.ts';
+import { paint, paintState, plural, table } from '../text.ts';
+import { omitted } from './listing.ts';
+
+export type Status = Awaited<ReturnType<Mesh['workflows']['list']>>[number];
+export type Run = ReturnType<Mesh['workflows']['get']>;
+export type Step = Awaited<ReturnType<Run['steps']>>[number];
+export type Patience = NonNullable<Parameters<Run['pause']>[0]>;
+type Event = Awaited<ReturnType<Run['history']>>[number];
+type Wait = Status['waitsFor'][number];
+
+export const id = argument('<id>', 'the id of the run', text);
+
+/** The longest question that is printed, in characters. */
+const maxQuestion = 40_000;
+
+/** Returns what the workflow threw, if the run has failed. */
+export async function failureOf(run: Run, { state }: Status, patience: Patience): Promise<Thrown | undefined> {
+  if (state !== 'failed') return undefined;
+  try {
+    await run.result(patience);
+    return undefined;
+  } catch (error) {
+    if (!isQuorateError(error, 'WORKFLOW_FAILED')) throw error;
+    return describeThrown(error.cause ?? error);
+  }
+}
+
+/** Returns the step with this number. Throws `NOT_FOUND`. */
+export async function oneStep(run: Run, number: number, options: Parameters<Run['steps']>[0]): Promise<Step> {
+  const [step] = await run.steps({ ...options, last: 1, before: number + 1 });
+  if (step?.number === number) return step;
+  const { command } = act('List', 'workflows steps', { id: run.id });
+  throw new QuorateError('NOT_FOUND', `Run '${run.id}' has no step ${number}. To list them: ${command}`, {
+    id: run.id,
+  });
+}
+
+/** Adds to the refusal of an approval what the run asks now, and the commands that answer that. */
+export async function withCommands(
+  refusal: QuorateError,
+  run: Run,
+  isRejection: boolean,
+  patience: Patience,
+): Promise<QuorateError> {
+  const { waitsFor } = await run.status({ largeValues: false, ...patience });
+  const lines = waitsFor
+    .filter(({ kind }) => kind === 'approval')
+    .flatMap((wait) => [
+      printable(`It now asks ${wait.name}${askedIn(run.id, wait)}`),
+      `  ${approvalsOf(run.id, wait)[isRejection ? 1 : 0].command}`,
+    ]);
+  return new QuorateError(refusal.code, [refusal.message, ...lines].join('\n'), refusal.data);
+}
+
+function askedIn(run: string, { question, omittedBytes }: Wait): string {
+  const json = question === undefined ? '' : toJson(question);
+  if (omittedBytes === undefined && json.length <= maxQuestion) return json && `: ${json}`;
+  const { command } = act('Show', 'workflows show', { id: run }, { flags: { last: '1', json: true } });
+  return `: ${preview(json, maxQuestion)} (too long to print; read it with ${command})`;
+}
+
+/** A node of an earlier release sends no reason, no relatives and no ids of questions. */
+export function describeRun(status: Status & { readonly error?: Thrown | undefined }, { nameOf }: Reader): string {
+  const {
+    id: run,
+    workflow,
+    state,
+    steps,
+    node,
+    waitsFor,
+    reason,
+    error,
+    parent,
+    continued,
+    rerunOf,
+    rerunAs,
+  } = status;
+  const where = node === undefined ? '' : ` on ${nameOf(node)}`;
+  const relatives = [
+    parent && `child of ${parent}`,
+    continued > 0 && `continued as new ${plural(continued, 'time')}`,
+    rerunOf && `rerun of ${rerunOf}`,
+    rerunAs && `run again as ${rerunAs}`,
+  ].filter(Boolean);
+  const lines = [
+    `${paint.bold(run)} (${workflow}) is ${paintState(state)}${where}, ${plural(steps, 'step')} done`,
+    ...(relatives.length === 0 ? [] : [`  ${relatives.join(', ')}`]),
+    ...(reason === undefined ? [] : [`  ${paint.yellow(reason)}`]),
+    ...(error === undefined ? [] : errorLines(error).map((line) => `  ${line}`)),
+  ];
+  for (const wait of waitsFor) {
+    lines.push(`  waits for the ${wait.kind} ${paint.yellow(wait.name)}${askedIn(run, wait)}`);
+    if (wait.kind === 'approval') lines.push(paint.dim(`    ${approvalsOf(run, wait)[0].command}`));
+  }
+  return `${lines.join('\n')}\n`;
+}
+
+/** The events whose value is an error. */
+const failures: readonly Event['what'][] = ['failed', 'failing', 'notUndone'];
+
+export function describeEvent(event: Event, since: number, { nameOf }: Reader): string {
+  const { at, what, node, name, tries = 1, value, omittedBytes } = event;
+  const isError = failures.includes(what) || (what === 'ended' && name === 'failed');
+  const facts = [
+    name ?? (['taken', 'lost', 'left'].includes(what) ? nameOf(node) : ''),
+    tries > 1 ? `(try ${tries})` : '',
+    value === undefined ? '' : paint.dim(isError ? explainThrown(thrownIn(value)) : toJson(value).slice(0, 120)),
+    omittedBytes === undefined ? '' : omitted(omittedBytes),
+  ].filter((fact) => fact !== '');
+  return `  ${((at - since) / 1_000).toFixed(3).padStart(10)} s  ${what.padEnd(9)} ${facts.join(' ')}\n`;
+}
+
+export function describeSteps(steps: readonly Step[]): string {
+  if (steps.length === 0) return `${paint.dim('The run has no steps yet.')}\n`;
+  const since = steps.reduce((earliest, { startedAt }) => Math.min(earliest, startedAt), Number.POSITIVE_INFINITY);
+  const rows = steps.map((step) => {
+    const { number, kind, name, state, startedAt, endedAt = Date.now(), tries = 1 } = step;
+    return [
+      String(number),
+      kind === 'step' || kind === name ? name : `${kind} ${name}`,
+      paintState(state),
+      `+${duration(startedAt - since)}`,
+      duration(Math.max(0, endedAt - startedAt)),
+      tries > 1 ? String(tries) : '',
+      detailsOf(step),
+    ];
+  });
+  return table(['#', 'STEP', 'STATE', 'BEGAN', 'TOOK', 'TRIES', 'DETAILS'], rows);
+}
+
+function detailsOf({ state, result, error, child, omittedBytes }: Step): string {
+  const value = result === undefined ? (omittedBytes ? omitted(omittedBytes) : '') : preview(toJson(result), 60);
+  const said =
+    error === undefined || state === 'done' || state === 'undone' ? value : preview(explainThrown(error), 300);
+  return child === undefined ? said : `${child} ${said}`;
+}
+
+export function describeStep({ kind, name, state, tries, child, input, result, error, omittedBytes }: Step): string {
+  const failure = error && errorLines(error).join(`\n${' '.repeat(9)}`);
+  return Object.entries({
+    [kind]: name,
+    state,
+    tries,
+    run: child,
+    input,
+    result,
+    error: failure,
+    omitted: omittedBytes && omitted(omittedBytes),
+  })
+    .map(([label, value]) => (value === undefined ? '' : `${paint.dim(label.padEnd(8))} ${plainValue(value)}\n`))
+    .join('');
+}

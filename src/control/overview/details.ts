@@ -1,0 +1,62 @@
+/** The replies of the operations that the dashboard's details of a run or a task use. Each has a bounded size. */
+import type { Act } from './overview.ts';
+
+/** The beginning of a value or an error, as text. */
+export interface Excerpt {
+  readonly label: string;
+  readonly lines: readonly string[];
+  /** Set if `lines` is not all: how much there is, and the command that prints it. */
+  readonly whole?: { readonly size: string; readonly command: string } | undefined;
+}
+
+export interface RunPage {
+  readonly workflow: string;
+  readonly state: string;
+  readonly node: string | undefined;
+  readonly startedAt: number;
+  readonly endedAt: number | undefined;
+  readonly version: number | undefined;
+  readonly parent: string | undefined;
+  readonly rerunOf: string | undefined;
+  readonly rerunAs: string | undefined;
+  /** How often the run has continued as new. */
+  readonly continued: number;
+  /** Why the run is stuck or waits for a node, or why it has failed. */
+  readonly trouble: readonly string[];
+  readonly waits: readonly RunWait[];
+  readonly acts: readonly Act[];
+  /** One page of steps, in order. */
+  readonly steps: readonly StepRow[];
+  /** The number of the run's latest step. Beside an earlier page, it may leave out steps that are running. */
+  readonly lastStep: number;
+  /** The node's time, at which the bars of open steps end. */
+  readonly now: number;
+}
+
+export interface RunWait {
+  readonly kind: string;
+  readonly name: string;
+  readonly since: number;
+  readonly question: Excerpt | undefined;
+  /** The answers to an approval. */
+  readonly acts: readonly Act[];
+}
+
+export interface StepRow {
+  readonly number: number;
+  readonly kind: string;
+  readonly name: string;
+  readonly state: string;
+  readonly startedAt: number;
+  readonly endedAt: number | undefined;
+  readonly tries: number | undefined;
+  /** The beginning of its error. */
+  readonly error: string | undefined;
+  readonly child: string | undefined;
+}
+
+/** What a step or a run shows when it is unfolded. */
+export interface Unfolded {
+  readonly excerpts: readonly Excerpt[];
+  readonly acts: readonly Act[];
+}

@@ -1,0 +1,34 @@
+/** Phrases about queues and schedules that the command line and the dashboard share. Pure. */
+import { duration } from '../../base/reporting/duration.ts';
+import type { GroupLimits, ScheduleRow } from './overview.ts';
+
+/** Formats the limits of a group: `2 at once, 1 in 60 s`. Returns '' if there are none. */
+export function limitsInWords({ concurrency, requestsPerSecond: rate, burst }: GroupLimits = {}): string {
+  // A lifted limit is `Infinity`, and `null` after JSON.
+  const isSet = (limit: number | undefined): limit is number => Number.isFinite(limit);
+  return [
+    ...(isSet(concurrency) ? [`${concurrency} at once`] : []),
+    ...(isSet(rate) ? [rate >= 1 ? `${Number(rate.toPrecision(4))} a second` : `1 in ${duration(1_000 / rate)}`] : []),
+    ...(isSet(rate) && isSet(burst) ? [`bursts of ${burst}`] : []),
+  ].join(', ');
+}
+
+export const heldBackInWords = {
+  paused: 'the pause',
+  concurrency: 'its concurrency',
+  order: 'an earlier task',
+  rate: 'its rate',
+} as const;
+
+/** Says when a schedule ticks next, and how its last tick went. */
+export function ticksInWords({ state, next, last }: ScheduleRow, now: number): string {
+  const roughly = (ms: number): string => duration(Math.max(1, Math.round(ms / 1_000)) * 1_000);
+  const coming = state === 'active' && next !== undefined ? `next in ${roughly(next - now)}` : state;
+  return last === undefined ? coming : `${coming}; ${roughly(now - last.at)} ago: ${last.state}`;
+}
+
+export function moodOfSchedule({ state, last }: ScheduleRow): 'good' | 'doubtful' | 'bad' | 'quiet' {
+  if (state === 'stalled' || last?.state === 'failed') return 'bad';
+  if (state !== 'active') return 'quiet';
+  return last?.state === 'missed' || last?.state === 'skipped' ? 'doubtful' : 'good';
+}

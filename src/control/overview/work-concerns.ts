@@ -1,0 +1,116 @@
+/** The concerns about runs, queues and schedules. Pure. */
+import { few, plural } from '../text.ts';
+import { act, answerTo, approvalsOf, cancellingOf } from './acts.ts';
+import type { Concern, Overview, QueueRow, RunRow } from './overview.ts';
+
+export const maxNamed = 4;
+/** The maximum number of concerns of each kind. */
+export const maxEach = 20;
+
+const aboutRun = (id: string): Concern['about'] => ({ sort: 'run', id });
+
+export function* ofRuns({ runs }: Pick<Overview, 'runs'>): Generator<Concern> {
+  yield* runs.flatMap(questionsOf).slice(0, maxEach);
+  for (const { id, reason: why, startedAt: since } of runs.filter(({ state }) => state === 'stuck').slice(0, maxEach)) {
+    const acts = [act('Resume', 'workflows resume', { id })];
+    yield { sort: 'stuck', what: `${id} is stuck`, why, since, acts, about: aboutRun(id) };
+  }
+  const waiting = runs.filter(({ state }) => state === 'waiting');
+  for (const all of [...Map.groupBy(waiting, (run) => run.workflow).values()].slice(0, maxEach)) {
+    const { id, reason, startedAt } = all.at(-1) as RunRow;
+    const isOne = all.length === 1;
+    const ids = few(
+      all.map((run) => run.id),
+      maxNamed,
+    );
+    yield {
+      sort: 'stuck',
+      what: isOne ? `${id} is waiting` : `${ids} are waiting`,
+      why: reason,
+      advice: isOne ? undefined : "'quorate workflows list --state waiting' lists them.",
+      since: startedAt,
+      acts: isOne ? [cancellingOf(id)] : [],
+      about: aboutRun(id),
+    };
+  }
+}
+
+function questionsOf({ id, workflow, waitsFor }: RunRow): Concern[] {
+  return waitsFor
+    .filter(({ kind }) => kind === 'approval')
+    .map((wait) => {
+      const { name, since, question, isCut } = wait;
+      const asked = { sort: 'decide', what: `${id} asks: ${name}?`, since, about: aboutRun(id) } as const;
+      if (!isCut) return { ...asked, why: question ?? `A run of ${workflow}`, acts: approvalsOf(id, wait) };
+      // Nobody should approve what they could not read.
+      const { command } = act('Show', 'workflows show', { id }, { flags: { last: '1' } });
+      return { ...asked, why: question, advice: `The question is too long to show here. Read it first: ${command}` };
+    });
+}
+
+export function* ofQueues({ queues }: Pick<Overview, 'queues'>): Generator<Concern> {
+  for (const row of queues) {
+    const { queue, shown } = row;
+    for (const { key, state, said, questionId, changedAt: since } of shown.slice(0, maxEach)) {
+      if (state !== 'asking') continue;
+      const acts = [answerTo(queue, key, questionId)];
+      yield { sort: 'decide', what: said ?? 'A task has a question.', why: `Task ${key} of ${queue}`, since, acts };
+    }
+    yield* ofFailed(row);
+    yield* ofPause(row);
+  }
+}
+
+function* ofFailed({ queue, tasks, shown }: QueueRow): Generator<Concern> {
+  const failed = shown.filter(({ state }) => state === 'failed');
+  const [first] = failed;
+  if (first === undefined) return;
+  const acts = failed.length === 1 ? [act('Try again', 'tasks retry', { queue, key: first.key })] : [];
+  const what = `${plural(tasks['failed'] ?? failed.length, 'task')} of ${queue} failed`;
+  const advice = `Fix the cause, then try again: ${few(
+    failed.map(({ key }) => key),
+    maxNamed,
+  )}.`;
+  yield { sort: 'broken', what, why: first.said, advice, since: first.changedAt, acts };
+}
+
+function* ofPause({ queue, tasks, isPaused }: QueueRow): Generator<Concern> {
+  const backlog = (tasks['ready'] ?? 0) + (tasks['waiting'] ?? 0);
+  if (!isPaused || backlog === 0) return;
+  yield {
+    sort: 'stuck',
+    what: `Queue ${queue} is paused`,
+    why: `${plural(backlog, 'task')} cannot start.`,
+    advice: 'Resume it when its workers may go on.',
+    acts: [act('Resume', 'tasks resume', { queue })],
+    about: { sort: 'queue', id: queue },
+  };
+}
+
+export function* ofSchedules({ schedules }: Pick<Overview, 'schedules'>): Generator<Concern> {
+  for (const { name, problem } of schedules.filter(({ state }) => state === 'stalled').slice(0, maxEach)) {
+    yield {
+      sort: 'broken',
+      what: `Schedule ${name} cannot start its work`,
+      why: problem?.message,
+      advice: 'Fix the cause. The tick is tried again at least once a minute.',
+      since: problem?.since,
+      about: { sort: 'schedule', id: name },
+    };
+  }
+  // A task or a call that fails is reported with its queue.
+  const failing = schedules.filter(
+    ({ state, target, last }) => state === 'active' && target.sort === 'workflow' && last?.state === 'failed',
+  );
+  for (const { name, last } of failing.slice(0, maxEach)) {
+    const id = last?.id ?? '';
+    yield {
+      sort: 'doubtful',
+      what: `The last run of schedule ${name} failed`,
+      advice: `See why with: ${act('Show', 'workflows steps', { id }).command}. After a fix, start it again.`,
+      since: last?.at,
+      acts: [act('Start now', 'schedules trigger', { name })],
+      about: aboutRun(id),
+    };
+  }
+}

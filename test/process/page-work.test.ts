@@ -1,0 +1,165 @@
+/** Runs, questions, queues and schedules on the page of a node, in a real browser. */
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { createMesh, type Mesh, NonRetryableError } from '../../src/index.ts';
+import { dashboard } from '../../src/integrations/web/dashboard.ts';
+import { type SiteServer, serveSites } from '../../src/integrations/web/sites.ts';
+import { chromiumProgram, startBrowser } from './pages.ts';
+
+describe.skipIf(chromiumProgram === undefined)('work on the page of a node', () => {
+  let browser: Browser;
+  let mesh: Mesh;
+  let server: SiteServer;
+  let page: Page;
+  const errors: string[] = [];
+
+  beforeAll(async () => {
+    browser = await startBrowser();
+  });
+  afterAll(() => browser.close());
+  beforeEach(async () => {
+    mesh = await createMesh({ name: 'desk' });
+    const site = await dashboard({ port: 0 }, mesh, { started: {}, mayChange: true });
+    [server] = (await serveSites(mesh, [site])) as [SiteServer];
+    page = await browser.newPage({ viewport: { width: 375, height: 800 }, reducedMotion: 'reduce' });
+    page.on('pageerror', (error) => errors.push(String(error.stack)));
+    page.on('console', (message) => errors.push(message.text()));
+    await page.goto(server.page ?? '');
+  });
+  afterEach(async () => {
+    await page.close();
+    await server.stop();
+    await mesh.stop();
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  const open = (hash: string) => page.goto(`${server.address}/#${hash}`);
+  const button = (name: string) => page.getByRole('button', { name, exact: true }).last();
+  const sheet = () => page.getByRole('dialog');
+  const step = (name: string) => sheet().locator('.timeline li', { has: page.getByText(name, { exact: true }) });
+
+  it('does not give a click to a question that has come under the pointer', async () => {
+    const agent = mesh.workflows.define('agent', async (flow) => {
+      await flow.approve('tool', 'read a file');
+      return flow.approve('tool', 'drop a table');
+    });
+    const run = await agent.start();
+    await page.getByText('read a file').waitFor();
+    await button('Approve').hover();
+    await run.approve('tool', true);
+    await page.getByText('drop a table').waitFor();
+    await button('Approve').click();
+    await page.getByText('Read it, and click again.').waitFor();
+    expect((await run.status()).waitsFor).toMatchObject([{ question: 'drop a table' }]);
+    await button('Approve').click();
+    expect(await run.result()).toMatchObject({ approved: true });
+  });
+
+  it('does not keep typed text for the next question, even if that has the same words', async () => {
+    const todo = mesh.coordination.tasks('todo');
+    await todo.add({ key: 'a', input: 1 });
+    const task = await todo.take();
+    const second = task?.askHuman('Which table?').then(() => task.askHuman('Which table?'));
+    await button('Answer').click();
+    await page.mouse.move(0, 0);
+    await page.getByLabel('answer').fill('users');
+    await todo.answer('a', 'logs');
+    await page.getByLabel('answer').waitFor({ state: 'detached' });
+    await button('Answer').click();
+    expect(await page.getByLabel('answer').inputValue()).toBe('');
+    await page.keyboard.press('Tab');
+    await page.keyboard.type('drafts\n');
+    expect(await second).toBe('drafts');
+  });
+
+  it('unfolds values and causes as text, follows a child, and runs again from a step', async () => {
+    const markup = '<img src=x onerror=alert(1)>';
+    let isFixed = false;
+    mesh.workflows.define('scan', () => 'clean');
+    const pay = mesh.workflows.define('pay', async (flow, _: string) => {
+      await flow.step(markup, () => `${markup}\u202e${'x'.repeat(1 << 20)}`, { input: { cents: 5 } });
+      await flow.child('scan', undefined, { id: 'kid' });
+      await flow.step('charge', () => {
+        if (!isFixed) throw new NonRetryableError('fetch failed', { cause: new RangeError('certificate has expired') });
+      });
+    });
+    const run = await pay.start('order 7', { id: 'r' });
+    await expect(run.result()).rejects.toThrow();
+    await open('run=r');
+    await sheet().getByText('Input and result').click();
+    await sheet().getByText('order 7').waitFor();
+    await step(markup).locator('summary').click();
+    await sheet().getByText('"cents": 5').waitFor();
+    await sheet().getByText(`${markup}\\u{202e}xxx`).waitFor();
+    await sheet().getByText('quorate workflows steps --step 1 r').waitFor();
+    expect((await sheet().innerText()).length).toBeLessThan(50_000);
+    expect(await sheet().evaluate((dialog) => dialog.scrollWidth)).toBe(375);
+    await step('scan').locator('summary').click();
+    await sheet().getByRole('link', { name: 'kid' }).click();
+    await sheet().getByRole('link', { name: 'r', exact: true }).click();
+    await step('charge').locator('summary').click();
+    await step('charge').getByText('caused by RangeError: certificate has expired').waitFor();
+    isFixed = true;
+    await button('Run again from here').click();
+    await button('Yes').click();
+    await sheet().getByText('run again as').getByRole('link').click();
+    await sheet().locator('.lead', { hasText: 'done' }).waitFor();
+  });
+
+  it('says which child a run waits for and why, and pauses and cancels', async () => {
+    await mesh.workflows
+      .define('parent', (flow) => flow.child('nobodys', 1, { id: 'kid' }))
+      .start(undefined, { id: 'r' });
+    await open('run=r');
+    await sheet()
+      .getByText(/It waits for its child kid\..*nobodys/)
+      .waitFor();
+    await button('Pause').click();
+    await button('Resume').click();
+    await button('Pause').waitFor();
+    await sheet().getByRole('button', { name: 'Cancel' }).click();
+    await button('Yes').click();
+    await expect(mesh.workflows.get('r').result()).rejects.toThrow('cancelled');
+  });
+
+  it('shows a page of ten thousand steps at a time', { timeout: 120_000 }, async () => {
+    const items = Array.from({ length: 10_000 }, (_, at) => at + 1);
+    const many = mesh.workflows.define('many', async (flow) => {
+      await flow.map(items, (item) => flow.step(`item ${item}`, () => item), { concurrency: 100 });
+    });
+    await (await many.start(undefined, { id: 'r' })).result();
+    await open('run=r');
+    await step('item 10000').waitFor();
+    expect(await sheet().locator('.timeline li').count()).toBe(100);
+    await button('Earlier').click();
+    await sheet().getByText('9,801 to 9,900').waitFor();
+    await page.getByLabel('Go to step').fill('42');
+    await page.keyboard.press('Enter');
+    await step('item 42').locator('summary').click();
+    await step('item 42').locator('pre', { hasText: '42' }).waitFor();
+  });
+
+  it('shows a paused queue with its groups, and resumes it', async () => {
+    const calls = mesh.coordination.tasks('llm', { perGroup: { concurrency: 2 } });
+    await calls.add(['acme', 'acme', 'zed'].map((group) => ({ group, input: 1 })));
+    await calls.pause();
+    await page.getByRole('link', { name: 'Open the queue' }).click();
+    await sheet().getByText('0 running, 2 ready; held back by the pause').waitFor();
+    await sheet().getByRole('button', { name: 'Resume' }).click();
+    expect(await calls.take()).toMatchObject({ group: 'acme' });
+  });
+
+  it('starts, pauses and deletes a schedule', async () => {
+    mesh.workflows.define('digest', () => 'sent');
+    await mesh.schedules.set('yearly', { cron: '0 8 1 6 *', timeZone: 'Europe/Berlin', workflow: 'digest' });
+    await page.getByRole('link', { name: 'yearly' }).click();
+    await button('Start now').click();
+    await sheet().getByText('done, triggered').waitFor();
+    await button('Pause').click();
+    await button('Resume').waitFor();
+    expect(await mesh.schedules.get('yearly')).toMatchObject({ state: 'paused' });
+    await button('Delete').click();
+    await button('Yes').click();
+    await sheet().getByText('yearly is gone').waitFor();
+  });
+});
