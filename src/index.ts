@@ -30,7 +30,7 @@ export type {
 export { tickOf } from './agents/schedules/tick-id.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
-export type { StepsOptions, WorkflowStep } from './agents/workflows/steps.ts';
+export type { StepsOptions, WorkflowStep } from './agents/workflows/step.ts';
 export type {
   HistoryOptions,
   ListRunsOptions,

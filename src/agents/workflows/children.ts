@@ -3,9 +3,9 @@ import { isQuorateError } from '../../base/errors.ts';
 import { pause } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import { Abandoned } from './attempts.ts';
-import type { Execution, ExecutionParts } from './execution.ts';
 import { childIdTooLong, decoded, isUnstorable, waitsForItself } from './failures.ts';
 import { foundSchema, type Head, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
@@ -23,9 +23,11 @@ export interface Child {
 }
 
 export interface ChildrenParts {
+  readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'onError'>;
+  readonly id: string;
   readonly startChild: (child: Child, signal: AbortSignal) => Promise<void>;
-  /** Returns the execution of a run, if this node has it. */
-  readonly executionOf: (id: string) => Execution | undefined;
+  /** Returns the children of a run, if this node executes it. */
+  readonly childrenOf: (id: string) => Children | undefined;
 }
 
 /** Delay before asking again after the validators have refused, in milliseconds. */
@@ -43,12 +45,12 @@ interface End {
 export class Children {
   /** The ids of the runs that this run waits for. */
   readonly awaited = new Set<string>();
-  readonly #parts: ExecutionParts;
+  readonly #parts: ChildrenParts;
   readonly #journal: OwnJournal;
   /** Returns a signal that aborts when this node stops executing the parent. */
   readonly #over: () => AbortSignal;
 
-  constructor(parts: ExecutionParts, journal: OwnJournal, over: () => AbortSignal) {
+  constructor(parts: ChildrenParts, journal: OwnJournal, over: () => AbortSignal) {
     this.#parts = parts;
     this.#journal = journal;
     this.#over = over;
@@ -59,14 +61,14 @@ export class Children {
    * those that it has, so that their undoing comes before its own.
    */
   async run(child: Child, ending: AbortSignal): Promise<Value> {
-    const { id, startChild, executionOf } = this.#parts;
+    const { id, startChild, childrenOf } = this.#parts;
     if (child.id.length > maxNameLength) throw childIdTooLong();
     const over = this.#over();
     this.awaited.add(child.id);
     try {
       const { head, outcome } = await this.#persist(over, startMistakes, async () => {
         await startChild(child, over);
-        if (withAwaited(child.id, executionOf).has(id)) throw waitsForItself(id, child.id);
+        if (withAwaited(child.id, childrenOf).has(id)) throw waitsForItself(id, child.id);
         return this.#endOf(child.id, ending).catch(async (error: unknown) => {
           if (!ending.aborted) throw error;
           if (!(await this.#isOwn(child, over))) throw new Abandoned();
@@ -132,8 +134,8 @@ export class Children {
 }
 
 /** Returns `id`, and the ids of all runs that it waits for through runs of this node. */
-function withAwaited(id: string, executionOf: ChildrenParts['executionOf']): ReadonlySet<string> {
+function withAwaited(id: string, childrenOf: ChildrenParts['childrenOf']): ReadonlySet<string> {
   const found = new Set([id]);
-  for (const run of found) for (const child of executionOf(run)?.children.awaited ?? []) found.add(child);
+  for (const run of found) for (const child of childrenOf(run)?.awaited ?? []) found.add(child);
   return found;
 }

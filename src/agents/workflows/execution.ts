@@ -31,23 +31,18 @@ import {
   type Obstacle,
   tooManyCalls,
 } from './failures.ts';
-import { Jobs, type Step, type Undo } from './jobs.ts';
+import { Jobs, type RunParts, type Step, type Undo } from './jobs.ts';
 import { type Entry, maxCalls, type Written } from './journal/commands.ts';
 import { OwnJournal } from './own-journal.ts';
 import { Progress } from './progress.ts';
 import { Trial } from './trial.ts';
-import type { Outcomes } from './unwritten-outcomes.ts';
 import { WideAbort } from './wide-abort.ts';
 
-export interface ExecutionParts extends AttemptParts, ChildrenParts {
+export interface ExecutionParts extends AttemptParts, ChildrenParts, RunParts {
   readonly tools: Pick<CoordinationTools, 'client' | 'clock' | 'rng' | 'self' | 'suspects' | 'telemetry' | 'onError'>;
-  /** Set if an earlier run had this id. */
-  readonly mark: number | undefined;
   readonly code: (execution: Execution, input: Value) => unknown;
   /** The asynchronous context in which the code and the undos start. */
   readonly context: OwnContext;
-  /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
-  readonly outcomesOf: (startedAt: number) => Outcomes;
 }
 
 /** A call whose outcome the code has not received yet. */

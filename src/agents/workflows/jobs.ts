@@ -2,9 +2,9 @@
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import type { Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import type { Attempts, Job, Tried, Tries } from './attempts.ts';
 import type { StepContext } from './calls.ts';
-import type { ExecutionParts } from './execution.ts';
 import {
   causeIn,
   codeHasChanged,
@@ -36,7 +36,16 @@ export interface Undo extends Pick<Step, 'options' | 'isChild'> {
 /** The value of a `began` note. */
 export type Shown = NonNullable<Step['shown']> & { readonly agoMs: number };
 
-export interface JobsParts {
+export interface RunParts {
+  readonly tools: Pick<CoordinationTools, 'clock'>;
+  readonly id: string;
+  /** Set if an earlier run may have had this id. */
+  readonly mark: number | undefined;
+  /** Returns this run's outcomes that are not in the journal yet. `startedAt` distinguishes runs that reuse an id. */
+  readonly outcomesOf: (startedAt: number) => Outcomes;
+}
+
+interface JobsParts {
   readonly journal: OwnJournal;
   readonly attempts: Attempts;
   readonly progress: Progress;
@@ -50,13 +59,13 @@ const noteAfterMs = 1_000;
 
 export class Jobs {
   readonly undos = new Map<number, Undo>();
-  readonly #run: ExecutionParts;
+  readonly #run: RunParts;
   readonly #parts: JobsParts;
   readonly #undone = new Set<number>();
   /** Replaced by `outcomesOf` when the first entry is read. */
   #outcomes: Outcomes = new Map<string, Written>();
 
-  constructor(run: ExecutionParts, parts: JobsParts) {
+  constructor(run: RunParts, parts: JobsParts) {
     this.#run = run;
     this.#parts = parts;
   }

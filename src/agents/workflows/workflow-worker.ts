@@ -171,7 +171,7 @@ export class WorkflowWorker {
       turns: this.#turns,
       outcomesOf: (startedAt) => this.#outcomes.of(`${version} ${startedAt} ${mark} ${id}`),
       code: (self, input) => definition.code(flowOver(self, version), input as never),
-      executionOf: (run) => this.#owned?.executions.get(run),
+      childrenOf: (run) => this.#owned?.executions.get(run)?.children,
       startChild: (child, signal) => startChild(child, [id, token], signal),
       agreedNow: () => this.#session.agreedNow(),
     });

@@ -8,7 +8,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
 import type { Approval, Flow } from './calls.ts';
-import type { StepsOptions, WorkflowStep } from './steps.ts';
+import type { StepsOptions, WorkflowStep } from './step.ts';
 
 export interface Workflows {
   /**

@@ -113,6 +113,8 @@ class Describer {
       // Of inherited standard members, such as those of `Error`, the name is enough.
       if (isForeign(member)) this.#add(step, 'generic');
       else this.#type(step, this.#checker.getTypeOfSymbol(member));
+      // The type of an optional `unknown` does not show that it may be left out.
+      if (member.flags & SymbolFlags.Optional && this.lines.get(step)?.has('unknown')) this.#add(step, 'undefined');
     }
     this.#open.delete(type.id);
   }

@@ -6,7 +6,7 @@ import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
 import { encodedWithin, givenName } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
-import { maxAfter, maxDelayMs, maxAttempts, maxBackoffMs, maxCriteriaBytes, type NewTaskCommand } from './commands.ts';
+import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import { inFull } from './reading.ts';
 import type { NewTask } from './tasks.ts';
 
