@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { QuorateError } from '../base/errors.ts';
 import type { Task, TaskInfo, TaskQueues, Tasks } from '../protocols/coordination/primitives/tasks/tasks.ts';
+import { casesOfGroups, taken } from './coordination-tasks-groups.ts';
 import {
   type AgentNode,
   type Cases,
@@ -22,11 +23,6 @@ type Subject = MeshSubject<TasksNode>;
 
 const queues = <Result = unknown>(subject: Subject): Tasks<unknown, Result>[] =>
   three(subject).map(({ coordination }) => coordination.tasks<unknown, Result>('work'));
-
-async function taken(tasks: Tasks<unknown>, options: Parameters<Tasks['take']>[0] = {}): Promise<Task<unknown>> {
-  const task = await tasks.take({ timeoutMs: generousMs, ...options });
-  return task ?? assert.fail('there was no task');
-}
 
 const keysOf = async (tasks: AsyncIterable<TaskInfo<unknown, unknown>>): Promise<string[]> =>
   (await Array.fromAsync(tasks)).map(({ key }) => key);
@@ -363,4 +359,10 @@ const keepingCases: Cases<Subject> = {
   },
 };
 
-export const tasksConformance = suite<Subject>({ ...takingCases, ...holdingCases, ...loopCases, ...keepingCases });
+export const tasksConformance = suite<Subject>({
+  ...takingCases,
+  ...holdingCases,
+  ...loopCases,
+  ...keepingCases,
+  ...casesOfGroups,
+});

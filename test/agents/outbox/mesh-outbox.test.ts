@@ -27,6 +27,17 @@ it('refuses wrong arguments at once, and does not keep what it could never send'
   await expect(kept.applied({ timeoutMs: 1 } as never)).rejects.toThrow("no option 'timeoutMs'");
 });
 
+it('adds a task under the key of a cancelled one, and replaces one', async () => {
+  await using mesh = await createMesh();
+  const orders = mesh.coordination.tasks('orders');
+  await orders.add({ key: 'a', input: 1 });
+  await orders.cancel('a');
+  await (await mesh.outbox.addTask('orders', { key: 'a', input: 1 })).applied();
+  expect((await orders.get('a'))?.state).toBe('ready');
+  await (await mesh.outbox.addTask('orders', { key: 'a', input: 2, group: 'g', replace: true })).applied();
+  expect(await orders.get('a')).toMatchObject({ input: 2, group: 'g' });
+});
+
 it("keeps a receiver's note exactly until the zone has removed its last message, however many end meanwhile", async () => {
   const tools = new SharedOrder([]).node();
   const { self } = tools;

@@ -8,12 +8,14 @@ import { CoordinationMachine, rowsRootOf } from '../../../../../src/protocols/co
 import type { Usage } from '../../../../../src/protocols/coordination/machine/storage-reducer.ts';
 import type { TaskRecord } from '../../../../../src/protocols/coordination/primitives/tasks/commands.ts';
 import { TasksReducer } from '../../../../../src/protocols/coordination/primitives/tasks/reducer.ts';
+import type { TaskGroupStatus } from '../../../../../src/protocols/coordination/primitives/tasks/tasks.ts';
 
 export const encode = (value: Value): Uint8Array => encodePayload(value, maxAnswerBytes);
 export const idOf = (number: number): string => String(number).padStart(32, '0');
 export const [minute, day] = [60_000, 86_400_000];
 
 export type Fields = { readonly [field: string]: Value };
+export type GroupRecord = TaskGroupStatus & { readonly group: string };
 export type Told = readonly [Value] | readonly [code: string, data: Fields];
 
 class Machine extends CoordinationMachine {
@@ -108,10 +110,26 @@ export class Replica {
     return this.query({ kind: 'tasks.get', queue: 'q', key });
   }
 
-  list(queue = 'q', state?: string): TaskRecord[] {
+  groups(queue = 'q'): GroupRecord[] {
+    const all: GroupRecord[] = [];
+    for (let after: string | undefined; all.length === 0 || after !== undefined; ) {
+      const page: { groups: GroupRecord[]; next?: string } = this.query({ kind: 'tasks.groups', queue, after });
+      if (all.push(...page.groups) === 0) break;
+      after = page.next;
+    }
+    return all;
+  }
+
+  list(queue = 'q', state?: string, full?: true): TaskRecord[] {
     const all: TaskRecord[] = [];
     for (let after: number | undefined = 0; after !== undefined; ) {
-      const page: { tasks: TaskRecord[]; next?: number } = this.query({ kind: 'tasks.page', queue, after, state });
+      const page: { tasks: TaskRecord[]; next?: number } = this.query({
+        kind: 'tasks.page',
+        queue,
+        after,
+        state,
+        ...(full && { full }),
+      });
       all.push(...page.tasks);
       after = page.next;
     }

@@ -69,12 +69,41 @@ const ofRetention = [
   make('deleteEnded', { queue, state: fc.constantFrom('done', 'failed', 'cancelled') }),
 ];
 
-export const steps = (pausesMs: readonly number[], { withRetention = false } = {}): fc.Arbitrary<Step[]> =>
+const full = fc.constant(true);
+const position = fc.nat(2);
+const group = fc.constantFrom(undefined, 'g', 'g', 'h');
+const newer = fc
+  .tuple(task, fc.record({ group, addId: fc.nat(200), delayMs: fc.constantFrom(undefined, undefined, 1_000) }))
+  .map(([one, more]) => ({ ...one, ...more, after: one.after.slice(1) }));
+const limits = fc.record({
+  concurrency: fc.constantFrom(undefined, 1, 1, 2, Number.POSITIVE_INFINITY),
+  requestsPerSecond: fc.constantFrom(undefined, undefined, 0.3),
+  burst: fc.constantFrom(undefined, 2),
+});
+const ofGroups = [
+  { weight: 10, arbitrary: make('add', { queue, tasks: fc.array(newer, { maxLength: 3 }) }) },
+  { weight: 5, arbitrary: make('add', { queue, tasks: newer.map((one) => [{ ...one, after: [], replace: true }]) }) },
+  { weight: 10, arbitrary: make('take', { ...take, full }) },
+  { weight: 5, arbitrary: make('limit', { queue, group, limits }) },
+  { weight: 2, arbitrary: make('pause', { queue, paused: fc.constantFrom(true, false, false) }) },
+  { weight: 2, arbitrary: make('ask', { ...held, question: fc.constantFrom('which?', 'when?'), position }) },
+  { weight: 2, arbitrary: make('cancel', { queue, key }) },
+  make('answer', { queue, key, answer: value, seen: fc.constant('') }),
+  make('renew', { ...held, note: value, position }),
+  make('renew', { ...held, begun: fc.boolean() }),
+  make('giveBack', { ...held, aside: full }),
+  make('fail', { ...held, error: fc.constant('why'), failure: value, retry: fc.boolean() }),
+];
+
+export const steps = (
+  pausesMs: readonly number[],
+  { withRetention = false, withGroups = false } = {},
+): fc.Arbitrary<Step[]> =>
   fc.array(
     fc.record({
       client,
       afterMs: fc.constantFrom(...pausesMs),
-      command: fc.oneof(...ofFormat5, ...(withRetention ? ofRetention : [])),
+      command: fc.oneof(...ofFormat5, ...(withRetention ? ofRetention : []), ...(withGroups ? ofGroups : [])),
     }),
     { maxLength: 80, size: 'max' },
   );
