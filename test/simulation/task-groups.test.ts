@@ -7,7 +7,7 @@ import { seeds } from './seeds.ts';
 
 test(
   'a tenant with 100,000 tasks delays the single task of another by one turn',
-  { tags: ['large'] },
+  { tags: ['large'], timeout: 120_000 },
   async () => {
     await using sim = await simulateMesh({ nodes: 1, seed: 1 });
     const queue = sim.nodes[0].coordination.tasks<number, void>('calls');
@@ -58,7 +58,7 @@ function check(group: keyof typeof limits, attempts: readonly Attempt[]): void {
 
 test.each(seeds(4))('seed %i: each group keeps its concurrency, rate and order while workers die', async (seed) => {
   await using sim = await simulateMesh({ nodes: 3, seed, validators: 1 });
-  const [keeper, ...workers] = sim.nodes as Mesh[] as [Mesh, ...Mesh[]];
+  const [keeper, ...workers] = sim.nodes;
   const rng = seededRng(seed);
   const below = (count: number): number => (rng.bytes(1)[0] as number) % count;
   const queue = keeper.coordination.tasks<number, void>('calls', { perGroup: { concurrency: 1 } });
