@@ -60,14 +60,17 @@ const cases: Cases<Subject> = {
     const [a, b] = three(subject);
     const at = Date.now();
     const input = new Uint8Array(100_000).fill(7);
-    await a.schedules.set('single', { at, queue: 'jobs', input, priority: 3 }, patient);
+    const definition = { at, queue: 'jobs', input, group: 'ada', priority: 3 };
+    await a.schedules.set('single', definition, patient);
     const task = await b.coordination.tasks('jobs').take(patient);
     assert.deepEqual([tickOf(task?.key), task?.input], [{ schedule: 'single', at }, input]);
     const found = await once(b, 'single');
     assert.deepEqual([found.state, found.next, found.input], ['ended', [], input]);
     assert.deepEqual([found.recent[0]?.id, found.recent[0]?.state], [task?.key, 'open']);
+    const { group, priority } = (await b.coordination.tasks('jobs').get(task?.key ?? '', patient)) ?? {};
+    assert.deepEqual([group, priority], ['ada', 3]);
     await task?.finish();
-    assert.equal(await b.schedules.set('single', { at, queue: 'jobs', input, priority: 3 }, patient), 'unchanged');
+    assert.equal(await b.schedules.set('single', definition, patient), 'unchanged');
     const { recent, counts } = await once(a, 'single');
     assert.deepEqual([recent[0]?.state, counts], ['done', { started: 1, missed: 0, skipped: 0 }]);
   },

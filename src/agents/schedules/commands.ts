@@ -35,6 +35,7 @@ const target = v.variant('kind', [
   v.strictObject({
     kind: v.literal('queue'),
     name: anyName,
+    group: v.optional(anyName),
     priority: integer,
     attempts,
     backoffMs: whole(0, maxBackoffMs),

@@ -33,6 +33,7 @@ const fields = v.object({
   agent: v.optional(givenName),
   method: v.optional(givenName),
   timeoutMs: v.optional(wholeFrom(1, 2 ** 31 - 1)),
+  group: v.optional(givenName),
   priority: v.optional(wholeFrom(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)),
   attempts: v.optional(wholeFrom(1, maxAttempts)),
   backoffMs: v.optional(wholeFrom(0, maxBackoffMs)),
@@ -49,6 +50,7 @@ const companions: readonly (readonly [Field, ...Field[]])[] = [
   ['timeZone', 'cron'],
   ['method', 'agent'],
   ['timeoutMs', 'agent'],
+  ['group', 'queue'],
   ['priority', 'queue'],
   ['backoffMs', 'queue'],
   ['attempts', 'queue', 'agent'],
@@ -94,18 +96,13 @@ function timingOf({ cron, timeZone = 'UTC', everyMs, at }: Given): Timing {
   return everyMs === undefined ? { at: at as number } : { everyMs };
 }
 
-function targetOf({
-  workflow,
-  queue,
-  agent,
-  method,
-  timeoutMs,
-  priority = 0,
-  attempts,
-  backoffMs = 1_000,
-}: Given): Target {
+function targetOf(given: Given): Target {
+  const { workflow, queue, agent, method, timeoutMs, group, priority = 0, attempts, backoffMs = 1_000 } = given;
   if (workflow !== undefined) return { kind: 'workflow', name: workflow };
-  if (queue !== undefined) return { kind: 'queue', name: queue, priority, attempts: attempts ?? 5, backoffMs };
+  if (queue !== undefined) {
+    const task = { ...(group !== undefined && { group }), priority, attempts: attempts ?? 5, backoffMs };
+    return { kind: 'queue', name: queue, ...task };
+  }
   const call = { ...(method !== undefined && { method }), ...(timeoutMs !== undefined && { timeoutMs }) };
   return { kind: 'agent', name: agent as string, ...call, attempts: attempts ?? 20 };
 }

@@ -14,19 +14,13 @@ const maxStarts = 10;
 /** Makes a schedule go on from its cursor. */
 export function restart(schedule: Schedule): void {
   const { timing } = schedule.definition;
-  if (!('at' in timing) || schedule.former.length > 0) {
-    schedule.next = schedule.cursor;
-    return;
-  }
-  // A single tick counts even if it is in the past, unless an earlier definition had it too.
-  const handled = [
-    ...schedule.queued,
-    ...schedule.recent.flatMap((tick) => (tick[0] === 'triggered' ? [] : timeOf(tick))),
-  ];
-  schedule.next = handled.includes(timing.at) ? undefined : timing.at;
+  schedule.next = 'at' in timing && schedule.former.length === 0 ? timing.at : schedule.cursor;
 }
 
-const timeOf = ([, tick]: PastTick): number => (typeof tick === 'number' ? tick : tick[0]);
+/** A single tick may lie before the cursor, so it would come again with a definition that comes back. */
+const isHandled = ({ queued, recent }: Schedule, at: number): boolean =>
+  queued.includes(at) ||
+  recent.some(([what, tick]) => what !== 'triggered' && at === (typeof tick === 'number' ? tick : tick[0]));
 
 /** Handles the ticks of `span`, and starts what can start. A refusal must be returned, which takes everything back. */
 export function fire(context: RowCommandContext, schedule: Schedule, span?: Span, plan?: Plan): Answer {
@@ -61,7 +55,9 @@ function fits(span: Span | undefined, plan: Plan | undefined): boolean {
 }
 
 /** Moves the cursor, and returns the ticks that are not missed. */
-function advance(schedule: Schedule, { ticks, earlier, upTo, next }: Plan, time: number): number[] {
+function advance(schedule: Schedule, plan: Plan, time: number): number[] {
+  const { earlier, upTo, next } = plan;
+  const ticks = plan.ticks.filter((tick) => !isHandled(schedule, tick));
   const { missed, graceMs } = schedule.definition;
   const isLaterDue = schedule.former.length === 0 && next !== undefined && next <= time;
   const latest = missed === 'latest' && !isLaterDue ? ticks.at(-1) : undefined;

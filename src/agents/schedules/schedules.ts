@@ -30,7 +30,8 @@ export type ScheduleTarget = OneOf<
   | { readonly workflow: string }
   | {
       readonly queue: string;
-      /** As for a task. So are `attempts` and `backoffMs`. */
+      /** As for a task. So are `priority`, `attempts` and `backoffMs`. */
+      readonly group?: string | undefined;
       readonly priority?: number | undefined;
       readonly attempts?: number | undefined;
       readonly backoffMs?: number | undefined;

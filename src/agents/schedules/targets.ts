@@ -12,7 +12,7 @@ import { callsQueue, type ShownTick, type Target } from './commands.ts';
 /** The queue of a task, or undefined for a run. */
 export type Place = string | undefined;
 
-const callBackoffMs = 1_000;
+const ofCalls = { group: undefined, priority: 0, backoffMs: 1_000 };
 
 export function placeOf(target: Target): Place {
   if (target.kind === 'workflow') return undefined;
@@ -21,8 +21,8 @@ export function placeOf(target: Target): Place {
 
 export function startCommand(target: Target, id: string, input: Uint8Array): Sent {
   if (target.kind === 'workflow') return { kind: 'journal.start', id, workflow: target.name, input, generated: true };
-  const { priority, backoffMs } = target.kind === 'queue' ? target : { priority: 0, backoffMs: callBackoffMs };
-  const task = { key: id, input, priority, after: [], notBefore: 0, attempts: target.attempts, backoffMs };
+  const { group, priority, backoffMs } = target.kind === 'queue' ? target : ofCalls;
+  const task = { key: id, input, group, priority, after: [], notBefore: 0, attempts: target.attempts, backoffMs };
   return { kind: 'tasks.add', queue: placeOf(target), tasks: [task] };
 }
 

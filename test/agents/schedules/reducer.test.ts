@@ -59,6 +59,9 @@ test('a single tick does not fire again when its definition comes back', async (
     rig.set({ timing: { at } });
     await rig.fireAfter(10);
   }
+  // Nor if that is replaced again before a node has seen it.
+  for (const timing of [{ everyMs: 1e9 }, { at: began }, { everyMs: 1e9 }]) rig.set({ timing });
+  await rig.fireAfter(10);
   expect(rig.started).toEqual([0]);
 });
 

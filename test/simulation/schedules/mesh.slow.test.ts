@@ -66,3 +66,30 @@ test('a hybrid node sets a schedule, which calls its agent once it is back', { t
   await mesh.advance(75_000);
   expect(calls).toEqual(['count']);
 });
+
+test('a call of an agent that stays absent fails after its attempts', { timeout: 300_000 }, async () => {
+  await using mesh = await simulateMesh({ nodes: [{ logger: quiet }], validators: 1, seed: 1 });
+  const [{ schedules }] = mesh.nodes;
+  await schedules.set('wake', { everyMs: 100_000, agent: 'nobody', attempts: 5 }, patient);
+  const last = async () => (await schedules.get('wake', patient))?.recent[0];
+  await mesh.advance(105_000);
+  expect(await last()).toMatchObject({ state: 'open', error: expect.stringContaining('nobody') });
+  await mesh.advance(60_000);
+  expect(await last()).toMatchObject({ state: 'failed' });
+});
+
+test('an overlap lasts while a run continues as new, and a tick can cancel it', { timeout: 300_000 }, async () => {
+  await using mesh = await simulateMesh({ nodes: [{ logger: quiet }], validators: 1, seed: 1 });
+  const [{ schedules, workflows }] = mesh.nodes;
+  workflows.define('loop', async (flow) => {
+    await flow.sleep(3_000);
+    return flow.continueAsNew(undefined);
+  });
+  const states = async () => (await schedules.get('loop', patient))?.recent.map(({ state }) => state);
+  await schedules.set('loop', { everyMs: 10_000, workflow: 'loop' }, patient);
+  await mesh.advance(25_000);
+  expect(await states()).toEqual(['skipped', 'open']);
+  await schedules.set('loop', { everyMs: 10_000, workflow: 'loop', overlap: 'cancel' }, patient);
+  await mesh.advance(10_000);
+  expect(await states()).toEqual(['open', 'skipped', 'cancelled']);
+});
