@@ -56,8 +56,7 @@ export interface Tried {
   readonly error?: unknown;
 }
 
-/** The job has no outcome on this node. */
-export class Abandoned extends Error {}
+export const abandoned = new Error('The job has no outcome on this node.');
 
 const longestBackoffMs = 60_000;
 
@@ -160,7 +159,7 @@ export class Attempts {
       const tried = await this.#attempt(job, attempt, unwanted, needless);
       if (tried.isFinal) return tried;
       const { error, value } = tried;
-      if (error instanceof Abandoned || (this.#leaving.aborted && isShutdown(error))) throw error;
+      if (error === abandoned || (this.#leaving.aborted && isShutdown(error))) throw error;
       const limitedMs = limitedForMs(error);
       const counts = limitedMs === undefined && !lacksQuorum(error);
       if (counts && (attempt > retries || isHopeless(error))) return tried;

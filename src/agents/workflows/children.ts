@@ -5,7 +5,7 @@ import type { Value } from '../../base/value.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
 import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
-import { Abandoned } from './attempts.ts';
+import { abandoned } from './attempts.ts';
 import { childIdTooLong, decoded, isUnstorable, waitsForItself } from './failures.ts';
 import { foundSchema, type Head, runTopic } from './journal/commands.ts';
 import { accepted } from './journal/refusals.ts';
@@ -71,7 +71,7 @@ export class Children {
         if (withAwaited(child.id, childrenOf).has(id)) throw waitsForItself(id, child.id);
         return this.#endOf(child.id, ending).catch(async (error: unknown) => {
           if (!ending.aborted) throw error;
-          if (!(await this.#isOwn(child, over))) throw new Abandoned();
+          if (!(await this.#isOwn(child, over))) throw abandoned;
           return this.#endOf(child.id, over);
         });
       });
@@ -124,8 +124,8 @@ export class Children {
         return await attempt();
       } catch (error) {
         const code = isQuorateError(error) ? error.code : '';
-        if (over.aborted || code === 'STALE_TOKEN' || code === 'STOPPED') throw new Abandoned();
-        if (error instanceof Abandoned || isUnstorable(error) || mistakes.includes(code)) throw error;
+        if (over.aborted || code === 'STALE_TOKEN' || code === 'STOPPED') throw abandoned;
+        if (error === abandoned || isUnstorable(error) || mistakes.includes(code)) throw error;
         if (!isTold) tools.onError(error, `a child of workflow run '${id}'`);
       }
       await pause(tools.clock, refusedMs, over);
