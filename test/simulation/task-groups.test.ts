@@ -5,23 +5,21 @@ import type { Mesh, Task } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
 import { seeds } from './seeds.ts';
 
-test(
-  'a tenant with 100,000 tasks delays the single task of another by one turn',
-  { tags: ['large'], timeout: 120_000 },
-  async () => {
-    await using sim = await simulateMesh({ nodes: 1, seed: 1 });
-    const queue = sim.nodes[0].coordination.tasks<number, void>('calls');
-    await queue.add(Array.from({ length: 100_000 }, (_, input) => ({ input, group: 'busy' })));
-    const [begun, over] = [[] as unknown[], new AbortController()];
-    const handler = async ({ group }: Task<number, void>): Promise<void> => {
-      if (begun.push(group) === 20) await queue.add({ input: 0, group: 'quiet' });
-      if (begun.length === 30) over.abort();
-    };
-    await queue.work(handler, { signal: over.signal });
-    expect(begun.indexOf('quiet')).toBeOneOf([20, 21]);
-  },
-  120_000,
-);
+test('a tenant with 100,000 tasks delays the single task of another by one turn', {
+  tags: ['large'],
+  timeout: 120_000,
+}, async () => {
+  await using sim = await simulateMesh({ nodes: 1, seed: 1 });
+  const queue = sim.nodes[0].coordination.tasks<number, void>('calls');
+  await queue.add(Array.from({ length: 100_000 }, (_, input) => ({ input, group: 'busy' })));
+  const [begun, over] = [[] as unknown[], new AbortController()];
+  const handler = async ({ group }: Task<number, void>): Promise<void> => {
+    if (begun.push(group) === 20) await queue.add({ input: 0, group: 'quiet' });
+    if (begun.length === 30) over.abort();
+  };
+  await queue.work(handler, { signal: over.signal });
+  expect(begun.indexOf('quiet')).toBeOneOf([20, 21]);
+});
 
 interface Attempt {
   readonly group: string;

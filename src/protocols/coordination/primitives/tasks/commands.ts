@@ -90,7 +90,7 @@ const keep = v.strictObject({ doneMs: keepMs, failedMs: keepMs });
 export type Keep = v.InferOutput<typeof keep>;
 const orNone = <S extends v.GenericSchema<unknown, number>>(limit: S) =>
   v.optional(v.union([limit, v.literal(Number.POSITIVE_INFINITY)]));
-export const limits = v.strictObject({
+const limits = v.strictObject({
   concurrency: orNone(whole(1, maxRate)),
   requestsPerSecond: orNone(v.pipe(v.number(), v.minValue(minRate), v.maxValue(maxRate))),
   burst: v.optional(v.pipe(v.number(), v.minValue(1), v.maxValue(maxRate))),

@@ -1,6 +1,6 @@
 /** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
 
-import { checkCall, checked } from '../../../../base/checks/arguments.ts';
+import { checkCall, checked, invalid, unknownIn } from '../../../../base/checks/arguments.ts';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
@@ -78,6 +78,13 @@ export class OrderedTasks implements TaskQueues {
 
   tasks<Input = Value, Result = Value>(queue: string, options?: QueueOptions): Tasks<Input, Result> {
     checkNames({ queue });
+    // Only reported, because programs of earlier releases may pass anything here.
+    const unknown = unknownIn(options ?? {}, { ...queueArguments.entries, perGroup: true }, 'a queue');
+    if (Object.keys(unknown).length > 0)
+      this.#tools.onError(
+        invalid('These options have no effect. Limits belong in perGroup', unknown),
+        `tasks of '${queue}'`,
+      );
     const { keepDoneMs: doneMs, keepFailedMs: failedMs } = checked(queueArguments, options ?? {});
     const fields = doneMs === undefined && failedMs === undefined ? { queue } : { queue, keep: { doneMs, failedMs } };
     const perGroup =

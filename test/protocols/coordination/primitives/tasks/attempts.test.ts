@@ -54,6 +54,14 @@ describe('an add whose reply was lost', () => {
   });
 });
 
+it('a limit outside of perGroup is reported', () => {
+  const errors: unknown[] = [];
+  const tasks = new OrderedTasks({ ...mesh().tools, onError: (error) => void errors.push(error) });
+  tasks.tasks('q', { keepDoneMs: 1, perGroup: {} });
+  tasks.tasks('q', { concurrency: 1 } as never);
+  expect(errors).toMatchObject([{ message: expect.stringMatching(/perGroup: concurrency/) }]);
+});
+
 it('tasks are added in the order of the calls, whatever each has to ask first', async () => {
   const { tasks, queue } = mesh();
   const limited = tasks.tasks('q', { perGroup: { concurrency: 9 } });
