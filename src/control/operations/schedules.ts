@@ -4,6 +4,7 @@ import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, json, oneOf, option, text, timeout, wholeFrom } from '../field.ts';
 import { preview, toJson } from '../json.ts';
 import { type Operation, operation } from '../operation.ts';
+import { timingOf } from '../overview/schedules.ts';
 import { paint, paintState, plural, table } from '../text.ts';
 import { collect, limit } from './listing.ts';
 
@@ -151,11 +152,6 @@ function painted(state: string): string {
   if (state === 'active' || state === 'open') return paint.green(state);
   if (state === 'skipped' || state === 'missed') return paint.yellow(state);
   return state === 'ended' || state === 'forgotten' ? paint.dim(state) : paintState(state);
-}
-
-function timingOf({ cron, timeZone, everyMs, at }: Status['definition']): string {
-  if (cron !== undefined) return `${cron} (${timeZone})`;
-  return everyMs === undefined ? `at ${moment(Number(at))}` : `every ${everyMs / 1_000} s`;
 }
 
 function targetOf({ workflow, queue, agent, method }: Status['definition']): string {

@@ -51,7 +51,9 @@ function scheduleRow({ name, state, definition, next, recent: [last], problem }:
   };
 }
 
-function timingOf({ cron, timeZone = 'UTC', everyMs, at = 0 }: Status['definition']): string {
+export function timingOf({ cron, timeZone = 'UTC', everyMs, at = 0 }: Status['definition']): string {
   if (cron !== undefined) return `${cron} (${timeZone})`;
-  return everyMs === undefined ? `at ${new Date(at).toISOString()}` : `every ${duration(everyMs)}`;
+  return everyMs === undefined
+    ? `at ${new Date(at).toISOString().replace(/\.\d+Z$/, 'Z')}`
+    : `every ${duration(everyMs)}`;
 }
