@@ -24,6 +24,8 @@ export interface OperationContext {
   /** Aborts when the caller cancels or disconnects. The operation then releases what it holds. */
   readonly signal: AbortSignal;
   readonly facts: Facts;
+  /** The value of `--scope`, for an operation that has it. */
+  readonly scope?: 'cluster' | 'zone' | undefined;
 }
 
 /** The context for formatting a reply: the id of the queried node, and the names of nodes. */

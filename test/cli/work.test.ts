@@ -2,6 +2,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
+import { readHeld } from '../../src/control/overview/agreed.ts';
+import { concernsOfWork } from '../../src/control/overview/concerns.ts';
 import { createMesh, type Mesh, NonRetryableError, type WorkflowRun } from '../../src/index.ts';
 import { run } from './ran.ts';
 import { type RuntimeFolder, runtimeFolder } from './runtime-folder.ts';
@@ -191,4 +193,22 @@ it('shows schedules in top, and the failed run of one in doctor', async () => {
   await expect(mesh.workflows.get(id).result()).rejects.toThrow();
   expect(await out('top')).toMatch(/daily +next in 24 h; .* ago: failed/);
   expect(await out('doctor')).toContain('The last run of schedule daily failed');
+});
+
+it('finds a schedule that cannot start its work behind a hundred others', async () => {
+  await using small = await createMesh({ coordination: { quotaBytes: 1 << 20 } });
+  const definition = { queue: 'jobs', everyMs: 1e9 };
+  await Promise.all(Array.from({ length: 100 }, (_, at) => small.schedules.set(`a${at}`, definition)));
+  await small.schedules.set('big', definition);
+  await small.schedules.pause('big');
+  await small.schedules.set('big', { queue: 'jobs', at: Date.now(), input: new Uint8Array(30_000) });
+  const fill = async (): Promise<void> => {
+    for (let key = 0; ; key++) await small.coordination.map('ballast').set(String(key), new Uint8Array(10_000));
+  };
+  await expect(fill()).rejects.toMatchObject({ code: 'LIMIT_EXCEEDED' });
+  await small.schedules.resume('big');
+  const concerns = async () => concernsOfWork({ ...(await readHeld(small, new AbortController().signal)), agents: [] });
+  await expect
+    .poll(concerns)
+    .toMatchObject([{ what: 'Schedule big cannot start its work', why: expect.stringContaining('storage is full') }]);
 });

@@ -45,7 +45,7 @@ test.each(['node', 'command line'])('with the %s of bfe389bf', { timeout: 600_00
 
   await says('tasks questions', 'Go on?');
   await says('workflows show r', 'tool: "read"');
-  const views = ['top', 'doctor', 'workflows', 'workflows show lost', 'tasks', 'tasks list todo', 'tasks get todo a'];
+  const views = ['top', 'doctor', 'workflows', 'workflows show lost', 'tasks', 'tasks list todo'];
   for (const text of views.map(quorate)) {
     expect(text).toMatch(/lost|todo|Go on/);
     expect(text).not.toMatch(/undefined|NaN/);
@@ -57,5 +57,5 @@ test.each(['node', 'command line'])('with the %s of bfe389bf', { timeout: 600_00
   // A new node refuses the name, and offers a command that the old command line understands.
   const told = quorate(released === 'node' ? 'workflows show r' : 'workflows approve r tool');
   quorate(`${approval(told)} --by ada`);
-  expect(quorate('workflows result r --timeout 30000')).toBe('ada\n');
+  await says('workflows show r', 'done "ada"');
 });

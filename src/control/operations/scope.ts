@@ -16,13 +16,16 @@ export function scoped<Of extends Fields, Answer>(declared: Operation<Of, Answer
     input: { ...declared.input, scope },
     run(mesh, given, context) {
       const { scope: wanted, ...input } = given as Scoped;
-      return declared.run(wanted === 'zone' ? inZone(mesh) : mesh, input as unknown as Input<Of>, context);
+      return declared.run(wanted === 'zone' ? inZone(mesh) : mesh, input as unknown as Input<Of>, {
+        ...context,
+        scope: wanted,
+      });
     },
   };
 }
 
 interface Scoped extends Readonly<Record<string, unknown>> {
-  readonly scope?: 'cluster' | 'zone';
+  readonly scope?: 'cluster' | 'zone' | undefined;
 }
 
 /** Returns the `--scope` flag to append to a suggested follow-up command. */

@@ -208,12 +208,12 @@ export const tasks: readonly Operation[] = [
       question: option('--question <id>', "the id of the question; without it, only a task's first is answered", text),
       timeoutMs,
     },
-    async run(mesh, { queue: name, key: wanted, answer, question, ...options }, { signal }) {
+    async run(mesh, { queue: name, key: wanted, answer, question, ...options }, { signal, scope }) {
       try {
         await mesh.coordination.tasks(name).answer(wanted, answer, { question, ...options, signal });
       } catch (error) {
         if (!isQuorateError(error, 'CONFLICT')) throw error;
-        throw withCommand(error, name, wanted);
+        throw withCommand(error, name, wanted, sameScope({ scope }));
       }
     },
     text: () => 'answered\n',
@@ -222,10 +222,10 @@ export const tasks: readonly Operation[] = [
 ];
 
 /** Rewords the refusal of an answer, with the question that is open now and the command that answers it. */
-function withCommand(refusal: QuorateError, name: string, wanted: string): QuorateError {
+function withCommand(refusal: QuorateError, name: string, wanted: string, scope: string): QuorateError {
   const { question, questionId } = refusal.data;
   const { command } = answerTo(name, wanted, String(questionId));
-  const message = `Nothing was answered: task '${wanted}' has asked again, and you may have meant an earlier question. Now it asks: ${printable(String(question))}\nTo answer that: ${command}`;
+  const message = `Nothing was answered: task '${wanted}' has asked again, and you may have meant an earlier question. Now it asks: ${printable(String(question))}\nTo answer that: ${command}${scope}`;
   return new QuorateError(refusal.code, message, refusal.data);
 }
 
