@@ -1,5 +1,5 @@
 /** Questions, queues, steps and reruns on the command line, and what `doctor` and `top` say about work. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type ControlServer, serveControl } from '../../src/admin.ts';
 import { exitCodes } from '../../src/cli/exit-codes.ts';
 import { readHeld } from '../../src/control/overview/agreed.ts';
@@ -211,4 +211,9 @@ it('finds a schedule that cannot start its work behind a hundred others', async 
   await expect
     .poll(concerns)
     .toMatchObject([{ what: 'Schedule big cannot start its work', why: expect.stringContaining('storage is full') }]);
+});
+
+it('does not say that all is well while the work cannot be read', async () => {
+  vi.spyOn(mesh.workflows, 'list').mockRejectedValue(new Error('no answer'));
+  for (const line of ['top', 'doctor']) expect(await out(line)).toContain('were not checked: no answer');
 });
