@@ -1,6 +1,6 @@
 /** Assembles all commands into one program, and runs it. */
 
-import { Command, CommanderError, Option } from 'commander';
+import { Command, CommanderError } from 'commander';
 import { version } from '../base/version.ts';
 import type { Operation } from '../control/operation.ts';
 import { groups, operationsByHeading } from '../control/operations.ts';
@@ -132,8 +132,6 @@ export async function runCli(line: readonly string[], terminal: Terminal, interr
       .description('show help for a command or an error code')
       .helpGroup('A node:'),
   );
-  // The list must fit a screen, and it already has the command `help`.
-  program.addHelpOption(new Option('-h, --help').hideHelp());
   finish(program.commands);
   explainMistakes(program, args);
   try {

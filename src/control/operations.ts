@@ -32,7 +32,7 @@ import { workflows } from './operations/workflows.ts';
 /** The operations, grouped and ordered as in `quorate --help`. */
 export const operationsByHeading: Readonly<Record<string, readonly Operation[]>> = {
   'A node:': [status, doctor, drain, outbox],
-  'Its mesh:': [top, members, endMember, agents, ...supervision, call, watch],
+  'Its mesh:': [top, members, endMember, agents, ...supervision, call, watch, ...variables, ...infrastructure],
   'Agreement:': [
     ...validators,
     ...tasks.map(scoped),
@@ -43,7 +43,6 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...schedules,
     scoped(storage),
   ],
-  'Tuning and protection:': [...variables, ...infrastructure],
 };
 
 /** The descriptions of the command groups. */
