@@ -71,6 +71,7 @@ export class OrderedTasks implements TaskQueues {
   readonly #draining = new AbortController();
   readonly #stopping = new AbortController();
   #prepared: Promise<void> = Promise.resolve();
+  #preparing = 0;
 
   constructor(tools: CoordinationTools) {
     this.#tools = tools;
@@ -94,10 +95,17 @@ export class OrderedTasks implements TaskQueues {
     return new TaskQueue<Input, Result>({ ...shared, fields, perGroup });
   }
 
-  readonly #inOrder = async <T>(prepared: Promise<T>): Promise<T> => {
+  readonly #inOrder: QueueParts['inOrder'] = async (prepared, send) => {
+    if (prepared === undefined && this.#preparing === 0) return send();
     const before = this.#prepared;
     this.#prepared = before.then(() => prepared).then(ignore, ignore);
-    return (await Promise.all([prepared, before]))[0];
+    this.#preparing += 1;
+    try {
+      await Promise.all([prepared, before]);
+    } finally {
+      this.#preparing -= 1;
+    }
+    return send();
   };
 
   async openQuestions(options?: ReadOptions, prefix = ''): Promise<readonly TaskQuestion[]> {
@@ -126,8 +134,8 @@ export class OrderedTasks implements TaskQueues {
 interface QueueParts extends Omit<TakerParts, 'ensureLimits'> {
   readonly perGroup: GroupLimits | undefined;
   readonly stopping: AbortSignal;
-  /** Resolves after all earlier calls on this node, so that tasks are added in the order of the calls of `add`. */
-  readonly inOrder: <T>(prepared: Promise<T>) => Promise<T>;
+  /** Calls `send` after `prepared`, and after earlier calls on this node, so that tasks are added in the order of `add`. */
+  readonly inOrder: (prepared: Promise<void> | undefined, send: () => Promise<void>) => Promise<void>;
 }
 
 class TaskQueue<Input, Result> implements Tasks<Input, Result> {
@@ -162,24 +170,30 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
     const isOne = !Array.isArray(given);
     const all = isOne ? [given as NewTask<Input>] : (given as readonly NewTask<Input>[]);
     const tasks = all.map((one) => newTaskCommand(this.#tools, one));
-    const { client, telemetry } = this.#tools;
+    // Only a key that the user chose can be that of a cancelled task.
+    const named = tasks.filter((_, at) => all[at]?.key !== undefined);
     const work = () => workOn(this.name, 'send', { 'messaging.batch.message_count': tasks.length });
-    await during(telemetry, work, async (trace) => {
-      // Only a key that the user chose can be that of a cancelled task.
-      const named = tasks.filter((_, at) => all[at]?.key !== undefined);
-      const prepared = this.#ensureLimits(options).then(() => (named.length > 0 ? inFull(client, options) : undefined));
-      if ((await this.#inOrder(prepared))?.full) for (const task of named) task.addId ??= newAddId(this.#tools);
-      const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
-      for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
-        part = firstPart(added, at);
-        await this.#submit(
-          { kind: 'tasks.add', ...this.#fields, tasks: part },
-          { ...options, lane: `tasks ${this.name}` },
-        );
-      }
+    await during(this.#tools.telemetry, work, (trace) => {
+      const isPlain = named.length === 0 && this.#unsetLimits === undefined;
+      return this.#inOrder(isPlain ? undefined : this.#prepare(named, options), async () => {
+        const added = trace === undefined ? tasks : tasks.map((one) => ({ ...one, trace: trace.traceparent }));
+        for (let at = 0, part: NewTaskCommand[]; at < added.length; at += part.length) {
+          part = firstPart(added, at);
+          await this.#submit(
+            { kind: 'tasks.add', ...this.#fields, tasks: part },
+            { ...options, lane: `tasks ${this.name}` },
+          );
+        }
+      });
     });
     const keys = tasks.map(({ key }) => key);
     return isOne ? (keys[0] as string) : keys;
+  }
+
+  async #prepare(named: readonly NewTaskCommand[], options: OrderingOptions | undefined): Promise<void> {
+    await this.#ensureLimits(options);
+    if (named.length === 0 || !(await inFull(this.#tools.client, options)).full) return;
+    for (const task of named) task.addId ??= newAddId(this.#tools);
   }
 
   async work(
