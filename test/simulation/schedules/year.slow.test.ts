@@ -12,7 +12,7 @@ import { decodePayload } from '../../../src/base/encoding/payload.ts';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { Alarm } from '../../../src/base/runtime/alarm.ts';
-import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { type Clock, seededRng } from '../../../src/base/runtime/clock.ts';
 import { tickOf } from '../../../src/index.ts';
 import { isExpected } from '../../../src/protocols/coordination/client/client.ts';
 import type { Ordering } from '../../../src/protocols/coordination/client/ordering.ts';
@@ -72,6 +72,8 @@ class World {
   readonly #identities = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)));
   readonly #lives: Life[] = [];
   readonly #rng;
+  /** Resolves when the next process starts or is reconnected. */
+  #recovery = Promise.withResolvers<void>();
   readonly #deadline = new Alarm(this.clock, () => this.#apply(() => this.order.tick()));
 
   constructor(seed: number) {
@@ -129,7 +131,7 @@ class World {
       if (life.state !== 'cut') return;
       life.state = 'up';
       gap();
-      this.#apply(() => this.order.tick());
+      this.#recover();
     });
   }
 
@@ -137,9 +139,10 @@ class World {
     const inner = this.order.node(this.#identities[index]).ordering;
     const reach = async (): Promise<void> => {
       await undefined;
-      if (life.state === 'dead') throw new QuorateError('STOPPED', 'Killed.');
+      if (life.state === 'dead') await new Promise(() => undefined);
       if (life.state === 'up' && this.#hasQuorum) return;
-      await new Promise((resolve) => this.clock.after(5 * minuteMs, () => resolve(undefined)));
+      // Timing out again and again would only make the year slow.
+      await this.#recovery.promise;
       throw new QuorateError('NO_QUORUM', 'Cut off.');
     };
     return {
@@ -175,7 +178,12 @@ class World {
     this.#lives[index] = life;
     const identity = this.#identities[index] as ReturnType<typeof createIdentity>;
     const onError = (error: unknown): void => void (isExpected(error) || this.errors.push(error));
-    const tools = { ...toolsOver(this.#orderingOf(index, life, new Set()), identity, this.clock), onError };
+    const clock: Clock = {
+      now: () => this.clock.now(),
+      wallNow: () => this.clock.wallNow(),
+      after: (ms, fire) => this.clock.after(ms, () => life.state !== 'dead' && fire()),
+    };
+    const tools = { ...toolsOver(this.#orderingOf(index, life, new Set()), identity, clock), onError };
     const validators = this.#identities.map(({ id }) => id);
     const driver = new ScheduleDriver({
       tools,
@@ -195,6 +203,12 @@ class World {
     for (const [name, definition] of Object.entries(definitions)) {
       new MeshSchedules(tools).set(name, { ...definition, input }).catch(onError);
     }
+    this.#recover();
+  }
+
+  #recover(): void {
+    this.#recovery.resolve();
+    this.#recovery = Promise.withResolvers();
     this.#apply(() => this.order.tick());
   }
 }
