@@ -162,7 +162,7 @@ describe('a run', () => {
   });
 
   // temporalio/temporal#10639
-  it('can be run again though its child was cancelled with it', async () => {
+  it.each([{}, { id: 'part-1' }])('can be run again though its child %j was cancelled with it', async (options) => {
     await using sim = await meshOf(1);
     const { workflows } = sim.nodes[0];
     let check: () => unknown = () => sim.advance(200).then(fail);
@@ -170,12 +170,56 @@ describe('a run', () => {
     workflows.define('part', (flow) => flow.sleep(1_000).then(() => 'built'));
     const workflow = workflows.define('w', async (flow) => {
       await flow.step('pay', () => ++payments);
-      return Promise.all([flow.child('part'), flow.step('check', check)]);
+      return Promise.all([flow.child('part', undefined, options), flow.step('check', check)]);
     });
     const run = await workflow.start();
     await expect(run.result()).rejects.toThrow(/check/);
     check = () => 'checked';
     expect(await (await run.rerun()).result({ timeoutMs: 5_000 })).toEqual(['built', 'checked']);
     expect(payments).toBe(1);
+  });
+
+  // temporalio/temporal#7210
+  it('that is run again repeats the named children that failed, and only those', async () => {
+    await using sim = await meshOf(1);
+    const { workflows } = sim.nodes[0];
+    const keys: string[] = [];
+    workflows.define('part', (flow, name: string) =>
+      flow.step('s', ({ key }) => (keys.push(key) < 4 && name === 'flaky' ? fail() : name)),
+    );
+    const workflow = workflows.define('w', async (flow) => [
+      await flow.child('part', 'sound', { id: 'sound' }),
+      await flow.child('part', 'flaky', { id: 'flaky' }),
+    ]);
+    const run = await workflow.start();
+    await expect(run.result()).rejects.toThrow(/flaky/);
+    await expect((await run.rerun({ from: 1 })).result()).rejects.toThrow(/flaky/);
+    expect(await (await run.rerun({ from: 1 })).result()).toEqual(['sound', 'flaky']);
+    expect(keys.map((key) => key.slice(0, 5))).toEqual(['sound', 'flaky', 'flaky', 'flaky']);
+    expect(new Set(keys).size).toBe(4);
+  });
+
+  it('that replaces a stuck one starts a named child again once the former has undone its steps', async () => {
+    const logger = { debug() {}, info() {}, warn() {}, error() {} };
+    await using sim = await simulateMesh({ nodes: [{ logger }] });
+    const { workflows } = sim.nodes[0];
+    const events: string[] = [];
+    workflows.define('part', async (flow) => {
+      const undo = () => sim.advance(1_000).then(() => events.push('undone'));
+      await flow.step('book', () => events.push('booked'), { undo });
+      await flow.sleep(2_000);
+    });
+    const define = (name: string) =>
+      workflows.define(
+        'w',
+        (flow) => Promise.all([flow.child('part', undefined, { id: 'part-1' }), flow.step(name, () => name)]),
+        { replace: true },
+      );
+    const run = await define('old').start();
+    await sim.advance(500);
+    define('new');
+    await expect(run.result()).rejects.toMatchObject({ code: 'DEFINITION_CONFLICT' });
+    expect(await (await run.rerun({ from: 1 })).result({ timeoutMs: 20_000 })).toEqual([undefined, 'new']);
+    expect(events).toEqual(['booked', 'undone', 'booked']);
   });
 });

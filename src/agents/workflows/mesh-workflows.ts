@@ -125,6 +125,7 @@ export class MeshWorkflows implements Workflows {
       accepted(await client.repeat(traced, { ...patience, need: parent === undefined ? 'new' : 'open' }), {
         ALREADY_EXISTS: (data) =>
           `Run '${id}' of workflow '${data['workflow']}' already exists, with a different workflow or input. Use another id.`,
+        NOT_PERMITTED: () => `Run '${id}' of the original is still being undone. The new child starts after that.`,
       });
     });
   }

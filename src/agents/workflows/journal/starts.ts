@@ -8,7 +8,7 @@ import { type JournalCommand, nodeTopic, runTopic, type Written } from './comman
 import { add, entryAt } from './entries.ts';
 import { assign, end, release } from './owners.ts';
 import { refused } from './refusals.ts';
-import { mayBeUndone } from './retention.ts';
+import { forget, isAwaited, mayBeUndone } from './retention.ts';
 import { newRun, payerOf, type Run } from './run.ts';
 import { passMail, putBack } from './signals.ts';
 import { children, part } from './tables.ts';
@@ -37,7 +37,8 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   const [parentId, token] = command.parent ?? [];
   const parent = parentId === undefined ? undefined : runs.find(parentId);
   const known = runs.find(id);
-  if (known !== undefined) {
+  const isSuperseded = known !== undefined && parent !== undefined && supersedes(change, parent, known);
+  if (known !== undefined && !isSuperseded) {
     if (known.workflow !== workflow || !beganWith(change, known, input)) {
       return refused('ALREADY_EXISTS', { id, workflow: known.workflow });
     }
@@ -49,6 +50,11 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   // The child would outlive a parent that has ended or is being undone.
   const isOrphan = parent?.owner !== node || parent.token !== token || parent.undoing !== undefined;
   if (parentId !== undefined && isOrphan) return refused('STALE_TOKEN', { id: parentId, token: token ?? 0 });
+  if (known !== undefined) {
+    // The parent asks again until the former child has undone its steps.
+    if (known.ended === undefined || known.copiers > 0) return refused('NOT_PERMITTED', { id, reason: 'open' });
+    forget(change, known);
+  }
   const run = create(change, { id, workflow, starter: node, parent: parent?.number, isGenerated: generated === true });
   if (parent !== undefined) {
     run.isUndoable = undoable === true;
@@ -57,6 +63,28 @@ export function start(change: Change, node: NodeId, command: JournalCommand & { 
   add(rows, run, { kind: 'started', at: time, node, name: trace, value: input });
   assign(change, run);
   return done();
+}
+
+/**
+ * Returns whether `parent` is a rerun, and `child` has failed or was cancelled in an earlier try of the same work. If the
+ * rerun took that outcome, no fix could help it.
+ */
+function supersedes(change: Change, parent: Run, child: Run): boolean {
+  const isSpoiled = child.undoing !== undefined || (child.ended ?? 'done') !== 'done';
+  if (!isSpoiled || parent.source === undefined || child.parent === undefined) return false;
+  if (child.parent === parent.number || isAwaited(change, child)) return false;
+  const earlier = withSources(change, child.parent);
+  return withSources(change, parent.source).some((number) => earlier.includes(number));
+}
+
+/** Returns the number of a run, that of its original, and so on. */
+function withSources({ runs }: Change, number: number): readonly number[] {
+  const numbers = [number];
+  for (let next = runs.get(number)?.source; next !== undefined && numbers.length < maxSources; ) {
+    numbers.push(next);
+    next = runs.get(next)?.source;
+  }
+  return numbers;
 }
 
 function beganWith({ rows }: Change, run: Run, input: Uint8Array): boolean {
