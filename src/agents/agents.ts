@@ -13,7 +13,16 @@ import type { Placement, PlacementRules, Rebalancing } from './placement/placeme
 import type { Team, TeamOptions } from './teams/team.ts';
 
 /** The argument of an agent's factory. Its functions can be destructured. */
-export interface AgentContext<State = Value, Input = Value> {
+export interface AgentContext<State = Value, Input = Value> extends RunContext<State, Input> {
+  /**
+   * Keeps an agent with `idleMs` awake until the promise settles. Use it for work that outlasts its handler.
+   * A rejection is logged.
+   */
+  keepAwake(work: PromiseLike<unknown>): void;
+}
+
+/** The part of the context that describes one run of the agent. */
+export interface RunContext<State = Value, Input = Value> {
   readonly id: AgentId;
   readonly kind: string;
   /** The `input` that was passed to `start`. */
@@ -57,6 +66,10 @@ export type AgentFactory<Api extends AgentHandler, State, Input> = (
 
 /** The metadata of each agent of the kind, and how it is kept running. */
 export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
+  /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
+  readonly concurrency?: number;
+  /** How many messages may wait for each agent. Default: the node's limit. */
+  readonly mailboxSize?: number;
   /** Resources that each agent needs, named as in the node option `capacity`: `{ memoryMB: 500 }`. Default: none. */
   readonly requires?: PlacementRules['requires'];
   /** Which nodes qualify, and how one of them is chosen. Default: the least loaded of all nodes that host the kind. */

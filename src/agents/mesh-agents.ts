@@ -21,6 +21,7 @@ import type { Infrastructure } from '../protocols/infrastructure/infrastructure.
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
 import { type AgentKeeper, againMs } from '../protocols/messaging/kept-agents.ts';
+import type { KindLimits } from '../protocols/messaging/limits.ts';
 import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
 import { isUndelivered, notBack, notDelivered } from '../protocols/messaging/outcome.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
@@ -39,6 +40,7 @@ import type {
   StartOptions,
   StuckAgents,
 } from './agents.ts';
+import type { AgentFeatures } from './context.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
@@ -61,6 +63,7 @@ export interface MeshAgentsParts
   readonly membership: Pick<Membership, 'get'>;
   readonly messaging: Messaging;
   readonly infrastructure: Infrastructure;
+  readonly features: AgentFeatures;
 }
 
 type Wanted = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
@@ -106,6 +109,7 @@ export class MeshAgents implements Agents, AgentKeeper {
   readonly #placer: Placer;
   readonly #states: SavedStates;
   readonly #fences: Fences;
+  readonly #kinds = new Map<string, HostedKind>();
 
   constructor(parts: MeshAgentsParts) {
     this.#parts = parts;
@@ -116,7 +120,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     const authorsOf = (id: AgentId): NodeId[] => specs.of(id).map(({ author }) => author);
     const states = new SavedStates({ ...parts, archive, hosts: specs.hosts, authorsOf });
     this.#states = states;
-    const kinds = new Map<string, HostedKind>();
+    const kinds = this.#kinds;
     const fences = new Fences(parts.entries, specs, archive);
     this.#fences = fences;
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds, fences);
@@ -143,7 +147,16 @@ export class MeshAgents implements Agents, AgentKeeper {
         fields: { factory: 'must be a function' },
       });
     }
-    const hosted = { terms, factory: factory as unknown as AgentFactory<AgentHandler, Value, Value> };
+    const make = factory as unknown as AgentFactory<AgentHandler, Value, Value>;
+    const hosted: HostedKind = {
+      terms,
+      factory: (run) => {
+        const keepAwake = (work: PromiseLike<unknown>): void =>
+          void Promise.resolve(work).catch((error: unknown) => this.#parts.onError(error, `agent ${run.id}`));
+        const plain = { ...run, keepAwake };
+        return make({ ...plain, ...this.#parts.features.membersOf(plain) });
+      },
+    };
     this.#supervisor.define(hosted);
     return {
       name: kind,
@@ -171,8 +184,9 @@ export class MeshAgents implements Agents, AgentKeeper {
     const wasRunning = await this.stop(id, options);
     await this.#until(id, () => !this.#isEnding(id), options);
     const hadState = await untilAborted(this.#supervisor.archiver.erase(id), options.signal);
+    const had = await Promise.all(this.#parts.features.belongings.map((owned) => owned.delete(id, options)));
     await this.#parts.settled();
-    return wasRunning || hadState;
+    return wasRunning || hadState || had.includes(true);
   }
 
   async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {
@@ -424,6 +438,10 @@ export class MeshAgents implements Agents, AgentKeeper {
       this.#supervisor.specs.create(id, former, { kind, host, ...wanted });
     }
     return former;
+  }
+
+  limitsOf(id: AgentId): KindLimits | undefined {
+    return this.#kinds.get(this.#parts.registry.lookup(id)?.kind ?? '')?.terms;
   }
 
   keeps(id: AgentId): boolean {

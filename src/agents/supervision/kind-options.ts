@@ -9,11 +9,10 @@ import {
   text,
   wholeFrom,
 } from '../../base/checks/arguments.ts';
-import type { Value } from '../../base/value.ts';
 import { fieldNames } from '../../crdt/registry/record.ts';
-import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import { metadataProblems } from '../../protocols/registry/metadata.ts';
-import type { AgentFactory, AgentKindOptions } from '../agents.ts';
+import type { AgentKindOptions } from '../agents.ts';
+import type { RunFactory } from '../context.ts';
 import type { PlacementRules } from '../placement/placement.ts';
 
 const hour = 3_600_000;
@@ -39,6 +38,8 @@ export const placementRules = v.strictObject({
 });
 
 const own = {
+  concurrency: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
+  mailboxSize: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   requires: placementRules.entries.requires,
   placement: v.optional(v.omit(placementRules, ['requires']), {}),
   restart: v.optional(oneOf('permanent', 'transient', 'temporary'), 'permanent'),
@@ -60,7 +61,7 @@ export type KindTerms = ReturnType<typeof kindTerms>;
 
 export interface HostedKind {
   readonly terms: KindTerms;
-  readonly factory: AgentFactory<AgentHandler, Value, Value>;
+  readonly factory: RunFactory;
 }
 
 /** Throws `INVALID_ARGUMENT` with `data.fields`. */

@@ -9,7 +9,8 @@ import { isRetryable } from '../../protocols/coordination/client/client.ts';
 import type { AgentHandler } from '../../protocols/messaging/messaging.ts';
 import type { Hosting } from '../../protocols/registry/local-registry.ts';
 import type { LostEvent, Registration, Registry } from '../../protocols/registry/registry.ts';
-import type { AgentContext, AgentFactory, Agents } from '../agents.ts';
+import type { Agents, RunContext } from '../agents.ts';
+import type { RunFactory } from '../context.ts';
 import type { Saved } from '../states/lineage.ts';
 import type { KindTerms } from './kind-options.ts';
 import { claimStamp, type Spec } from './spec.ts';
@@ -23,7 +24,7 @@ export interface RunTools {
 }
 
 export interface RunPort {
-  readonly factory: AgentFactory<AgentHandler, Value, Value>;
+  readonly factory: RunFactory;
   readonly terms: KindTerms;
   /** Resolves with copies of the input and of the state to start from, and sets `saved`. */
   open(signal: AbortSignal): Promise<readonly [input: Value, state: Value]>;
@@ -198,7 +199,7 @@ export class Run {
     }
   }
 
-  #context(input: Value, state: Value): AgentContext {
+  #context(input: Value, state: Value): RunContext {
     const { kind } = this.#spec;
     const { ended, startChild } = this.#port;
     const token = this.#token;

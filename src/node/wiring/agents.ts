@@ -40,6 +40,7 @@ export function agentsOver<Custom>(
     settleMs: options.mode === 'local' ? 0 : 1_000,
     hold: (agent) => messaging.hold(agent),
     messaging,
+    features: { membersOf: () => ({}), belongings: [] },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });
   messaging.kept.keeper = agents;

@@ -16,7 +16,7 @@ import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
 import type { AgentBox, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
-import type { AgentLimits, MessagingLimits } from './limits.ts';
+import type { AgentLimits, KindLimits, MessagingLimits } from './limits.ts';
 import { Mailbox } from './mailbox.ts';
 import type { InputSchemas, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
 import { findMethod } from './methods.ts';
@@ -40,6 +40,7 @@ export interface DispatcherOptions {
   /** Creates the `context.mesh` of a handler. */
   readonly scoped: (invocation: Invocation) => Messaging;
   readonly sendOn: SendOn;
+  readonly limitsOfKind: (agent: AgentId) => KindLimits | undefined;
   readonly receipts?: Receipts | undefined;
   /** Starts the telemetry span of a handler. */
   readonly begin: ((invocation: Invocation) => Activity) | undefined;
@@ -311,8 +312,10 @@ export class Dispatcher implements RunHost {
 
   #newBox(agent: AgentId): AgentBox {
     const own = this.#agentLimits.get(agent);
+    const ofKind = this.#options.limitsOfKind(agent);
+    const limit = (name: 'concurrency' | 'mailboxSize'): number => own?.[name] ?? ofKind?.[name] ?? this.#limits[name];
     const box: AgentBox = {
-      mailbox: new Mailbox(own?.concurrency ?? this.#limits.concurrency, own?.mailboxSize ?? this.#limits.mailboxSize),
+      mailbox: new Mailbox(limit('concurrency'), limit('mailboxSize')),
       running: [],
       stale: false,
       ended: 0,

@@ -106,3 +106,6 @@ export interface AgentLimits {
   readonly concurrency?: number;
   readonly mailboxSize?: number;
 }
+
+/** The limits that the kind of an agent gives it, unless it has its own. */
+export type KindLimits = { readonly [Name in 'concurrency' | 'mailboxSize']?: number | undefined };

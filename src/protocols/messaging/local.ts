@@ -133,6 +133,7 @@ export class LocalMessaging implements Messaging {
       clock: options.clock,
       scoped: (invocation) => this.#scoped(invocation),
       sendOn: (...message) => this.#sendOn(...message),
+      limitsOfKind: (agent) => this.kept.keeper?.limitsOf(agent),
       receipts: options.receipts,
       begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),
       onError: (error, agent) => options.onError(error, `agent ${agent}`),

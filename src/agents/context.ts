@@ -1,0 +1,25 @@
+/** Completes the context of an agent, whether it sleeps or always runs. Features such as alarms add their members here. */
+
+import type { AgentId, Value } from '../base/value.ts';
+import type { OrderingOptions } from '../protocols/coordination/client/ordering.ts';
+import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import type { AgentContext, RunContext } from './agents.ts';
+
+export type RunFactory = (context: RunContext) => AgentHandler | Promise<AgentHandler>;
+
+/** What every run has, before the features add to it. */
+export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake'>;
+
+/** Something that belongs to an agent, and is deleted with it. */
+export interface Belongings {
+  /** Returns whether the agent had any. It runs after the agent has stopped. */
+  delete(id: AgentId, options: OrderingOptions): Promise<boolean>;
+  /** The same for all agents whose ids begin with `prefix`, which begins with `KIND/`. */
+  deleteAll(prefix: string, options: OrderingOptions): Promise<void>;
+}
+
+export interface AgentFeatures {
+  /** Runs at every start and every wake, so it must be cheap. */
+  readonly membersOf: (context: PlainContext) => Omit<AgentContext<Value, Value>, keyof PlainContext>;
+  readonly belongings: readonly Belongings[];
+}
