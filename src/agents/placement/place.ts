@@ -1,16 +1,24 @@
 import type { AgentId } from '../../base/value.ts';
-import type { HostNode, PlacementCandidate, PlacementView, Refusal, SupervisedAgent } from './placement.ts';
+import type {
+  AgentGroup,
+  HostNode,
+  PlacementCandidate,
+  PlacementRules,
+  PlacementView,
+  Refusal,
+  SupervisedAgent,
+} from './placement.ts';
+import { byId, Residents } from './residents.ts';
 
 /** Resources that a node can measure. A node that does not announce one has enough of it; of others it has none. */
 const measurable = new Set(['cpu', 'memoryMB']);
-
-export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1);
 
 /** A node during placement: its free resources and its agents. */
 export class Place implements PlacementCandidate {
   readonly node: HostNode;
   readonly free: Map<string, number>;
-  readonly agents = new Map<AgentId, SupervisedAgent>();
+  readonly #residents = new Residents();
+  readonly agents: ReadonlyMap<AgentId, SupervisedAgent> = this.#residents;
   readonly #hosts: ReadonlySet<string>;
   readonly #kinds = new Map<string, number>();
   /** Id or kind → the agents here that must be apart from it. */
@@ -32,25 +40,40 @@ export class Place implements PlacementCandidate {
   }
 
   add(agent: SupervisedAgent): void {
-    this.agents.set(agent.id, agent);
-    this.#kinds.set(agent.kind, this.ofKind(agent.kind) + 1);
-    for (const name of agent.apart ?? [])
-      this.#wary.set(name, (this.#wary.get(name) ?? new Set<AgentId>()).add(agent.id));
+    this.#residents.single.set(agent.id, agent);
+    this.#count(agent, 1, agent.id);
   }
 
-  /** Removes the agent but does not free its resources: it may still be running when the next agent starts. */
+  /** Adds the agents of a group, and reserves their resources. Those in `moving` only reserve them. */
+  addGroup(group: AgentGroup, moving: ReadonlySet<AgentId> = new Set()): void {
+    const { ids, starting } = group;
+    const without = ids.intersection(moving);
+    this.take(group, ids.size, this.node.measured === true ? ids.size - starting : 0);
+    if (without.size === ids.size) return;
+    this.#residents.addGroup(group, without);
+    const one = group.apart && ids.values().find((id) => !without.has(id));
+    this.#count(group, ids.size - without.size, one ?? group.kind);
+  }
+
+  /** `one` names the agents in a refusal. */
+  #count({ kind, apart = [] }: Pick<SupervisedAgent, 'kind' | 'apart'>, count: number, one: AgentId): void {
+    this.#kinds.set(kind, this.ofKind(kind) + count);
+    for (const name of apart) this.#wary.set(name, (this.#wary.get(name) ?? new Set<AgentId>()).add(one));
+  }
+
+  /** Removes an agent that `add` added. Its resources stay reserved: it may still run when the next agent starts. */
   remove(agent: SupervisedAgent): void {
-    this.agents.delete(agent.id);
+    this.#residents.single.delete(agent.id);
     this.#kinds.set(agent.kind, this.ofKind(agent.kind) - 1);
     for (const name of agent.apart ?? []) this.#wary.get(name)?.delete(agent.id);
   }
 
-  /** Reserves the agent's resources. `isMeasured`: the node's measurements already include the agent. */
-  take({ requires = {} }: SupervisedAgent, isMeasured = false): void {
+  /** Reserves the resources of `count` agents. The node's measurements already include `measured` of them. */
+  take({ requires = {} }: Pick<PlacementRules, 'requires'>, count = 1, measured = 0): void {
     for (const [name, amount] of Object.entries(requires)) {
       const free = this.free.get(name);
-      if (free === undefined || (isMeasured && measurable.has(name))) continue;
-      this.free.set(name, rounded(free - amount));
+      const unseen = measurable.has(name) ? count - measured : count;
+      if (free !== undefined && unseen > 0) this.free.set(name, rounded(free - amount * unseen));
     }
   }
 
@@ -93,13 +116,17 @@ export class Place implements PlacementCandidate {
 }
 
 /** Returns the nodes, ordered by id, with their agents. Agents in `moving` only reserve their resources. */
-export function placesOf({ nodes, agents }: PlacementView, moving: ReadonlySet<AgentId> = new Set()): Place[] {
+export function placesOf(
+  { nodes, agents, groups = [] }: PlacementView,
+  moving: ReadonlySet<AgentId> = new Set(),
+): Place[] {
   const places = new Map(nodes.map((node) => [node.id, new Place(node)]));
   for (const agent of agents.toSorted(byId)) {
     const place = agent.node === undefined ? undefined : places.get(agent.node);
-    place?.take(agent, place.node.measured === true && agent.starting !== true);
+    place?.take(agent, 1, place.node.measured === true && agent.starting !== true ? 1 : 0);
     if (!moving.has(agent.id)) place?.add(agent);
   }
+  for (const group of groups) places.get(group.node)?.addGroup(group, moving);
   return [...places.values()].sort((a, b) => byId(a.node, b.node));
 }
 

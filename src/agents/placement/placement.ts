@@ -70,10 +70,22 @@ export interface HostNode extends Pick<MemberInfo, 'name' | 'zone' | 'roles' | '
   readonly measured?: boolean;
 }
 
+/** Agents of one kind on one node that have the same rules. Placing another agent does not visit them. */
+export interface AgentGroup extends Pick<PlacementRules, 'requires' | 'apart'> {
+  readonly node: NodeId;
+  readonly kind: string;
+  readonly ids: ReadonlySet<AgentId>;
+  /** How many of them are `starting`. */
+  readonly starting: number;
+  readonly describe: (id: AgentId) => SupervisedAgent;
+}
+
 /** One node's view of the mesh. Equal views give equal plans, whatever the order of the lists. */
 export interface PlacementView {
   readonly nodes: readonly HostNode[];
   readonly agents: readonly SupervisedAgent[];
+  /** Further agents. */
+  readonly groups?: readonly AgentGroup[];
 }
 
 /** Why a node may not run an agent. */

@@ -7,8 +7,9 @@
 import { printable } from '../../base/reporting/printable.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import { choiceInWords, refusalInWords } from './explain.ts';
-import { byId, type Place, placesOf } from './place.ts';
+import { type Place, placesOf } from './place.ts';
 import type { Placement, PlacementView, Refusal, SupervisedAgent } from './placement.ts';
+import { byId } from './residents.ts';
 import { choose } from './strategies.ts';
 
 /**

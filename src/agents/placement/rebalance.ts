@@ -6,9 +6,10 @@
  */
 import { printable } from '../../base/reporting/printable.ts';
 import { crowdingInWords, refusalInWords } from './explain.ts';
-import { byId, type Place, placesOf } from './place.ts';
+import { type Place, placesOf } from './place.ts';
 import type { Crowding, Move, Placement, PlacementView, Rebalancing, SupervisedAgent } from './placement.ts';
 import { placeOne } from './plan.ts';
+import { byId } from './residents.ts';
 import { choose, loadOf, mostOf, ofKindInZone } from './strategies.ts';
 
 /**
@@ -20,7 +21,10 @@ import { choose, loadOf, mostOf, ofKindInZone } from './strategies.ts';
  * const { moves } = rebalance({ nodes, agents });
  * moves[0]?.text; // ada moves from node-1 to node-4: 30 agents run there, and its equal part is 20.
  */
-export function rebalance(view: PlacementView, { share = 0.1 }: { readonly share?: number } = {}): Rebalancing {
+export function rebalance(
+  view: Omit<PlacementView, 'groups'>,
+  { share = 0.1 }: { readonly share?: number } = {},
+): Rebalancing {
   const places = placesOf(view);
   const most = Math.ceil(share * view.agents.length);
   const moves: Move[] = [];
