@@ -5,13 +5,13 @@ import { checkCall, checked, text as textUpTo } from '../base/checks/arguments.t
 import { didYouMean } from '../base/checks/known-names.ts';
 import { decodeValue, encodeValue } from '../base/encoding/codec.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
-import { isQuorateError, QuorateError, stopped } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 import { duration } from '../base/reporting/duration.ts';
 import { pause, type Rng } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
-import { Deadline, firstOf, untilAborted } from '../base/runtime/waiting.ts';
+import { untilAborted } from '../base/runtime/waiting.ts';
 import { reviveThrown, thrownIn } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { type Criteria, compileCriteria } from '../crdt/registry/criteria.ts';
@@ -45,7 +45,7 @@ import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
-import { Fences } from './supervision/fences.ts';
+import { Fences } from './supervision/earlier-release.ts';
 import { type HostedKind, kindTerms } from './supervision/kind-options.ts';
 import { type Placed, Placer } from './supervision/placer.ts';
 import type { Spec } from './supervision/spec.ts';
@@ -131,7 +131,7 @@ export class MeshAgents implements Agents, AgentKeeper {
       fences,
       kinds,
       place: (wanted) => this.#placer.place(wanted),
-      hasRoom: (wanted, running) => this.#placer.hasRoom(wanted, running),
+      hasRoom: (wanted) => this.#placer.hasRoom(wanted),
       startChild: (parent) => (kind, options) => this.#start(kind, options, { parent }),
     });
   }
@@ -364,13 +364,16 @@ export class MeshAgents implements Agents, AgentKeeper {
   list(): readonly AgentStatus[] {
     const { specs } = this.#supervisor;
     const { obstacle } = this.#parts.resumption;
-    return [...specs.ids()].sort().flatMap((id) => {
-      const spec = specs.newest(id)?.spec;
-      if (spec === undefined) return [];
-      const status = this.#statusOf(id, spec);
-      const isHeld = obstacle !== undefined && spec.ending === undefined && status.state !== 'running';
-      return [isHeld ? { ...status, state: 'waiting', error: obstacle } : status];
-    });
+    return specs
+      .ids()
+      .toSorted()
+      .flatMap((id) => {
+        const spec = specs.newest(id)?.spec;
+        if (spec === undefined) return [];
+        const status = this.#statusOf(id, spec);
+        const isHeld = obstacle !== undefined && spec.ending === undefined && status.state !== 'running';
+        return [isHeld ? { ...status, state: 'waiting', error: obstacle } : status];
+      });
   }
 
   /** Returns the agents that have been unable to start for a while, and why one of them is. */
@@ -458,7 +461,8 @@ export class MeshAgents implements Agents, AgentKeeper {
       const { capabilities } = host;
       return !exclude.includes(id) && tests.every((test) => test.holds({ id, kind, capabilities }));
     };
-    return [...specs.ids()].find(isAwaited);
+    // An agent that is not registered is unsettled.
+    return [...specs.agents.unsettled].find(({ id }) => isAwaited(id))?.id;
   }
 
   whenBack(id: AgentId, patience: Patience): Promise<void> {
@@ -482,7 +486,9 @@ export class MeshAgents implements Agents, AgentKeeper {
     if (spec === undefined) return false;
     // Two nodes started the same id at the same moment, with different kinds. Either may win until one runs.
     if (spec.kind !== kind && (spec.ending !== undefined || this.#isAt(id, spec.host))) throw otherAgent(id, kind);
-    if (spec.ending === undefined) return this.#isAt(id, spec.host);
+    // The spec of a run on this node must say that it has begun, before the caller waits for the disk.
+    if (spec.ending === undefined)
+      return this.#isAt(id, spec.host) && (spec.hasBegun || spec.host !== this.#parts.entries.self);
     if (spec.ending === 'unwanted' && spec.parent === undefined) {
       this.#want(kind, id, { input: spec.input }); // Another caller that waited for it has given up.
       return false;
@@ -500,32 +506,8 @@ export class MeshAgents implements Agents, AgentKeeper {
   }
 
   /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
-  async #until(id: AgentId, test: () => boolean, options: Patience): Promise<void> {
-    const { registry, entries, clock, resumption } = this.#parts;
-    const { signal, timeoutMs = defaultTimeoutMs } = options;
-    signal?.throwIfAborted();
-    if (test()) return;
-    const over = new AbortController();
-    const done = Promise.withResolvers<void>();
-    const look = (): void => {
-      try {
-        if (test()) done.resolve();
-      } catch (error) {
-        done.reject(error);
-      }
-    };
-    using late = new Deadline(clock, timeoutMs, () => this.#late(id, timeoutMs));
-    const subscriptions = [entries.onKey(this.#supervisor.specs.keyOf(id), look), resumption.onCurrent(look)];
-    const watching = (async () => {
-      for await (const _ of registry.watch({ id }, { signal: over.signal })) look();
-    })().then(() => done.reject(stopped()), done.reject);
-    try {
-      await untilAborted(done.promise, firstOf(late.signal, signal));
-    } finally {
-      for (const unsubscribe of subscriptions) unsubscribe();
-      over.abort();
-      await watching;
-    }
+  #until(id: AgentId, test: () => boolean, { signal, timeoutMs = defaultTimeoutMs }: Patience): Promise<void> {
+    return this.#supervisor.waiters.until(id, test, { signal, timeoutMs, late: () => this.#late(id, timeoutMs) });
   }
 
   #late(id: AgentId, timeoutMs: number): QuorateError {

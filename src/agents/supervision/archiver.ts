@@ -7,7 +7,6 @@ import { encodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Archive } from '../states/archive.ts';
 import { isSameSave, maxStateBytes, type Saved, supersede } from '../states/lineage.ts';
 import type { SavedStates } from '../states/saved-states.ts';
@@ -16,7 +15,6 @@ import type { WrittenSpecs } from './written-specs.ts';
 
 export interface ArchiverParts {
   readonly clock: Clock;
-  readonly entries: SharedEntries;
   readonly specs: WrittenSpecs;
   readonly states: SavedStates;
   readonly lookAt: (id: AgentId) => void;
@@ -34,9 +32,6 @@ export class Archiver {
   readonly #archive: Archive;
   readonly #due = new Set<AgentId>();
   readonly #working = new Set<AgentId>();
-  /** The large state of each agent that peers have got since the live nodes last changed. */
-  readonly #spread = new Map<AgentId, string>();
-  readonly #unsubscribe: () => void;
   #refused: { readonly error: QuorateError; readonly at: number } | undefined;
   #hasStopped = false;
 
@@ -44,13 +39,11 @@ export class Archiver {
     this.#parts = parts;
     this.#specs = parts.specs;
     this.#archive = parts.states.archive;
-    this.#unsubscribe = parts.entries.onNodes(() => this.#spread.clear());
   }
 
   stop(): void {
     this.#hasStopped = true;
     this.#due.clear();
-    this.#unsubscribe();
   }
 
   /** Why the archive takes no states that were already accepted. States must not grow then. */
@@ -79,6 +72,11 @@ export class Archiver {
     if (this.#hasStopped || this.#working.has(id) || !this.#isDue(id)) return;
     this.#due.add(id);
     this.#work();
+  }
+
+  /** Returns whether work on the agent is under way, or must be tried again. */
+  isBusyWith(id: AgentId): boolean {
+    return this.#working.has(id) || this.#due.has(id) || this.#unarchived(id).length > 0;
   }
 
   /** Makes the saves of the archive rivals of the agent's spec. Returns false if the validators do not answer. */
@@ -149,7 +147,9 @@ export class Archiver {
   }
 
   #mustSpread(id: AgentId, { stored }: Spec): boolean {
-    if (stored === undefined || stored.bytes <= maxStateBytes || this.#spread.get(id) === stored.hash) return false;
+    if (stored === undefined || stored.bytes <= maxStateBytes) return false;
+    const spread = this.#specs.agents.get(id)?.spread;
+    if (spread?.hash === stored.hash && spread.epoch === this.#specs.epoch) return false;
     return this.#parts.states.store.has(stored) && this.#specs.hosts.storers().length > 0;
   }
 
@@ -215,9 +215,10 @@ export class Archiver {
       });
       isDone &&= isFiled;
     }
-    if (isDone) this.#spread.delete(id);
-    else if (own.stored !== undefined && this.#mustSpread(id, own)) {
-      if (await this.#parts.states.spread({ id, kind: own.kind }, own.stored)) this.#spread.set(id, own.stored.hash);
+    const agent = this.#specs.agents.get(id);
+    if (!isDone && agent !== undefined && own.stored !== undefined && this.#mustSpread(id, own)) {
+      const spread = { hash: own.stored.hash, epoch: this.#specs.epoch };
+      if (await this.#parts.states.spread({ id, kind: own.kind }, own.stored)) agent.spread = spread;
     }
     if (!this.#hasStopped && this.#mayMark(id)) this.#specs.markArchived(id);
     return isDone;

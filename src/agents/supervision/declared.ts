@@ -7,7 +7,7 @@ import { ownerOf } from '../../protocols/sharing/owner.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { KindTerms } from './kind-options.ts';
 import type { Placed } from './placer.ts';
-import type { Spec, WantedSpec } from './spec.ts';
+import type { Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
 type Declared = { readonly id: AgentId } & Partial<Spec>;
@@ -41,8 +41,6 @@ export interface DeclarationsParts {
   readonly settleMs: number;
   /** Chooses a node for each agent, in order. */
   readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
-  readonly create: (id: AgentId, former: Spec | undefined, wanted: WantedSpec) => void;
-  readonly end: (id: AgentId) => void;
   readonly lookAgain: () => void;
 }
 
@@ -73,7 +71,7 @@ export class Declarations {
   }
 
   #createMissing(kind: string, declared: readonly Declared[]): void {
-    const { specs, place, create } = this.#parts;
+    const { specs, place } = this.#parts;
     const missing = declared.flatMap((agent) => {
       const former = specs.newest(agent.id)?.spec;
       const isWanted = former === undefined || (former.isDeclared && former.ending === 'unwanted');
@@ -81,17 +79,17 @@ export class Declarations {
     });
     const places = place(missing.filter(({ host }) => host === undefined)).values();
     for (const { id, former, ...facts } of missing)
-      create(id, former, { ...facts, host: facts.host ?? places.next().value });
+      specs.create(id, former, { ...facts, host: facts.host ?? places.next().value });
   }
 
   /** Ends the agents that their kinds no longer declare. */
   #endSurplus(wanted: ReadonlyMap<string, ReadonlySet<AgentId>>): void {
-    const { specs, end } = this.#parts;
-    for (const id of specs.ids()) {
+    const { specs } = this.#parts;
+    for (const { id } of [...specs.agents.declared]) {
       const spec = specs.newest(id)?.spec;
       if (!spec?.isDeclared || spec.ending !== undefined || wanted.get(spec.kind)?.has(id) !== false) continue;
       // A node or a zone that is cut off needs its agents.
-      if (!specs.isAway(spec)) end(id);
+      if (!specs.isAway(spec)) specs.end(id, 'unwanted');
     }
   }
 

@@ -6,6 +6,7 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Archiver } from './archiver.ts';
+import type { KnownAgent } from './known-agents.ts';
 import type { Resumption } from './resumption.ts';
 import type { Spec, WrittenSpec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
@@ -15,7 +16,7 @@ export interface EndingsParts {
   readonly specs: WrittenSpecs;
   readonly archiver: Archiver;
   readonly resumption: Resumption;
-  /** Drops what else this node holds of an ended agent. */
+  /** Unregisters the last run of an ended agent. */
   readonly letGo: (id: AgentId) => void;
 }
 
@@ -26,17 +27,9 @@ export const maxEndings = 1_000;
 /** An ending stays at least this long after it was archived, so that all live nodes see that. Milliseconds. */
 const spreadMs = 10_000;
 
-interface Seen extends Pick<Spec, 'at' | 'archivedAt'> {
-  /** When this node first saw the ending, and its present `archivedAt` (`clock.now`). */
-  readonly seenAt: number;
-  readonly changedAt: number;
-}
-
 export class Endings {
   readonly #parts: EndingsParts;
   readonly #specs: WrittenSpecs;
-  /** An agent can end many times; `at` identifies the ending. */
-  readonly #since = new Map<AgentId, Seen>();
 
   constructor(parts: EndingsParts) {
     this.#parts = parts;
@@ -53,24 +46,25 @@ export class Endings {
   }
 
   /** Republishes an ending that its author no longer publishes, unless it has expired and is not needed. */
-  keep(id: AgentId, newest: WrittenSpec): void {
+  keep(agent: KnownAgent, newest: WrittenSpec): void {
+    const { id } = agent;
     const { spec } = newest;
     const hasExpired = this.isOld(spec) || this.#isWithdrawn(id, newest);
     // The new timestamp makes all nodes keep it for another hour. So write it only if the agent would start again.
     if (hasExpired && (isAskedFor(spec) || this.#specs.isPublishedWithoutEnding(id))) this.#specs.write(id, spec);
-    else if (hasExpired && this.#parts.archiver.isSafe(id)) this.look(id, newest);
+    else if (hasExpired && this.#parts.archiver.isSafe(id)) this.look(agent, newest);
     else this.#specs.adopt(id, spec);
   }
 
   /** Forgets an ending that has expired. */
-  look(id: AgentId, newest: WrittenSpec): void {
+  look(agent: KnownAgent, newest: WrittenSpec): void {
+    const { id, ending: known } = agent;
     const { spec } = newest;
     this.#parts.letGo(id);
     const now = this.#parts.clock.now();
-    const known = this.#since.get(id);
     const seenAt = known?.at === spec.at ? known.seenAt : now;
     const changedAt = known?.at === spec.at && known.archivedAt === spec.archivedAt ? known.changedAt : now;
-    this.#since.set(id, { at: spec.at, archivedAt: spec.archivedAt, seenAt, changedAt });
+    agent.ending = { at: spec.at, archivedAt: spec.archivedAt, seenAt, changedAt };
     if (newest.author === this.#specs.self && spec.archivedAt > 0 && now - changedAt < spreadMs) return;
     // The timestamp may come from a clock that is ahead.
     const hasExpired = this.isOld(spec) || now - seenAt > keepEndedMs;
@@ -81,15 +75,14 @@ export class Endings {
   /** Forgets the oldest of this node's endings, if it has too many. */
   trim(): void {
     const now = this.#parts.clock.now();
-    const own: (readonly [AgentId, Spec, isSpread: boolean])[] = [];
-    for (const [id, { at, archivedAt, changedAt }] of this.#since) {
-      const newest = this.#specs.newest(id);
-      if (newest?.spec.at !== at) this.#since.delete(id);
-      else if (newest.author === this.#specs.self)
-        own.push([id, newest.spec, archivedAt === newest.spec.archivedAt && now - changedAt >= spreadMs]);
-    }
+    const own = [...this.#specs.agents.ended].flatMap(({ id, current, ending }) =>
+      current?.author === this.#specs.self && ending?.at === current.spec.at
+        ? [{ id, spec: current.spec, ending }]
+        : [],
+    );
     if (own.length <= maxEndings || !this.#specs.mayStore) return;
-    for (const [id, spec, isSpread] of own.sort((a, b) => a[1].at - b[1].at).slice(0, -maxEndings)) {
+    for (const { id, spec, ending } of own.sort((a, b) => a.spec.at - b.spec.at).slice(0, -maxEndings)) {
+      const isSpread = ending.archivedAt === spec.archivedAt && now - ending.changedAt >= spreadMs;
       if (isSpread && !this.#specs.isPublishedWithoutEnding(id)) this.#forget(id, spec);
     }
   }
@@ -102,10 +95,7 @@ export class Endings {
   }
 
   #forget(id: AgentId, spec: Spec): void {
-    if (isAskedFor(spec) || !this.#parts.archiver.isSafe(id)) return;
-    this.#since.delete(id);
-    if (this.#specs.own(id) !== undefined) this.#specs.delete(id);
-    this.#specs.forget(id);
+    if (!isAskedFor(spec) && this.#parts.archiver.isSafe(id)) this.#specs.forget(id);
   }
 }
 

@@ -78,3 +78,13 @@ export function shrunk(spec: Spec, keep: KeepValue): Spec {
     ...(storedInput && { input: undefined, storedInput }),
   };
 }
+
+const sizes = new WeakMap<Spec, number>();
+
+/** Returns the encoded size of the input and the state. */
+export function bytesOf(spec: Spec): number {
+  const { input = null, state = null } = spec;
+  if (input === null && state === null) return 0;
+  if (!sizes.has(spec)) sizes.set(spec, encodeValue([input, state]).length);
+  return sizes.get(spec) as number;
+}

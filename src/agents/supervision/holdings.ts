@@ -43,12 +43,15 @@ export class Holdings {
     this.#pull().catch((error: unknown) => this.#report(error));
   }
 
+  /** Fetches what is still lacking, and drops what no spec names. */
   sweep(): void {
     const { specs, states } = this.#parts;
+    const { referring } = specs.agents;
+    for (const { id } of [...referring]) this.look(id);
     if (this.#isSweeping || states.store.isEmpty) return;
     this.#isSweeping = true;
     states.store
-      .sweep([...specs.ids()].flatMap((id) => specs.referencesOf(id)))
+      .sweep([...referring].flatMap(({ current }) => current?.references ?? []))
       .catch((error: unknown) => this.#report(error))
       .finally(() => {
         this.#isSweeping = false;
@@ -57,7 +60,8 @@ export class Holdings {
 
   #lackingOf(id: AgentId): readonly ValueReference[] {
     const { specs, states } = this.#parts;
-    return specs.referencesOf(id).filter((value) => value.bytes <= maxStateBytes && !states.store.has(value));
+    const references = specs.agents.get(id)?.current?.references ?? [];
+    return references.filter((value) => value.bytes <= maxStateBytes && !states.store.has(value));
   }
 
   async #pull(): Promise<void> {

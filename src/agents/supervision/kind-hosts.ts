@@ -8,7 +8,7 @@ import { placementRules } from './kind-options.ts';
 import { parseOnce } from './parse-once.ts';
 
 const kindPrefix = 'kind ';
-/** Begins the kind and the id of a fence (`fences.ts`). Only nodes of earlier releases take it for an agent. */
+/** Begins the kind and the id of a fence (`earlier-release.ts`). Only nodes of earlier releases take it for an agent. */
 export const fencePrefix = 'quorate.fence\t';
 /** The key of a node's `Report` in the store `entries`. */
 export const reportKey = 'supervisor';
@@ -34,14 +34,20 @@ export class KindHosts {
   readonly #hostsByKind = new Map<string, Map<NodeId, KindHost>>();
   readonly #readKind: (value: Value) => Omit<KindHost, 'node'> | undefined;
 
+  /** The keys of the kinds that live nodes host. */
+  readonly #keys: Set<string>;
   /** A cache of `earlier`. */
   #earlier: ReadonlySet<NodeId> | undefined;
 
   constructor(entries: SharedEntries) {
     this.#entries = entries;
+    this.#keys = new Set(Iterator.from(entries.keys()).filter(isKindKey));
     entries.onAnyKey((key) => {
-      this.#hostsByKind.delete(key.slice(kindPrefix.length));
       if (key === reportKey || isKindKey(key)) this.#earlier = undefined;
+      if (!isKindKey(key)) return;
+      this.#hostsByKind.delete(key.slice(kindPrefix.length));
+      if (entries.of(key).size > 0) this.#keys.add(key);
+      else this.#keys.delete(key);
     });
     entries.onNodes(() => {
       this.#earlier = undefined;
@@ -51,9 +57,8 @@ export class KindHosts {
 
   /** Yields the kinds that live nodes host. */
   *kinds(): Iterable<string> {
-    for (const key of this.#entries.keys()) {
-      if (isKindKey(key) && !key.startsWith(fencePrefix, kindPrefix.length)) yield key.slice(kindPrefix.length);
-    }
+    for (const key of this.#keys)
+      if (!key.startsWith(fencePrefix, kindPrefix.length)) yield key.slice(kindPrefix.length);
   }
 
   /** The nodes that supervise agents with a release that reads states only from specs. They may be cut off. */

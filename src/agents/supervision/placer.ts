@@ -1,14 +1,22 @@
-/** Chooses nodes for agents, from this node's current view of all nodes and agents. */
+/** Chooses nodes for agents, from this node's view of all nodes and its tallies of their agents. */
 
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { stampToMs } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Membership } from '../../protocols/membership/membership.ts';
-import type { HostNode, Placement, PlacementView, SupervisedAgent } from '../placement/placement.ts';
+import type {
+  AgentGroup,
+  HostNode,
+  Placement,
+  PlacementRules,
+  PlacementView,
+  SupervisedAgent,
+} from '../placement/placement.ts';
 import { plan } from '../placement/plan.ts';
-import type { Fences } from './fences.ts';
+import type { Tallies } from '../placement/tallies.ts';
+import type { Fences } from './earlier-release.ts';
 import type { HostedKind } from './kind-options.ts';
+import { beganMs } from './known-agents.ts';
 import type { Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
@@ -56,36 +64,49 @@ export class Placer {
 
   /** Plans one agent on the nodes that `isMeant` accepts. */
   planOne(wanted: Placed, isMeant: (node: NodeId) => boolean): Placement {
-    const view = this.view();
-    const nodes = view.nodes.filter(({ id }) => isMeant(id));
-    return plan({ ...view, nodes }, [this.#request(wanted)])[0] as Placement;
+    const nodes = this.#nodes().filter(({ id }) => isMeant(id));
+    return this.#plan([wanted], nodes, this.#specs.agents.placed)[0] as Placement;
   }
 
   /** Returns whether this node may run the agent beside those that already run here. */
-  hasRoom(wanted: Placed, running: Iterable<AgentId>): boolean {
-    const request = this.#request(wanted);
-    const mayClash = this.#kinds.values().some(({ terms }) => terms.rules.apart !== undefined);
-    // Many agents may start at once, so skip the running ones unless they can conflict.
-    const beside = mayClash || request.requires !== undefined ? running : [];
-    const { nodes, agents } = this.view(beside, this.#kinds.keys());
-    const [own] = plan({ nodes: nodes.filter(({ id }) => id === this.#specs.self), agents }, [request]);
-    return own?.node !== undefined;
+  hasRoom(wanted: Placed): boolean {
+    const { self, agents } = this.#specs;
+    const own = this.#nodes(this.#kinds.keys(), self);
+    return this.#plan([wanted], own, agents.running)[0]?.node !== undefined;
   }
 
   plan(wanted: readonly Placed[]): readonly Placement[] {
-    if (wanted.length === 0) return [];
+    return wanted.length === 0 ? [] : this.#plan(wanted, this.#nodes(), this.#specs.agents.placed);
+  }
+
+  /** Returns a view that lists every agent. */
+  view(): PlacementView {
+    const nodes = this.#nodes();
+    const tallies = this.#specs.agents.placed;
+    const ids = [...tallies.nodes()].flatMap((node) => [...tallies.of(node).values()].flatMap(({ ids }) => [...ids]));
+    return { nodes, agents: ids.map((id) => this.#describe(id)) };
+  }
+
+  #plan(wanted: readonly Placed[], nodes: readonly HostNode[], tallies: Tallies): readonly Placement[] {
+    const since = this.#clock.wallNow() - recentMs;
+    const describe = (id: AgentId): SupervisedAgent => this.#describe(id);
+    const groups = nodes.flatMap(({ id: node }) =>
+      Array.from(tallies.of(node), ([kind, tally]): AgentGroup => {
+        return { ...this.#rulesOf(kind), node, kind, ids: tally.ids, starting: tally.beganSince(since), describe };
+      }),
+    );
     return plan(
-      this.view(),
+      { nodes, agents: [], groups },
       wanted.map((agent) => this.#request(agent)),
     );
   }
 
-  /** Returns a view of these agents, and of the nodes that host these kinds. */
-  view(ids = this.#specs.ids(), kinds = this.#specs.hosts.kinds()): PlacementView {
+  /** Returns the nodes that host these kinds, or `only` that one. */
+  #nodes(kinds = this.#specs.hosts.kinds(), only?: NodeId): readonly HostNode[] {
     const nodes = new Map<NodeId, HostNode & { readonly kinds: string[] }>();
     for (const kind of kinds) {
       for (const { node, isLeaving, isMeasured } of this.#specs.hosts.of(kind)) {
-        if (this.#fences.bars(node, kind)) continue;
+        if ((only ?? node) !== node || this.#fences.bars(node, kind)) continue;
         const known = nodes.get(node);
         const member = this.#membership.get(node);
         if (known !== undefined) known.kinds.push(kind);
@@ -100,16 +121,14 @@ export class Placer {
           });
       }
     }
-    const agents: SupervisedAgent[] = [];
-    for (const id of ids) {
-      const spec = this.#specs.newest(id)?.spec;
-      if (spec?.host === undefined) continue;
-      const { kind, zone, host, born, from } = spec;
-      // A run begins soon after the last write of the previous run.
-      const starting = this.#isRecent(stampToMs(Math.max(born, from)));
-      agents.push({ ...this.#request({ id, kind, zone }), node: host, starting });
-    }
-    return { nodes: [...nodes.values()], agents };
+    return [...nodes.values()];
+  }
+
+  /** Call it only for an agent of a tally. */
+  #describe(id: AgentId): SupervisedAgent {
+    const spec = this.#specs.agents.get(id)?.current?.spec as Spec;
+    const { kind, zone, host } = spec;
+    return { ...this.#request({ id, kind, zone }), node: host, starting: this.#isRecent(beganMs(spec)) };
   }
 
   #isRecent(at: number): boolean {
@@ -117,7 +136,10 @@ export class Placer {
   }
 
   #request({ id, kind, zone, avoid }: Placed): SupervisedAgent {
-    const rules = this.#kinds.get(kind)?.terms.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
-    return { ...rules, ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
+    return { ...this.#rulesOf(kind), ...(zone === undefined ? {} : { zone }), ...(avoid && { avoid }), id, kind };
+  }
+
+  #rulesOf(kind: string): PlacementRules {
+    return this.#kinds.get(kind)?.terms.rules ?? this.#specs.hosts.of(kind)[0]?.rules ?? {};
   }
 }

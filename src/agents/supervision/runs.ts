@@ -11,6 +11,7 @@ import type { LostEvent } from '../../protocols/registry/registry.ts';
 import type { Agents, FailedAgent } from '../agents.ts';
 import { includes } from '../states/lineage.ts';
 import type { HostedKind } from './kind-options.ts';
+import type { KnownAgent, KnownAgents } from './known-agents.ts';
 import type { Placed } from './placer.ts';
 import { Run, type RunTools } from './run.ts';
 import { RunStates, type RunStatesParts } from './run-states.ts';
@@ -25,7 +26,7 @@ export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'ar
   /** Chooses a node for each agent, in order. */
   readonly place: (wanted: readonly Placed[]) => readonly (NodeId | undefined)[];
   /** Whether this node may run the agent beside those that run here. */
-  readonly hasRoom: (wanted: Placed, running: Iterable<AgentId>) => boolean;
+  readonly hasRoom: (wanted: Placed) => boolean;
   /**
    * Resolves when all writes are on disk, if this node has one, and have been sent to other nodes.
    * `gathers` batches them with writes that follow soon. Rejects with `DATA_DIR_UNUSABLE`.
@@ -66,45 +67,32 @@ export class Runs {
   readonly #kinds: ReadonlyMap<string, HostedKind>;
   /** Agents start and end in this asynchronous context, and not in that of the call that triggered the supervisor. */
   readonly #context = new OwnContext();
-  readonly #runs = new Map<AgentId, Run>();
-  /** Runs that have ended but are still registered, so that messages wait until the agent runs elsewhere. */
-  readonly #leaving = new Map<AgentId, Run>();
-  /** When each failed agent may restart (`clock.now`). */
-  readonly #resting = new Map<AgentId, { readonly term: number; readonly until: number }>();
+  readonly #agents: KnownAgents;
 
   constructor(parts: RunsParts) {
     this.#parts = parts;
     this.#self = parts.self;
     this.#specs = parts.specs;
+    this.#agents = parts.specs.agents;
     this.#kinds = parts.kinds;
-    this.states = new RunStates({ ...parts, runOf: (id) => this.#runs.get(id) });
-  }
-
-  ids(): Iterable<AgentId> {
-    return this.#runs.keys();
+    this.states = new RunStates({ ...parts, runOf: (id) => this.get(id) });
   }
 
   get(id: AgentId): Run | undefined {
-    return this.#runs.get(id);
+    return this.#agents.get(id)?.run;
   }
 
   /** Unregisters an ended run, so that messages stop waiting here. */
   letGo(id: AgentId): void {
-    const run = this.#leaving.get(id);
+    const run = this.#agents.get(id)?.leaving;
     if (run !== undefined) this.#parts.go(id, run.leave());
-  }
-
-  /** Drops everything about an agent that has ended. */
-  forget(id: AgentId): void {
-    this.letGo(id);
-    this.#leaving.delete(id);
-    this.#resting.delete(id);
   }
 
   /** Moves agents to other nodes. Agents that fit nowhere else end only if `mustEnd`. */
   async clear(isMeant: (run: Run) => boolean, mustEnd: boolean): Promise<void> {
-    const leaving = [...this.#leaving.values()].filter(isMeant);
-    const running = [...this.#runs.values()].filter(isMeant);
+    const all = [...this.#agents.all()];
+    const leaving = all.flatMap((agent) => agent.leaving ?? []).filter(isMeant);
+    const running = all.flatMap((agent) => agent.run ?? []).filter(isMeant);
     const [pinned, movable] = [
       running.filter((run) => this.#isPinned(run)),
       running.filter((run) => !this.#isPinned(run)),
@@ -142,9 +130,10 @@ export class Runs {
     return this.#parts.isSmallerSide() ? nextRun(spec.term) : this.#specs.termAbove(id, spec);
   }
 
-  start(id: AgentId, spec: Spec): void {
+  start(agent: KnownAgent, spec: Spec): void {
+    const { id } = agent;
     const kind = this.#kinds.get(spec.kind);
-    if (kind === undefined || this.#isResting(id, spec)) return;
+    if (kind === undefined || this.#isResting(agent, spec)) return;
     if (this.isLeaving) {
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined }); // The keeper missed the shutdown.
       return;
@@ -155,7 +144,7 @@ export class Runs {
       this.#specs.write(id, spec, { ...over, ending: 'failed', error });
       return;
     }
-    if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone }, this.#runs.keys())) {
+    if (isFirstRunThere(spec) && !this.#parts.hasRoom({ id, kind: spec.kind, zone: spec.zone })) {
       // Another keeper placed a conflicting agent on this node at the same moment.
       this.#specs.write(id, spec, { term: this.termElsewhere(id, spec), host: undefined });
       return;
@@ -170,15 +159,14 @@ export class Runs {
       lost: (event) => this.#onLost(run, event),
       startChild: this.#parts.startChild(id),
     });
-    this.#runs.set(id, run);
+    this.#agents.setRun(id, run);
     this.#parts.go(id, this.#context.run(this.#start, this, run));
   }
 
   async #start(run: Run): Promise<void> {
     const { id } = run;
     try {
-      await this.#leaving.get(id)?.leave();
-      this.#leaving.delete(id);
+      await this.#agents.get(id)?.leaving?.leave();
       await run.start();
       const spec = this.#specs.newest(id)?.spec;
       // This write confirms to other nodes that the host runs the agent.
@@ -213,18 +201,16 @@ export class Runs {
   }
 
   /** Returns whether the agent is still in its backoff after a failure. */
-  #isResting(id: AgentId, { term, failures }: Spec): boolean {
-    const { clock } = this.#parts;
+  #isResting(agent: KnownAgent, { term, failures }: Spec): boolean {
+    const { clock, lookAt } = this.#parts;
     if (failures === 0) return false;
-    let rest = this.#resting.get(id);
-    if (rest?.term !== term) {
+    if (agent.rest?.term !== term) {
       const restMs = Math.min(longestRestMs, firstRestMs * 2 ** (failures - 1));
-      rest = { term, until: clock.now() + restMs };
-      this.#resting.set(id, rest);
-      clock.after(restMs, () => this.#parts.lookAt(id));
+      agent.rest = { term, until: clock.now() + restMs };
+      clock.after(restMs, () => lookAt(agent.id));
     }
-    if (clock.now() < rest.until) return true;
-    this.#resting.delete(id);
+    if (clock.now() < agent.rest.until) return true;
+    agent.rest = undefined;
     return false;
   }
 
@@ -235,10 +221,10 @@ export class Runs {
   /** Handles a run that finished or failed; `error` is undefined if it finished. */
   async #ended(run: Run, error: unknown): Promise<void> {
     const { id } = run;
-    if (this.#runs.get(id) !== run) return;
+    if (this.get(id) !== run) return;
     await this.#end(run, new QuorateError('STOPPED', `Agent '${id}' has ended.`, { agent: id }));
     await run.leave();
-    if (this.#runs.get(id) === run) this.#runs.delete(id);
+    if (this.get(id) === run) this.#agents.setRun(id, undefined);
     const spec = this.#specs.newest(id)?.spec;
     if (spec?.term === run.term && spec.host === this.#self) this.#restart(run, spec, error);
     this.#parts.lookAt(id);
@@ -285,14 +271,14 @@ export class Runs {
   }
 
   /** Ends the local run, because another run replaces it or the agent has ended. */
-  async yield(id: AgentId, spec: Spec): Promise<void> {
-    const run = this.#runs.get(id);
+  async yield(agent: KnownAgent, spec: Spec): Promise<void> {
+    const { id, run } = agent;
     if (run === undefined) return;
     const reason = new QuorateError('STOPPED', `Agent '${id}' ends here: it runs elsewhere now, or was stopped.`, {
       agent: id,
     });
-    this.#runs.delete(id);
-    this.#leaving.set(id, run);
+    this.#agents.setRun(id, undefined);
+    agent.leaving = run;
     // The node that stopped the agent may have missed its last save.
     if (spec.ending !== undefined && !includes(spec, run.saved ?? spec)) this.#specs.write(id, spec);
     await this.#end(run, reason);
@@ -303,10 +289,12 @@ export class Runs {
     // Nor can a run whose claim is already the lowest possible, as after a forged spec.
     if (spec.ending !== undefined || isInTheWay || claimStamp(spec) === 0) await run.leave();
     this.#parts.lookAt(id);
+    await run.left;
+    if (agent.leaving === run) agent.leaving = undefined;
   }
 
   async move(id: AgentId, host: NodeId | undefined): Promise<void> {
-    const run = this.#runs.get(id);
+    const run = this.get(id);
     if (run !== undefined) await this.#handOver(run, host);
   }
 

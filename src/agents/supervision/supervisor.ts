@@ -3,85 +3,69 @@
  *
  * Nothing here waits for another node. Each step writes an entry, and the next step is decided from all entries.
  * So if a node dies during a step, another node repeats it.
+ *
+ * An agent is checked when one of its specs changes. One that does not run undisturbed is also checked in each round,
+ * since its next step may depend on the time. Only a change of the kinds' hosts or of the archive affects all agents.
  */
 
-import { messageOf, QuorateError } from '../../base/errors.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { type Clock, every, type Timer } from '../../base/runtime/clock.ts';
+import { every, type Timer } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
-import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import { Archiver } from './archiver.ts';
-import { decide, keeperOf, type Step } from './decide.ts';
+import { Comeback, type ComebackParts } from './comeback.ts';
+import { decide, type Step } from './decide.ts';
 import { Declarations } from './declared.ts';
+import type { Fences } from './earlier-release.ts';
 import { Endings } from './endings.ts';
-import type { Fences } from './fences.ts';
 import { Holdings } from './holdings.ts';
+import { Keeper, type KeeperParts } from './keeper.ts';
 import { isKindKey } from './kind-hosts.ts';
 import type { HostedKind } from './kind-options.ts';
-import type { Resumption } from './resumption.ts';
+import type { Current, KnownAgent } from './known-agents.ts';
 import { Runs, type RunsParts } from './runs.ts';
-import { isPlaced, nextRun, type Spec, type WrittenSpec } from './spec.ts';
+import { nextRun, type Spec, type WrittenSpec } from './spec.ts';
+import { Waiters } from './waiters.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface SupervisorParts extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go' | 'archiver'> {
-  readonly clock: Clock;
+export interface SupervisorParts
+  extends Omit<RunsParts, 'self' | 'kinds' | 'lookAt' | 'go' | 'archiver'>,
+    Pick<KeeperParts, 'entries' | 'resumption' | 'isUnclear'>,
+    Pick<ComebackParts, 'former'> {
   readonly hlc: HybridClock;
-  readonly entries: SharedEntries;
+  readonly registry: RunsParts['registry'] & Pick<LocalRegistry, 'follow'>;
   /** The kinds that this node hosts, by name. The supervisor fills the map. */
   readonly kinds: Map<string, HostedKind>;
   /** How long the hosts of a kind must be unchanged before its declared agents start. Milliseconds. */
   readonly settleMs: number;
   /** The free resources that this node announces are measured. */
   readonly isMeasured: boolean;
-  /** Whether any member is suspect. */
-  readonly isUnclear: () => boolean;
-  /** Returns the feeds that this node had on disk when it started. */
-  readonly former: () => readonly FormerFeed[];
-  readonly resumption: Resumption;
   readonly fences: Fences;
 }
 
-/** Interval between checks of all agents, which catch changes without an event (freed resources). Milliseconds. */
+/** Interval between rounds, which catch changes without an event (freed resources). Milliseconds. */
 const roundMs = 5_000;
-/** The shortest interval between checks of all agents. Milliseconds. */
+/** The shortest interval between rounds. Milliseconds. */
 const paceMs = 100;
 /** The most checks between two pauses of `paceMs`. */
 const maxTurns = 1_000;
-/** If a keeper finds no host within this time, the next keeper takes over. Milliseconds. */
-const turnMs = 15_000;
 /** An agent that has waited this long counts as stuck. Longer than a failover or a restart takes. Milliseconds. */
 const longWaitMs = 10_000;
-/**
- * After all nodes have crashed, each node that returns resumes its own agents. The agents of a node that takes longer
- * than this start elsewhere. A guess: machines that lost power together boot within this time. Milliseconds.
- */
-const returnMs = 15_000;
-/** After this time, a node that has returned and hosts the kind is treated like any other. Milliseconds. */
-const defineMs = 3_000;
-/** Time for the nodes to hear what the others have on disk, before one of them chooses the next host. Milliseconds. */
-const publishWaitMs = 2_000;
 
 export class Supervisor {
   readonly specs: WrittenSpecs;
   readonly archiver: Archiver;
+  readonly waiters: Waiters;
   readonly #parts: SupervisorParts;
   readonly #self: NodeId;
   readonly #kinds: Map<string, HostedKind>;
   readonly #runs: Runs;
-  /** When each agent without a host was last placed (`clock.now`). */
-  readonly #placedAt = new Map<AgentId, number>();
   readonly #endings: Endings;
   readonly #holdings: Holdings;
-  /** Since when each agent has been without a host, or its host has waited for its state (`clock.now`). */
-  readonly #waitingSince = new Map<AgentId, number>();
-  /** Why this node could not write the next host of each agent. */
-  readonly #unplaced = new Map<AgentId, string>();
-  /** Since when each agent has needed a keeper (`clock.now`). */
-  readonly #homelessSince = new Map<AgentId, number>();
-  /** Since when each stand-in on this node has been on the larger side (`clock.now`). */
-  readonly #largerSince = new Map<AgentId, number>();
+  readonly #keeper: Keeper;
+  readonly #comeback: Comeback;
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
   readonly #dirty = new Set<AgentId>();
@@ -93,6 +77,8 @@ export class Supervisor {
   #turnsSince = Number.NEGATIVE_INFINITY;
   #lookedAt = Number.NEGATIVE_INFINITY;
   #round: Timer | undefined;
+  /** The next round checks all agents. */
+  #isAllDue = true;
   #hasStopped = false;
 
   constructor(parts: SupervisorParts) {
@@ -105,91 +91,62 @@ export class Supervisor {
       this.#dirty.add(id);
       this.#look();
     };
+    const lookAgain = (): void => this.#lookAgain();
     const archiver = new Archiver({ ...parts, lookAt });
+    const runs = new Runs({ ...parts, self: this.#self, archiver, lookAt, go: (id, work) => this.#go(id, work) });
+    const endings = new Endings({ ...parts, archiver, letGo: (id) => runs.letGo(id) });
+    const declarations = new Declarations({ ...parts, lookAgain });
     this.archiver = archiver;
-    this.#endings = new Endings({ ...parts, archiver, letGo: (id) => this.#runs.forget(id) });
+    this.waiters = new Waiters(clock);
+    this.#runs = runs;
+    this.#endings = endings;
+    this.#declarations = declarations;
     this.#holdings = new Holdings(parts);
-    this.#runs = new Runs({ ...parts, self: this.#self, archiver, lookAt, go: (id, work) => this.#go(id, work) });
-    this.#declarations = new Declarations({
-      ...parts,
-      create: (id, former, wanted) => specs.create(id, former, wanted),
-      end: (id) => this.specs.end(id, 'unwanted'),
-      lookAgain: () => this.lookAtAll(),
-    });
-    const former = specs.former([...parts.former(), ...resumption.feedsBeside]);
-    for (const [id, written] of former) this.#guard(id, () => specs.restore(id, written));
-    const restored = [...former.keys()];
-    const awaitNoMore = (isHostedOnly: boolean): void => {
-      specs.awaitNoMore(isHostedOnly);
+    this.#keeper = new Keeper({ ...parts, runs, endings, declarations, lookAgain });
+    this.#comeback = new Comeback({ ...parts, endings, lookAgain, guard: (id, act) => this.#guard(id, act) });
+    // Callers may wait for agents of other nodes until the registry stops.
+    entries.onAnyKey((key) => this.#onKey(key));
+    parts.registry.follow(
+      ({ type, record }) => this.#onRegistry(record.id, type === 'down'),
+      () => this.waiters.stop(),
+    );
+    resumption.onCurrent(() => {
       this.lookAtAll();
-    };
-    const waits = [
-      clock.after(defineMs, () => awaitNoMore(true)),
-      clock.after(returnMs, () => this.#publishUnhosted(restored)),
-      clock.after(returnMs + publishWaitMs, () => awaitNoMore(false)),
-    ];
+      this.waiters.wakeAll();
+    });
     this.#unsubscribe = [
-      ...waits.map((wait) => () => wait.cancel()),
-      entries.onAnyKey((key) => this.#onKey(key)),
-      entries.onNodes(() => this.lookAtAll()),
+      entries.onNodes(lookAgain),
       every(clock, roundMs, () => this.#nextRound()),
       parts.states.archive.onChange(() => this.lookAtAll()),
-      () => archiver.stop(),
-      () => this.#holdings.stop(),
-      resumption.onCurrent(() => this.lookAtAll()),
     ];
-    resumption.begin(() => new Set(restored.flatMap((id) => this.#publish(id) ?? [])));
+    this.#comeback.begin();
   }
 
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
+    for (const part of [this.#comeback, this.archiver, this.#holdings]) part.stop();
     this.#round?.cancel();
   }
 
   /** Returns the agents that have been unable to start for a while. */
   stuck(): readonly AgentId[] {
     const since = this.#parts.clock.now() - longWaitMs;
-    return [...this.#waitingSince].flatMap(([id, at]) => (at <= since ? [id] : []));
+    return [...this.specs.agents.unsettled].flatMap(({ id, waitingSince }) =>
+      waitingSince !== undefined && waitingSince <= since ? [id] : [],
+    );
   }
 
   /** Returns why this node could not give the agent a host, if it has tried. */
   problemOf(id: AgentId): string | undefined {
-    return this.#unplaced.get(id);
+    return this.specs.agents.get(id)?.problem;
   }
 
   /** Lets the agents whose states are out of reach go on without them. */
   giveUpStates(): void {
-    for (const id of this.#waitingSince.keys()) {
-      if (this.specs.newest(id)?.spec.isWaiting === true) this.#go(id, this.archiver.giveUpState(id));
+    for (const { id, current } of [...this.specs.agents.unsettled]) {
+      if (current?.spec.isWaiting === true) this.#go(id, this.archiver.giveUpState(id));
     }
-  }
-
-  #nextRound(): void {
-    this.lookAtAll();
-    if (!this.#parts.resumption.isCurrent) return;
-    this.#endings.trim();
-    this.#holdings.sweep();
-  }
-
-  /** Publishes what only the disk of this node has of agents without a host. Their keepers may know an older state, or nothing. */
-  #publishUnhosted(ids: readonly AgentId[]): void {
-    for (const id of ids) {
-      const spec = this.specs.newest(id)?.spec;
-      if (spec === undefined || spec.ending !== undefined || spec.isPinned) continue;
-      if (spec.host === undefined || this.#parts.entries.standing(spec.host) !== 'live') this.#publish(id);
-    }
-  }
-
-  /** Publishes the current spec of an agent, unless a live node does. Returns its author if there is no room. */
-  #publish(id: AgentId): NodeId | undefined {
-    const { author, spec } = this.specs.newest(id) ?? {};
-    if (spec === undefined || this.#endings.isSpent(id, spec)) return undefined;
-    // The copy would replace a state that this node saved during a partition.
-    if ((this.specs.own(id)?.savedAt ?? 0) > spec.savedAt) return undefined;
-    const isPublished = (): boolean => this.specs.publishersOf(id, spec).length > 0;
-    if (!isPublished()) this.#guard(id, () => this.specs.adopt(id, spec));
-    return isPublished() || spec.ending !== undefined ? undefined : author;
   }
 
   // Kinds.
@@ -231,30 +188,37 @@ export class Supervisor {
 
   // Checks.
 
-  /** Checks all agents, at most once per `paceMs`: every node that joins or leaves affects all of them. */
   lookAtAll(): void {
-    const { clock } = this.#parts;
-    const waitMs = this.#lookedAt + paceMs - clock.now();
-    if (waitMs <= 0) this.#lookAtAll();
-    else {
-      this.#round ??= clock.after(waitMs, () => {
-        if (!this.#hasStopped) this.#lookAtAll();
-      });
-    }
+    this.#isAllDue = true;
+    this.#lookAgain();
   }
 
-  #lookAtAll(): void {
+  #nextRound(): void {
+    this.#lookAgain();
+    if (!this.#parts.resumption.isCurrent) return;
+    this.#endings.trim();
+    this.#holdings.sweep();
+  }
+
+  /** Begins a round, at most once per `paceMs`. */
+  #lookAgain(): void {
+    if (this.#hasStopped) return;
+    const { clock } = this.#parts;
+    const waitMs = this.#lookedAt + paceMs - clock.now();
+    if (waitMs <= 0) this.#beginRound();
+    else this.#round ??= clock.after(waitMs, () => this.#beginRound());
+  }
+
+  #beginRound(): void {
     this.#round?.cancel();
     this.#round = undefined;
     this.#upholdFences();
     if (!this.#parts.resumption.isCurrent) return;
     this.#lookedAt = this.#parts.clock.now();
     this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
-    for (const id of this.specs.ids()) this.#dirty.add(id);
-    for (const id of this.#runs.ids()) this.#dirty.add(id);
-    for (const times of [this.#placedAt, this.#waitingSince, this.#unplaced, this.#homelessSince, this.#largerSince]) {
-      for (const id of times.keys()) if (!this.#dirty.has(id)) times.delete(id);
-    }
+    const { agents } = this.specs;
+    for (const { id } of this.#isAllDue ? agents.all() : [...agents.unsettled, ...agents.ended]) this.#dirty.add(id);
+    this.#isAllDue = false;
     this.#look();
   }
 
@@ -264,21 +228,29 @@ export class Supervisor {
 
   #onKey(key: string): void {
     const id = this.specs.agentOf(key);
-    if (isKindKey(key)) {
-      this.#homelessSince.clear(); // Restarts the turns of keepers on all nodes.
-      this.#upholdFences();
-      this.lookAtAll();
-    }
-    if (id === undefined) return;
+    if (id !== undefined && !this.#hasStopped) this.#onSpec(id);
+    if (id !== undefined) this.waiters.wake(id);
+    if (!isKindKey(key) || this.#hasStopped) return;
+    this.#keeper.restartTurns();
+    this.#upholdFences();
+    this.lookAtAll();
+  }
+
+  #onSpec(id: AgentId): void {
     this.#dirty.add(id);
     const spec = this.specs.newest(id)?.spec;
     if (spec?.ending !== undefined) {
       // Its children end with it.
-      for (const child of this.specs.childrenOf(id)) this.#dirty.add(child);
+      for (const child of this.specs.agents.childrenOf(id)) this.#dirty.add(child);
       if (spec.archivedAt > 0 && (spec.state !== undefined || spec.stored !== undefined))
         this.#parts.states.archive.note(id);
     }
     this.#look();
+  }
+
+  #onRegistry(id: AgentId, isDown: boolean): void {
+    if (isDown) this.specs.agents.unsettle(id);
+    this.waiters.wakeSoon(id);
   }
 
   /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */
@@ -299,14 +271,16 @@ export class Supervisor {
       const began = clock.now();
       const ids = [...this.#dirty];
       this.#dirty.clear();
-      const homeless: AgentId[] = [];
+      const homeless: KnownAgent[] = [];
       for (const id of ids) {
         this.#guard(id, () => {
-          if (this.#lookAt(id) === 'place') homeless.push(id);
+          const newest = this.specs.newest(id);
+          const agent = this.specs.agents.get(id);
+          if (newest && agent && this.#lookAt(agent, newest) === 'place') homeless.push(agent);
         });
       }
       if (homeless.length > 0)
-        this.#guard(`${homeless[0]} and ${homeless.length - 1} others`, () => this.#place(homeless));
+        this.#guard(`${homeless[0]?.id} and ${homeless.length - 1} others`, () => this.#keeper.place(homeless));
       // A slow check counts as many, and its duration does not count towards the pause.
       const tookMs = clock.now() - began;
       this.#turns += (maxTurns * tookMs) / paceMs;
@@ -328,30 +302,21 @@ export class Supervisor {
     work.catch((error: unknown) => this.#parts.onError(error, `supervision of agent ${id}`));
   }
 
-  #lookAt(id: AgentId): Step {
-    const newest = this.specs.newest(id);
-    if (newest === undefined) return 'none';
+  #lookAt(agent: KnownAgent, newest: Current): Step {
+    const { id, run } = agent;
     const { spec } = newest;
-    const run = this.#runs.get(id);
     const isHosted = this.#isHosted(id, newest);
+    this.specs.agents.unsettle(id);
     this.archiver.look(id);
     this.#holdings.look(id);
     this.#parts.fences.note(spec);
-    this.#noteWaiting(id, spec, isHosted);
-    if (isHosted) this.specs.noteHosted(id, spec);
-    else if (this.specs.isAwaited(id, newest)) {
-      // An earlier host is back, and would go on with an old state.
-      const isBack = this.specs.of(id).some(({ author, spec: { host } }) => author === host && host !== this.#self);
-      if (isBack) this.#publishUnhosted([id]);
-      return 'none';
-    }
+    this.#noteWaiting(agent, spec, isHosted);
+    if (this.#comeback.awaits(agent, newest, isHosted)) return 'none';
     // If every node that could take the agent over is shutting down too, do not wait for them.
-    if (this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
+    if (agent.leaving && this.specs.hosts.of(spec.kind).every(({ isLeaving }) => isLeaving)) this.#runs.letGo(id);
     const isWritten = this.specs.isWritten(id, newest);
-    if (isHosted || (spec.ending !== undefined && isWritten)) {
-      this.#homelessSince.delete(id);
-      this.#placedAt.delete(id);
-    }
+    if (isHosted || (spec.ending !== undefined && isWritten)) agent.homeless = undefined;
+    const isOrphan = spec.parent !== undefined && this.specs.newest(spec.parent)?.spec.ending !== undefined;
     const step = decide({
       self: this.#self,
       newest,
@@ -359,83 +324,71 @@ export class Supervisor {
       isWritten,
       isOwnObsolete: this.specs.own(id) !== undefined && !newest.isOwnNeeded,
       running: run?.term,
-      isOrphan: spec.parent !== undefined && this.specs.newest(spec.parent)?.spec.ending !== undefined,
-      isKeeper: () => this.#isKeeper(id, spec),
+      isOrphan,
+      isKeeper: () => this.#keeper.isOwnTurn(agent, spec),
       isLeftAlone: () => this.#parts.isSmallerSide() || (spec.isDeclared && this.specs.isAway(spec)),
     });
     const isHere = spec.host === this.#self && (step === 'run' || step === 'none') && spec.ending === undefined;
-    if (!isHere || spec.aside === undefined) this.#largerSince.delete(id);
+    if (!isHere || spec.aside === undefined) agent.largerSince = undefined;
     // After a write, the next check continues.
-    if (isHere && this.#prepare(id, spec, newest.rivals)) return step;
-    switch (step) {
-      case 'run':
-        this.#runs.start(id, spec);
-        break;
-      case 'yield':
-        this.#go(id, this.#runs.yield(id, spec));
-        break;
-      case 'move':
-        this.#go(id, this.#runs.move(id, spec.next));
-        break;
-      case 'end':
-        this.specs.end(id, 'unwanted');
-        break;
-      case 'keep':
-        this.#endings.keep(id, newest);
-        break;
-      case 'forget':
-        this.specs.delete(id);
-        break;
-      case 'none':
-        // The run lost its id to another run, which has since disappeared.
-        if (run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
-          this.specs.write(id, spec, { term: nextRun(spec.term) });
-        }
-        if (isHosted && !isHere) this.specs.publishRival(id, newest);
-        if (spec.ending !== undefined) this.#endings.look(id, newest);
-        break;
-      default:
-    }
+    if (isHere && this.#prepare(agent, newest)) return step;
+    this.#take(step, agent, newest);
+    if (step !== 'none' || !isHosted) return step;
+    if (!isHere) this.specs.publishRival(id, newest);
+    if (!isOrphan && this.#isUndisturbed(agent, newest)) this.specs.agents.unsettled.delete(agent);
     return step;
   }
 
-  #noteWaiting(id: AgentId, { ending, isWaiting, failures, hasBegun }: Spec, isHosted: boolean): void {
-    if (isHosted || ending !== undefined) this.#unplaced.delete(id);
+  #take(step: Step, agent: KnownAgent, newest: Current): void {
+    const { id, run } = agent;
+    const { spec } = newest;
+    if (step === 'run') this.#runs.start(agent, spec);
+    else if (step === 'yield') this.#go(id, this.#runs.yield(agent, spec));
+    else if (step === 'move') this.#go(id, this.#runs.move(id, spec.next));
+    else if (step === 'end') this.specs.end(id, 'unwanted');
+    else if (step === 'keep') this.#endings.keep(agent, newest);
+    else if (step === 'forget') this.specs.delete(id);
+    else if (step === 'none' && spec.ending !== undefined) this.#endings.look(agent, newest);
+    else if (step === 'none' && run?.lostAt !== undefined && this.#parts.clock.now() - run.lostAt >= roundMs) {
+      // The run lost its id to another run, which has since disappeared.
+      this.specs.write(id, spec, { term: nextRun(spec.term) });
+    }
+  }
+
+  /** Returns whether a hosted agent needs no check until one of its specs, its registration or its kind changes. */
+  #isUndisturbed({ id, run, waitingSince, ignoredBorn }: KnownAgent, { spec, rivals }: Current): boolean {
+    const isPending = (waitingSince ?? ignoredBorn ?? spec.aside ?? run?.lostAt) !== undefined || rivals.length > 0;
+    return !isPending && this.#parts.registry.lookup(id)?.node === spec.host && !this.archiver.isBusyWith(id);
+  }
+
+  #noteWaiting(agent: KnownAgent, { ending, isWaiting, failures, hasBegun }: Spec, isHosted: boolean): void {
+    if (isHosted || ending !== undefined) agent.problem = undefined;
     const waits = ending === undefined && (!isHosted || isWaiting || (failures > 0 && !hasBegun));
-    if (!waits) this.#waitingSince.delete(id);
-    else if (!this.#waitingSince.has(id)) this.#waitingSince.set(id, this.#parts.clock.now());
+    agent.waitingSince = waits ? (agent.waitingSince ?? this.#parts.clock.now()) : undefined;
   }
 
   /** Updates the term or the state of an agent that this node hosts, if necessary. Returns whether it wrote a spec. */
-  #prepare(id: AgentId, spec: Spec, rivals: readonly WrittenSpec[]): boolean {
-    if (this.specs.takeInterrupted(id) && this.#runs.get(id) === undefined) {
-      // The new term shows other nodes that this is a new run.
+  #prepare(agent: KnownAgent, { spec, rivals }: Current): boolean {
+    const { id } = agent;
+    const saves = rivals.map((rival) => rival.spec);
+    if (spec.hasBegun && agent.run === undefined) {
+      // That run is over, as after a restart of this node. The new term shows other nodes that this is a new one.
       this.specs.write(id, spec, { term: nextRun(spec.term) });
-    } else if (this.#isSuccessor(id, spec)) {
+    } else if (this.#isSuccessor(agent, spec)) {
       this.specs.write(id, spec, { term: this.specs.termAbove(id, spec), aside: undefined });
-    } else
-      return this.#runs.states.reconcile(
-        id,
-        spec,
-        rivals.map((rival) => rival.spec),
-      );
+    } else return this.#runs.states.reconcile(id, spec, saves);
     return true;
   }
 
   /** Returns whether a stand-in takes over for good: the partition has healed, but the host has not returned. */
-  #isSuccessor(id: AgentId, { aside }: Spec): boolean {
+  #isSuccessor(agent: KnownAgent, { aside }: Spec): boolean {
     if (aside === undefined) return false;
     const { length } = this.#parts.entries.nodes();
     if (this.#parts.isSmallerSide()) this.#smallerSize = length;
-    // The side must have grown. It does not become the larger one by forgetting the others.
-    if (length <= this.#smallerSize) {
-      this.#largerSince.delete(id);
-      return false;
-    }
     const now = this.#parts.clock.now();
-    const since = this.#largerSince.get(id) ?? now;
-    this.#largerSince.set(id, since);
-    return now - since >= roundMs && !this.#parts.isUnclear();
+    // The side must have grown. It does not become the larger one by forgetting the others.
+    agent.largerSince = length > this.#smallerSize ? (agent.largerSince ?? now) : undefined;
+    return now - (agent.largerSince ?? now) >= roundMs && !this.#parts.isUnclear();
   }
 
   #isHosted(id: AgentId, newest: WrittenSpec): boolean {
@@ -443,83 +396,5 @@ export class Supervisor {
     if (host === undefined || !this.specs.hosts.has(host, kind)) return false;
     // A host that restarted may have lost the spec.
     return newest.author !== host || this.specs.isWritten(id, newest);
-  }
-
-  #isKeeper(id: AgentId, spec: Spec): boolean {
-    const { host, kind } = spec;
-    const { clock, entries } = this.#parts;
-    const now = clock.now();
-    const since = this.#homelessSince.get(id) ?? now;
-    this.#homelessSince.set(id, since);
-    const turn = Math.floor((now - since) / turnMs);
-    const hosts = this.specs.hosts.of(kind).map(({ node }) => node);
-    const holder = this.#holderOf(id, spec, hosts);
-    return keeperOf(id, { hosts, live: entries.nodes(), lost: host, holder, turn }) === this.#self;
-  }
-
-  /** Returns the live node that holds the spec, and can choose the next host of an agent that has run. */
-  #holderOf(id: AgentId, spec: Spec, hosts: readonly NodeId[]): NodeId | undefined {
-    const { resumption } = this.#parts;
-    // Several callers can ask for a start or a move at the same moment.
-    if (!spec.hasWorked || spec.next !== undefined || spec.ending !== undefined) return undefined;
-    // Earlier versions know no holders.
-    if (hosts.some((node) => resumption.phaseOf(node) === undefined)) return undefined;
-    const stays = (node: NodeId): boolean => ![undefined, 'stopping', 'stopped'].includes(resumption.phaseOf(node));
-    const publishers = this.specs.publishersOf(id, spec);
-    // A live host runs the agent as soon as it defines the kind, so no other node may take the agent from it.
-    const { host } = spec;
-    const isBack = host !== undefined && this.#parts.entries.standing(host) === 'live' && stays(host);
-    return isBack && publishers.length > 0 ? host : publishers.filter(stays).sort()[0];
-  }
-
-  // Hosts.
-
-  #place(ids: readonly AgentId[]): void {
-    const now = this.#parts.clock.now();
-    const wanted = ids.flatMap((id) => {
-      const newest = this.specs.newest(id);
-      // Without a pause, a placement that changes nothing would repeat forever.
-      const isTooSoon = now - (this.#placedAt.get(id) ?? Number.NEGATIVE_INFINITY) < paceMs;
-      if (isTooSoon) this.lookAtAll();
-      else this.#placedAt.set(id, now);
-      if (isTooSoon || newest === undefined) return [];
-      const { kind, zone, avoid, host: lost } = newest.spec;
-      // The suspects may become unreachable too, and turn out to be the larger side of a partition.
-      if (lost !== undefined && this.#parts.entries.standing(lost) === 'silent' && this.#parts.isUnclear()) return [];
-      // A node that has just defined the kind may be placing the same agent.
-      if (lost === undefined && !this.#declarations.isSettled(kind)) return [];
-      return [{ id, kind, zone, avoid, newest }];
-    });
-    const hosts = this.#parts.place(wanted);
-    const isAside = this.#parts.isSmallerSide();
-    let failure: unknown;
-    for (const [index, { id, newest }] of wanted.entries()) {
-      try {
-        this.#assign(id, newest, hosts[index], isAside);
-      } catch (error) {
-        this.#unplaced.set(id, messageOf(error));
-        failure ??= error;
-      }
-    }
-    if (failure !== undefined) throw failure;
-  }
-
-  #assign(id: AgentId, newest: WrittenSpec, host: NodeId | undefined, isAside: boolean): void {
-    const { spec } = newest;
-    if (host === undefined && !isPlaced(newest) && this.#endings.isOld(spec)) {
-      this.specs.end(id, 'unwanted'); // Nobody waits for it any more.
-      return;
-    }
-    const term = this.#runs.termElsewhere(id, spec);
-    // A live host that lost the spec will not resume the agent.
-    const isAway = spec.host !== undefined && this.#parts.entries.standing(spec.host) !== 'live';
-    if (host !== undefined) {
-      const aside = isAside ? (spec.aside ?? (isAway ? spec.term : undefined)) : undefined;
-      this.specs.write(id, spec, { term, aside, host, next: undefined });
-    } else if (!isAside && !this.specs.isWritten(id, newest)) {
-      // The next round tries again. Until then this node publishes the state, also for nodes that join later.
-      if (isAway || spec.host === undefined) this.specs.adopt(id, spec);
-      else this.specs.write(id, spec, { term, host: undefined, next: undefined });
-    }
   }
 }

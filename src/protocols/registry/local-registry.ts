@@ -87,7 +87,8 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     readonly zone: readonly Test[];
     readonly node: readonly Test[];
   };
-  readonly #cursors = new Set<WatchCursor>();
+  /** The open watches and followers, which end with the registry. */
+  readonly #cursors = new Set<{ end(): void }>();
   protected readonly names: () => ExclusiveNames;
   #stopped = false;
 
@@ -325,6 +326,14 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
           RegistryEvent<Custom>
         >,
     };
+  }
+
+  /** Calls `onChange` within each change, and `onStop` when the registry stops. Unlike a watch, it keeps nothing. */
+  follow(onChange: (change: ViewChange) => void, onStop: () => void): void {
+    this.view.on('changes', (changes) => {
+      for (const change of changes) onChange(change);
+    });
+    this.#cursors.add({ end: onStop });
   }
 
   #openCursor(tests: readonly Test[], signal: AbortSignal | undefined): WatchCursor {

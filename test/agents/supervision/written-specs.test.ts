@@ -17,10 +17,10 @@ it('keeps nothing of a spec that was replaced, or that had to make room', { tags
   };
   setAndDelete('child', 1, 'ada');
   setAndDelete('child', 2, 'bob');
-  expect([...specs.childrenOf('ada'), ...specs.childrenOf('bob')]).toEqual(['child']);
+  expect([...specs.agents.childrenOf('ada'), ...specs.agents.childrenOf('bob')]).toEqual(['child']);
   for (let n = 0; n < 50_000; n++) setAndDelete(`${n}`, 1);
   expect(specs.newest('child')).toBeUndefined();
-  expect([...specs.childrenOf('bob')]).toEqual([]);
+  expect([...specs.agents.childrenOf('bob')]).toEqual([]);
 });
 
 it('a spec without a first start counts at once, and not only when the agent is stopped', () => {

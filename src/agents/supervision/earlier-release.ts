@@ -1,27 +1,54 @@
 /**
- * Keeps the kinds that have states outside the feeds away from nodes of an earlier release, which would start their
- * agents empty. Such a node can still join after the first state has left the feeds.
+ * What only nodes of an earlier release need: those without `readsStored`, which read states only from specs. While one
+ * is in the mesh, `WrittenSpecs.mayStore` is false. When they are no longer supported, delete this file, `mayStore`,
+ * and `KindHosts.earlier`.
+ */
+import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { Archive } from '../states/archive.ts';
+import { fencePrefix, type KindHosts } from './kind-hosts.ts';
+import type { KnownAgents } from './known-agents.ts';
+import { freshSpec, type Spec, specEntry } from './spec.ts';
+
+interface Specs {
+  readonly self: NodeId;
+  readonly hosts: KindHosts;
+  readonly agents: KnownAgents;
+  now(): number;
+  keyOf(id: AgentId): string;
+  own(id: AgentId): Spec | undefined;
+}
+
+/** Specs cannot shrink, so copies of those of other nodes leave this much of the feed free: half of it. */
+export const roomBesideCopies = 2 << 20;
+
+/** Makes room as that release does. Returns the older half of the ended agents that have a state, without it. */
+export function withoutOldStates(specs: Specs): readonly (readonly [AgentId, Spec])[] {
+  const ended = [...specs.agents.all()].flatMap(({ id }) => {
+    const own = specs.own(id);
+    return own?.ending === undefined || own.state === undefined ? [] : [[id, { ...own, state: undefined }] as const];
+  });
+  return ended.sort(([, a], [, b]) => a.at - b.at).slice(0, Math.ceil(ended.length / 2));
+}
+
+/**
+ * Keeps the kinds that have states outside the feeds away from such nodes, which would start their agents empty. One
+ * can still join after the first state has left the feeds.
  *
  * That node places agents itself, and obeys only the rules that it knows. So it is given a *fence*: a spec that names
  * it as the host, of a kind that no node runs and that must be apart from the real one.
  */
-import { endOfId, type NodeId } from '../../base/identity/node-id.ts';
-import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import type { Archive } from '../states/archive.ts';
-import { fencePrefix } from './kind-hosts.ts';
-import { freshSpec, type Spec, specEntry } from './spec.ts';
-import type { WrittenSpecs } from './written-specs.ts';
-
 export class Fences {
   readonly #entries: SharedEntries;
-  readonly #specs: WrittenSpecs;
+  readonly #specs: Specs;
   readonly #archive: Archive;
   /** The kinds of which a spec has named a value by reference. */
   readonly #stored = new Set<string>();
   /** The fences that this node has written, by kind and node. */
   readonly #written = new Map<string, { readonly key: string; readonly spec: Spec; readonly kind: string }>();
 
-  constructor(entries: SharedEntries, specs: WrittenSpecs, archive: Archive) {
+  constructor(entries: SharedEntries, specs: Specs, archive: Archive) {
     this.#entries = entries;
     this.#specs = specs;
     this.#archive = archive;
