@@ -44,3 +44,24 @@ it('errors have the same data as those of other parts', async () => {
   const wrong = mesh.call('ada', null, { retries: -1 });
   await expect(wrong).rejects.toMatchObject({ data: { fields: { retries: 'must be a whole number from 0 to 100' } } });
 });
+
+it('calls no factory with a signal that has aborted, whenever the agent is stopped', async () => {
+  await using mesh = await createMesh();
+  const aborted: boolean[] = [];
+  mesh.agents.define('brief', ({ signal }) => {
+    aborted.push(signal.aborted);
+    return () => null;
+  });
+  await mesh.agents.start('brief');
+  for (let delay = 0; delay < 120; delay++) {
+    const id = `${delay}`;
+    const started = Promise.allSettled([mesh.agents.start('brief', { id })]);
+    for (let turn = 0; turn < delay; turn++) await Promise.resolve();
+    await mesh.agents.stop(id);
+    await started;
+  }
+  // The stops fell on both sides of the factory.
+  expect(aborted.length).toBeGreaterThan(1);
+  expect(aborted.length).toBeLessThan(121);
+  expect(aborted).not.toContain(true);
+});

@@ -177,6 +177,8 @@ export class Run {
     this.#isMade = true;
     // Only now, because the state can change while this run waits for its grant.
     const [input, state] = await this.#port.open(this.#over.signal);
+    // An agent would wait in vain for the abort of a signal that has aborted already.
+    this.#over.signal.throwIfAborted();
     const { clock } = this.#tools;
     const { startTimeoutMs } = this.#port.terms;
     const tooLate = () => new Error(`Its factory took longer than startTimeoutMs (${startTimeoutMs} ms).`);
