@@ -43,15 +43,12 @@ export class Holdings {
     this.#pull().catch((error: unknown) => this.#report(error));
   }
 
-  /** Fetches what is still lacking, and drops what no spec names. */
   sweep(): void {
     const { specs, states } = this.#parts;
-    const { referring } = specs.agents;
-    for (const { id } of [...referring]) this.look(id);
     if (this.#isSweeping || states.store.isEmpty) return;
     this.#isSweeping = true;
     states.store
-      .sweep([...referring].flatMap(({ current }) => current?.references ?? []))
+      .sweep([...specs.agents.referring].flatMap(({ current }) => current?.references ?? []))
       .catch((error: unknown) => this.#report(error))
       .finally(() => {
         this.#isSweeping = false;

@@ -220,10 +220,13 @@ export function specEntry({ stored, storedInput, ...spec }: Spec): Value {
       stored: { state: encodeReference(stored), savedAt, ...(lineage && { lineage }) },
     }),
   };
-  const isSaid = ([name, value]: [string, unknown]): boolean =>
-    value !== undefined &&
-    (oftenZero.includes(name) || (value !== 0 && value !== false && !(Array.isArray(value) && value.length === 0)));
-  return Object.fromEntries(Object.entries(entry).filter(isSaid)) as Value;
+  const said: Record<string, unknown> = {};
+  for (const name in entry) {
+    const value = entry[name as keyof typeof entry];
+    const isDefault = value === 0 || value === false || (Array.isArray(value) && value.length === 0);
+    if (value !== undefined && (!isDefault || oftenZero.includes(name))) said[name] = value;
+  }
+  return said as Value;
 }
 
 /**

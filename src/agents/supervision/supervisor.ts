@@ -10,7 +10,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { every, type Timer } from '../../base/runtime/clock.ts';
+import { every } from '../../base/runtime/clock.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
@@ -25,6 +25,7 @@ import { Keeper, type KeeperParts } from './keeper.ts';
 import { isKindKey } from './kind-hosts.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { Current, KnownAgent } from './known-agents.ts';
+import { Pacer } from './pacer.ts';
 import { Runs, type RunsParts } from './runs.ts';
 import { nextRun, type Spec, type WrittenSpec } from './spec.ts';
 import { Waiters } from './waiters.ts';
@@ -47,10 +48,6 @@ export interface SupervisorParts
 
 /** Interval between rounds, which catch changes without an event (freed resources). Milliseconds. */
 const roundMs = 5_000;
-/** The shortest interval between rounds. Milliseconds. */
-const paceMs = 100;
-/** The most checks between two pauses of `paceMs`. */
-const maxTurns = 1_000;
 /** An agent that has waited this long counts as stuck. Longer than a failover or a restart takes. Milliseconds. */
 const longWaitMs = 10_000;
 
@@ -65,18 +62,13 @@ export class Supervisor {
   readonly #endings: Endings;
   readonly #holdings: Holdings;
   readonly #keeper: Keeper;
+  readonly #pacer: Pacer;
   readonly #comeback: Comeback;
   readonly #declarations: Declarations;
   readonly #unsubscribe: readonly (() => void)[];
   readonly #dirty = new Set<AgentId>();
   /** The number of live nodes when a stand-in here was last on the smaller side. */
   #smallerSize = 0;
-  #isLooking = false;
-  /** The number of checks since `#turnsSince` (`clock.now`). */
-  #turns = 0;
-  #turnsSince = Number.NEGATIVE_INFINITY;
-  #lookedAt = Number.NEGATIVE_INFINITY;
-  #round: Timer | undefined;
   /** The next round checks all agents. */
   #isAllDue = true;
   #hasStopped = false;
@@ -87,6 +79,7 @@ export class Supervisor {
     this.#kinds = kinds;
     this.#self = entries.self;
     this.specs = specs;
+    this.#pacer = new Pacer(clock, { round: () => this.#beginRound(), batch: () => this.#lookAtDirty() });
     const lookAt = (id: AgentId): void => {
       this.#dirty.add(id);
       this.#look();
@@ -125,8 +118,7 @@ export class Supervisor {
   stop(): void {
     this.#hasStopped = true;
     for (const unsubscribe of this.#unsubscribe) unsubscribe();
-    for (const part of [this.#comeback, this.archiver, this.#holdings]) part.stop();
-    this.#round?.cancel();
+    for (const part of [this.#comeback, this.archiver, this.#holdings, this.#pacer]) part.stop();
   }
 
   /** Returns the agents that have been unable to start for a while. */
@@ -200,24 +192,19 @@ export class Supervisor {
     this.#holdings.sweep();
   }
 
-  /** Begins a round, at most once per `paceMs`. */
+  /** Until this node is current, a round would check nothing, and only delay the first real one. */
   #lookAgain(): void {
-    if (this.#hasStopped) return;
-    const { clock } = this.#parts;
-    const waitMs = this.#lookedAt + paceMs - clock.now();
-    if (waitMs <= 0) this.#beginRound();
-    else this.#round ??= clock.after(waitMs, () => this.#beginRound());
+    if (this.#parts.resumption.isCurrent) this.#pacer.round();
+    else if (!this.#hasStopped) this.#upholdFences();
   }
 
   #beginRound(): void {
-    this.#round?.cancel();
-    this.#round = undefined;
     this.#upholdFences();
-    if (!this.#parts.resumption.isCurrent) return;
-    this.#lookedAt = this.#parts.clock.now();
     this.#guard('of all kinds', () => this.#declarations.uphold([...this.#kinds.values()].map(({ terms }) => terms)));
     const { agents } = this.specs;
-    for (const { id } of this.#isAllDue ? agents.all() : [...agents.unsettled, ...agents.ended]) this.#dirty.add(id);
+    // A value outside the feeds may need more copies, as when the quorum is lost.
+    const due = this.#isAllDue ? agents.all() : [...agents.unsettled, ...agents.ended, ...agents.referring];
+    for (const { id } of due) this.#dirty.add(id);
     this.#isAllDue = false;
     this.#look();
   }
@@ -253,39 +240,24 @@ export class Supervisor {
     this.waiters.wakeSoon(id);
   }
 
-  /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */
   #look(): void {
-    if (this.#isLooking || this.#hasStopped || !this.#parts.resumption.isCurrent) return;
-    this.#isLooking = true;
-    const { clock } = this.#parts;
-    if (clock.now() >= this.#turnsSince + paceMs) {
-      this.#turnsSince = clock.now();
-      this.#turns = 0;
+    if (this.#parts.resumption.isCurrent) this.#pacer.batch();
+  }
+
+  /** Checks the dirty agents in one batch, so that agents that are placed together account for each other. */
+  #lookAtDirty(): void {
+    const ids = [...this.#dirty];
+    this.#dirty.clear();
+    const homeless: KnownAgent[] = [];
+    for (const id of ids) {
+      this.#guard(id, () => {
+        const newest = this.specs.newest(id);
+        const agent = this.specs.agents.get(id);
+        if (newest && agent && this.#lookAt(agent, newest) === 'place') homeless.push(agent);
+      });
     }
-    this.#turns += 1;
-    // Each write triggers another check. If that loops, yield to other work.
-    const soon = this.#turns <= maxTurns ? queueMicrotask : (look: () => void) => clock.after(paceMs, look);
-    soon(() => {
-      this.#isLooking = false;
-      if (this.#hasStopped) return;
-      const began = clock.now();
-      const ids = [...this.#dirty];
-      this.#dirty.clear();
-      const homeless: KnownAgent[] = [];
-      for (const id of ids) {
-        this.#guard(id, () => {
-          const newest = this.specs.newest(id);
-          const agent = this.specs.agents.get(id);
-          if (newest && agent && this.#lookAt(agent, newest) === 'place') homeless.push(agent);
-        });
-      }
-      if (homeless.length > 0)
-        this.#guard(`${homeless[0]?.id} and ${homeless.length - 1} others`, () => this.#keeper.place(homeless));
-      // A slow check counts as many, and its duration does not count towards the pause.
-      const tookMs = clock.now() - began;
-      this.#turns += (maxTurns * tookMs) / paceMs;
-      this.#turnsSince += tookMs;
-    });
+    if (homeless.length > 0)
+      this.#guard(`${homeless[0]?.id} and ${homeless.length - 1} others`, () => this.#keeper.place(homeless));
   }
 
   /** Reports errors instead of throwing. A write that failed because the feed is full is retried in the next round. */

@@ -266,3 +266,16 @@ it('a node that stops writes the ends of its agents together, and not one envelo
   await host.stop();
   expect(flush.mock.results.flatMap(({ value }) => value).length).toBeLessThan(20);
 });
+
+it('when the quorum is lost, a large state that the validators had goes to peers', async () => {
+  await using mesh = await chats({ nodes: 3, validators: 1 }, 1);
+  const [validator, ...hosts] = mesh.nodes as [Mesh, Mesh, Mesh];
+  await chatOf(validator).add([100_000, 1]);
+  const host = hostOf(mesh, validator);
+  await mesh.advance(40_000);
+  mesh.crash(validator);
+  await mesh.advance(15_000);
+  mesh.crash(host);
+  await mesh.advance(100);
+  expect(await chatOf(hosts.find((node) => node !== host)).sizes()).toEqual([100_000]);
+});
