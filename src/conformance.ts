@@ -26,6 +26,7 @@ export type { MessagingSubject } from './conformance/messaging-subject.ts';
 export { registryConformance } from './conformance/registry.ts';
 export type { RegistrySubject } from './conformance/registry-subject.ts';
 export { type SchedulesNode, schedulesConformance } from './conformance/schedules.ts';
+export { type StreamsNode, streamsConformance } from './conformance/streams.ts';
 export type { AgentNode, ConformanceOptions, ConformanceSubject, MeshSubject } from './conformance/suite.ts';
 export type { VariablesNode } from './conformance/variables.ts';
 export { type WorkflowsNode, workflowsConformance } from './conformance/workflows.ts';

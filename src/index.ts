@@ -28,6 +28,22 @@ export type {
   ScheduleTiming,
 } from './agents/schedules/schedules.ts';
 export { tickOf } from './agents/schedules/tick-id.ts';
+export type {
+  AgentStreams,
+  ListStreamsOptions,
+  OpenStreamOptions,
+  ReadStreamOptions,
+  Stream,
+  StreamEntry,
+  StreamInfo,
+  StreamItem,
+  StreamNotice,
+  StreamReaderInfo,
+  StreamRetention,
+  StreamStatus,
+  Streams,
+  StreamWriter,
+} from './agents/streams/streams.ts';
 export type { AskAllOptions, Team, TeamOptions, TeamRole } from './agents/teams/team.ts';
 export type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './agents/workflows/calls.ts';
 export type { StepsOptions, WorkflowStep } from './agents/workflows/step.ts';

@@ -10,6 +10,7 @@ import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
+import type { AgentStreams } from './streams/streams.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
 
 /** The argument of an agent's factory. Its functions can be destructured. */
@@ -19,6 +20,8 @@ export interface AgentContext<State = Value, Input = Value> extends RunContext<S
    * A rejection is logged.
    */
   keepAwake(work: PromiseLike<unknown>): void;
+  /** The agent's durable streams. It stays awake while it has one open. */
+  readonly streams: AgentStreams;
 }
 
 /** The part of the context that describes one run of the agent. */

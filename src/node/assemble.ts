@@ -10,6 +10,7 @@ import { ScheduleDriver } from '../agents/schedules/driver.ts';
 import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
+import { MeshStreams } from '../agents/streams/mesh-streams.ts';
 import { noResumption, type Resumption } from '../agents/supervision/resumption.ts';
 import { MeshWorkflows } from '../agents/workflows/mesh-workflows.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
@@ -163,6 +164,7 @@ export async function assemble<Custom>(
   lifecycle.add('infrastructure', () => infrastructure.stop());
   keepCapacityFresh(of('capacity'), membership);
   announceUnready(assembly.events, (unready) => membership.announce({ unready }));
+  const streams = streamsOver(of('coordination'), coordination);
   const supervised =
     options.replicate === 'zone'
       ? noAgents()
@@ -171,6 +173,7 @@ export async function assemble<Custom>(
           messaging,
           membership,
           infrastructure,
+          streams,
           entries: stores.entries,
           registry: agents,
           settled,
@@ -227,11 +230,23 @@ export async function assemble<Custom>(
     agentsHeld: () => platform.resumption?.complaint,
     workflows,
     schedules: new MeshSchedules(coordination.tools),
+    streams,
     outbox,
     variables: variables.variables,
     infrastructure,
     refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': stores.entries.malformed }),
   };
+}
+
+function streamsOver<Custom>(
+  { options, lifecycle }: Assembly<Custom>,
+  { tools, coordination }: PlatformCoordination,
+): MeshStreams {
+  // A single process commits at once, so items can share a command only by waiting for the end of the turn.
+  const defer = (run: () => void): void => void (options.mode === 'local' ? setImmediate(run) : queueMicrotask(run));
+  const streams = new MeshStreams({ tools, coordination, defer });
+  lifecycle.add('streams', () => streams.stop());
+  return streams;
 }
 
 function fireSchedules<Custom>(

@@ -6,6 +6,7 @@
 import type { Agents } from '../agents/agents.ts';
 import type { Outbox } from '../agents/outbox/outbox.ts';
 import type { Schedules } from '../agents/schedules/schedules.ts';
+import type { Streams } from '../agents/streams/streams.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import { QuorateError } from '../base/errors.ts';
 import { endOfId, type NodeId } from '../base/identity/node-id.ts';
@@ -82,6 +83,13 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    * await mesh.schedules.set('digest', { cron: '0 8 * * 1-5', timeZone: 'Europe/Berlin', workflow: 'digest' });
    */
   readonly schedules: Schedules;
+  /**
+   * Durable streams and topics, which any node reads from an offset, live.
+   *
+   * @example
+   * await mesh.streams.get<string>('answers/7').pipeFrom(tokens);
+   */
+  readonly streams: Streams;
   /**
    * Stores messages on disk while the rest of the mesh is unreachable, and sends them when the connection returns.
    *
@@ -303,6 +311,10 @@ class Node<Custom> implements Mesh<Custom> {
 
   get schedules(): Schedules {
     return this.#running.schedules;
+  }
+
+  get streams(): Streams {
+    return this.#running.streams;
   }
 
   get outbox(): Outbox {

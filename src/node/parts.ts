@@ -3,6 +3,7 @@
 import type { Agents, FailedAgent, StuckAgents } from '../agents/agents.ts';
 import type { Outbox, Undelivered } from '../agents/outbox/outbox.ts';
 import type { Schedules } from '../agents/schedules/schedules.ts';
+import type { Streams } from '../agents/streams/streams.ts';
 import type { StoppedNode } from '../agents/supervision/last-run.ts';
 import type { Workflows } from '../agents/workflows/workflows.ts';
 import { didYouMean } from '../base/checks/known-names.ts';
@@ -113,6 +114,7 @@ export interface MeshParts<Custom> {
   readonly agentsStuck: () => StuckAgents | undefined;
   readonly workflows: Workflows;
   readonly schedules: Schedules;
+  readonly streams: Streams;
   readonly outbox: Outbox;
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;

@@ -24,6 +24,7 @@ const howToFree: Readonly<Record<StorageUser['kind'], (name: string) => string>>
   map: (name) => `Delete entries: quorate map delete ${name} KEY`,
   agents: () => "Delete states that are no longer needed ('quorate agents saved' lists them): quorate agents delete ID",
   schedules: () => 'Delete schedules that are no longer needed: quorate schedules delete NAME',
+  streams: (name) => `Give streams a shorter keepMs, or delete some ('quorate streams ${name}' lists them)`,
   uploads: () => 'Wait for the uploads to finish or expire',
 };
 

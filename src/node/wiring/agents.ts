@@ -1,6 +1,7 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
+import type { MeshStreams } from '../../agents/streams/mesh-streams.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
 import type { HybridClock } from '../../base/runtime/hlc.ts';
 import type { FormerFeed } from '../../crdt/feeds/feed-file.ts';
@@ -18,6 +19,7 @@ export interface AgentsParts extends Pick<MeshAgentsParts, 'client' | 'status' |
   readonly messaging: LocalMessaging;
   readonly membership: Membership & { readonly missing?: number };
   readonly infrastructure: Infrastructure;
+  readonly streams: MeshStreams;
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly former: () => readonly FormerFeed[];
   readonly resumption: Resumption;
@@ -40,7 +42,10 @@ export function agentsOver<Custom>(
     settleMs: options.mode === 'local' ? 0 : 1_000,
     hold: (agent) => messaging.hold(agent),
     messaging,
-    features: { membersOf: () => ({}), belongings: [] },
+    features: {
+      membersOf: (context) => ({ streams: parts.streams.of(context) }),
+      belongings: [parts.streams.belongings],
+    },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });
   messaging.kept.keeper = agents;

@@ -1,6 +1,7 @@
-/** The machine that orders a node's commands: the coordination primitives, workflows, saved states and schedules. */
+/** The machine that orders a node's commands: the primitives, workflows, saved states, schedules and streams. */
 import { SchedulesReducer } from '../../agents/schedules/reducer.ts';
 import { ArchiveReducer } from '../../agents/states/reducer.ts';
+import { StreamsReducer } from '../../agents/streams/reducer.ts';
 import { JournalReducer } from '../../agents/workflows/journal/reducer.ts';
 import type { Reducers } from '../../protocols/coordination/machine/machine.ts';
 import type { VerifySignature } from '../../protocols/coordination/primitives/barrier/reducer.ts';
@@ -15,5 +16,6 @@ export function createReducers(verify: VerifySignature, stateMachines: readonly 
     new JournalReducer(),
     new ArchiveReducer(),
     new SchedulesReducer(),
+    new StreamsReducer(),
   ];
 }

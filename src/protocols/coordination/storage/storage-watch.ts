@@ -38,6 +38,7 @@ const kinds = new Map<string, StorageUser['kind']>([
   ['map', 'map'],
   ['states', 'agents'],
   ['schedules', 'schedules'],
+  ['streams', 'streams'],
   ['values', 'uploads'],
 ]);
 

@@ -23,8 +23,11 @@ export interface StorageUsage {
 }
 
 export interface StorageUser {
-  /** `agents` are the saved states of one kind of agent. `uploads` are large values that nothing refers to yet. */
-  readonly kind: 'queue' | 'workflow' | 'map' | 'agents' | 'schedules' | 'uploads';
+  /**
+   * `agents` are the saved states of one kind of agent. `streams` are those whose names are alike up to the first slash.
+   * `uploads` are large values that nothing refers to yet.
+   */
+  readonly kind: 'queue' | 'workflow' | 'map' | 'agents' | 'schedules' | 'streams' | 'uploads';
   readonly name: string;
   readonly bytes: number;
 }

@@ -1,0 +1,182 @@
+/** The handle of one stream: checks arguments, and passes the work on. */
+import * as v from 'valibot';
+import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
+import { isQuorateError } from '../../base/errors.ts';
+import { closable } from '../../base/runtime/closable.ts';
+import { firstOf } from '../../base/runtime/waiting.ts';
+import { isNonRetryable } from '../../base/thrown.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import { accepted, foundStream, maxGraceMs, maxReaderName, type Part, type Shown, unlimited } from './commands.ts';
+import { errorIn, restarted } from './errors.ts';
+import { offsetOf, offsetPattern } from './offsets.ts';
+import { type NamedParts, readAs } from './positions.ts';
+import { Reading } from './reading.ts';
+import type {
+  OpenStreamOptions,
+  ReadStreamOptions,
+  Stream,
+  StreamEntry,
+  StreamInfo,
+  StreamItem,
+  StreamStatus,
+} from './streams.ts';
+import type { Writer } from './writer.ts';
+import type { Writing } from './writing.ts';
+
+export const textOf = (least: number, most: number) => {
+  const problem = `must be text of ${least} to ${most} characters`;
+  const fits = (text: string): boolean => text.length >= least && text.length <= most && text.isWellFormed();
+  return v.pipe(v.string(problem), v.check(fits, problem));
+};
+const notOffset = 'must be the offset of an entry';
+const readArguments = v.object({
+  after: v.optional(v.pipe(v.string(notOffset), v.regex(offsetPattern, notOffset))),
+  from: v.optional(oneOf('start', 'oldest', 'now')),
+  as: v.optional(textOf(1, maxReaderName)),
+  live: v.optional(v.boolean('must be true or false')),
+  ...orderingOptions,
+});
+const openArguments = v.object({
+  token: v.optional(wholeFrom(0, unlimited)),
+  graceMs: v.optional(wholeFrom(0, maxGraceMs), 60_000),
+  signal: orderingOptions.signal,
+});
+const readerArguments = v.object({ name: textOf(1, maxReaderName), ...orderingOptions });
+const isIterable = (given: unknown): boolean =>
+  Symbol.asyncIterator in Object(given) || Symbol.iterator in Object(given);
+const sourceArgument = v.object({
+  source: custom((given) => (isIterable(given) ? undefined : 'must be iterable; await it if it is a promise')),
+});
+
+export interface HandleParts extends Omit<NamedParts, 'info'> {
+  readonly writing: Writing;
+  /** What every `open` and `append` sends. */
+  readonly terms: Omit<Part<'append'>, 'name' | 'items'>;
+  /** The agent that the handle belongs to. */
+  readonly owner?: { readonly signal: AbortSignal; keepAwake(work: Promise<unknown>): void } | undefined;
+}
+
+export class StreamHandle<T> implements Stream<T> {
+  readonly name: string;
+  readonly #parts: HandleParts;
+
+  constructor(parts: HandleParts) {
+    this.name = parts.name;
+    this.#parts = parts;
+  }
+
+  async open(options?: OpenStreamOptions): Promise<Writer<T>> {
+    const { token, graceMs, signal } = checkCall('open', openArguments, options);
+    const { writing, name, terms, owner } = this.#parts;
+    const over = signal === undefined ? owner?.signal : firstOf(signal, owner?.signal);
+    const opening = writing.open<T>({ name, graceMs, ...terms, ...(token !== undefined && { token }) }, over);
+    owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
+    return opening;
+  }
+
+  async pipeFrom(source: AsyncIterable<T> | Iterable<T>, options?: OpenStreamOptions): Promise<void> {
+    checked(sourceArgument, { source });
+    const writer = await this.open(options);
+    await writer.pipe(source, (error) => options?.token !== undefined && !isNonRetryable(error));
+  }
+
+  async append(value: T): Promise<string> {
+    const { writing, name, terms, owner } = this.#parts;
+    owner?.signal.throwIfAborted();
+    return writing.append({ name, ...terms }, value);
+  }
+
+  read(options?: ReadStreamOptions): AsyncIterable<StreamEntry<T>> {
+    const given = checkCall('read', readArguments, options);
+    return closable(given.signal, (over) => this.#entries(given, over));
+  }
+
+  items(options?: ReadStreamOptions): AsyncIterable<StreamItem<T>> {
+    const given = checkCall('items', readArguments, options);
+    return closable(given.signal, (over) => this.#items(given, over));
+  }
+
+  async info(options?: OrderingOptions): Promise<StreamInfo | undefined> {
+    checkCall('info', orderingArguments, options);
+    const { client } = this.#parts.tools;
+    if (!(await client.isUpgraded(options))) return undefined;
+    const answer = await client.query({ kind: 'streams.info', name: this.name }, options);
+    const found = understood(foundStream, accepted(answer));
+    if (found === undefined) return undefined;
+    const readers = found.readers.map(({ name, position, at }) => ({
+      name,
+      offset: offsetOf(found.id, position),
+      lag: found.last - position,
+      missed: Math.max(0, found.removed - position),
+      at,
+    }));
+    return { ...statusOf(found), readers };
+  }
+
+  async deleteReader(name: string, options?: OrderingOptions): Promise<boolean> {
+    checkCall('deleteReader', readerArguments, options, { name });
+    return this.#delete({ kind: 'streams.deleteReader', reader: name }, options);
+  }
+
+  async delete(options?: OrderingOptions): Promise<boolean> {
+    checkCall('delete', orderingArguments, options);
+    return this.#delete({ kind: 'streams.delete' }, options);
+  }
+
+  async #delete(command: { kind: string; reader?: string }, options: OrderingOptions | undefined): Promise<boolean> {
+    const { client } = this.#parts.tools;
+    if (!(await client.isUpgraded(options))) return false;
+    return understood(v.boolean(), accepted(await client.repeat({ ...command, name: this.name }, options)));
+  }
+
+  async *#entries(options: ReadStreamOptions, over: AbortSignal): AsyncGenerator<StreamEntry<T>, void> {
+    let isEndless = options.as !== undefined;
+    try {
+      if (options.as !== undefined) {
+        yield* readAs<T>({ ...this.#parts, info: (within) => this.info(within) }, options.as, options, over);
+        return;
+      }
+      using reading = new Reading<T>(this.#parts, options, over);
+      if ((await reading.begin()) === undefined) return;
+      isEndless = reading.cursor.found?.isTopic === true;
+      for (let entry = await reading.next(); entry !== undefined; entry = await reading.next()) yield entry;
+    } catch (error) {
+      // A worker's loop ends with its mesh. Any other must not look as if it had seen the whole stream.
+      const isOver = isEndless && options.live !== false && isQuorateError(error, 'STOPPED');
+      if (!over.aborted && !isOver) throw error;
+    }
+  }
+
+  async *#items(options: ReadStreamOptions, over: AbortSignal): AsyncGenerator<StreamItem<T>, void> {
+    let hasItems = options.after !== undefined || options.as !== undefined;
+    for await (const entry of this.#entries(options, over)) {
+      if (entry.type === 'restart' && hasItems) throw restarted(this.name, entry.offset);
+      if (entry.type !== 'item') continue;
+      hasItems = true;
+      yield entry;
+    }
+  }
+}
+
+const limitIn = (stored: number | undefined): number | undefined =>
+  stored === unlimited ? Number.POSITIVE_INFINITY : stored;
+
+export function statusOf(shown: Shown): StreamStatus {
+  const { name, id, state, items, bytes, restarts, createdAt, changedAt } = shown;
+  return {
+    name,
+    state,
+    items,
+    bytes,
+    restarts,
+    firstOffset: offsetOf(id, shown.removed),
+    lastOffset: offsetOf(id, shown.last),
+    createdAt,
+    changedAt,
+    keepMs: limitIn(shown.keepMs),
+    keepBytes: limitIn(shown.keepBytes),
+    error: errorIn(shown.error),
+  };
+}

@@ -1,0 +1,128 @@
+/**
+ * Loops with a stored position. An election for each name lets one loop in the mesh read at a time. A loop that loses
+ * its term campaigns again, and goes on from what is stored then.
+ */
+import { hash } from 'node:crypto';
+import { Alarm } from '../../base/runtime/alarm.ts';
+import { pause } from '../../base/runtime/clock.ts';
+import { Deadline, firstOf } from '../../base/runtime/waiting.ts';
+import { isExpected, isRetryable } from '../../protocols/coordination/client/client.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { Coordination } from '../../protocols/coordination/coordination.ts';
+import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
+import type { Grant } from '../../protocols/coordination/primitives/grants/grants.ts';
+import type { Part } from './commands.ts';
+import { refusal, silent } from './errors.ts';
+import { Reading, type ReadingParts } from './reading.ts';
+import type { Sender } from './sender.ts';
+import type { ReadStreamOptions, StreamEntry, StreamInfo } from './streams.ts';
+
+/** A position is stored this long after it has moved. */
+const storeMs = 100;
+const retryMs = 250;
+
+export interface NamedParts extends ReadingParts {
+  readonly sender: Sender;
+  readonly coordination: Pick<Coordination, 'election'>;
+  /** The positions of this node's loops, which are stored when it stops. */
+  readonly positions: Set<Position>;
+  info(options: OrderingOptions): Promise<StreamInfo | undefined>;
+}
+
+export class Position {
+  readonly #parts: NamedParts;
+  readonly #alarm: Alarm;
+  #part: Part<'advance'>;
+  #storing: Promise<void> | undefined;
+  #stored: number | undefined;
+
+  constructor(parts: NamedParts, part: Part<'advance'>) {
+    this.#parts = parts;
+    this.#part = part;
+    this.#alarm = new Alarm(parts.tools.clock, () => void this.flush());
+    parts.positions.add(this);
+  }
+
+  /** Rejects if the stream can have no more readers. */
+  async store(): Promise<void> {
+    const part = this.#part;
+    const outcome = await this.#parts.sender.send('advance', part, Buffer.byteLength(part.reader) + part.id.length);
+    if (outcome === 'readers') throw refusal(part.name, outcome);
+    // If the stream is gone or another loop has taken over, this one will notice.
+    this.#stored = part.position;
+  }
+
+  move(position: number): void {
+    this.#part = { ...this.#part, position };
+    this.#alarm.setBy(this.#parts.tools.clock.now() + storeMs);
+  }
+
+  /** Never rejects: a position that is not stored only makes the next loop repeat entries. */
+  async flush(): Promise<void> {
+    const { tools, positions } = this.#parts;
+    while (this.#storing !== undefined) await this.#storing;
+    if (this.#stored === undefined || this.#stored === this.#part.position) return;
+    this.#storing = this.store().catch((error: unknown) => {
+      if (isRetryable(error) && positions.has(this)) this.move(this.#part.position);
+      if (!isExpected(error)) tools.onError(error, 'storing the position of a reader');
+    });
+    await this.#storing;
+    this.#storing = undefined;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.flush();
+    this.#parts.positions.delete(this);
+    this.#alarm.cancel();
+  }
+}
+
+function electionOf(stream: string, reader: string): string {
+  const name = `quorate/streams/${JSON.stringify([stream, reader])}`;
+  return name.length <= maxNameLength ? name : `quorate/streams/${hash('sha256', name)}`;
+}
+
+async function campaign(parts: NamedParts, reader: string, timeoutMs: number | undefined, over: AbortSignal) {
+  const { coordination, name, tools } = parts;
+  using late =
+    timeoutMs === undefined ? undefined : new Deadline(tools.clock, timeoutMs, () => silent(name, timeoutMs));
+  return await coordination.election(electionOf(name, reader)).campaign({ signal: firstOf(over, late?.signal) });
+}
+
+export async function* readAs<T>(
+  parts: NamedParts,
+  reader: string,
+  options: ReadStreamOptions,
+  over: AbortSignal,
+): AsyncGenerator<StreamEntry<T>, void> {
+  let { after } = options;
+  for (;;) {
+    let grant: Grant | undefined;
+    try {
+      grant = await campaign(parts, reader, options.timeoutMs, over);
+      const signal = firstOf(over, grant.signal);
+      const stored = (await parts.info({ signal }))?.readers.find(({ name }) => name === reader);
+      using reading = new Reading<T>(parts, { ...options, after: after ?? stored?.offset }, signal);
+      const place = await reading.begin();
+      if (place === undefined) return;
+      await using position = new Position(parts, { name: parts.name, reader, token: grant.token, ...place });
+      await position.store();
+      after = undefined;
+      for (let entry = await reading.next(); entry !== undefined; entry = await reading.next()) {
+        grant.assertHeld();
+        yield entry;
+        position.move(reading.position);
+      }
+      position.move(reading.position);
+      return;
+    } catch (error) {
+      const isLost = grant?.held === false;
+      const isPatient = options.live !== false && options.timeoutMs === undefined;
+      if (over.aborted || !(isLost || (isPatient && isRetryable(error)))) throw error;
+    } finally {
+      await grant?.release();
+    }
+    parts.tools.client.assertRunning();
+    await pause(parts.tools.clock, retryMs, over);
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Group commit for all the streams of a process. A part goes at once if no command of its kind is on its way. Otherwise
+ * it shares the next command with the others that came meanwhile.
+ */
+import { stopped } from '../../base/errors.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { accepted, maxStreamParts, type Outcome, outcomes, type Part, type Verb, writerLeaseMs } from './commands.ts';
+
+/** Leaves room in a command for what is around its parts. */
+const maxPartsBytes = 60_000;
+/** The most commands of one kind on their way. With those for large items, they must stay within `maxAwaited`. */
+const maxSent = 4;
+
+export interface Waiting<Of extends Verb> {
+  /** An upper bound of the encoded size. It may grow until `take` is called. */
+  readonly bytes: number;
+  take(): Part<Of>;
+  resolve(outcome: Outcome): void;
+  reject(error: unknown): void;
+}
+
+interface Line {
+  readonly verb: Verb;
+  readonly maxParts: number;
+  readonly waiting: Set<Waiting<Verb>>;
+  sent: number;
+  isDue: boolean;
+}
+
+/** An upper bound for a part without its items or its error. */
+export const bytesAround = (name: string): number => Buffer.byteLength(name) + 100;
+
+export class Sender {
+  readonly #tools: CoordinationTools;
+  readonly #defer: (run: () => void) => void;
+  readonly #lines = new Map<string, Line>();
+  readonly #awaited = new Set<number>();
+  readonly #stopping = new AbortController();
+  #number = 0;
+
+  /** `defer` runs a function once the parts that are being written have come. */
+  constructor(tools: CoordinationTools, defer: (run: () => void) => void) {
+    this.#tools = tools;
+    this.#defer = defer;
+  }
+
+  /** A part with a large item gets a command of its own, so that its upload delays no other stream. */
+  add<Of extends Verb>(verb: Of, part: Waiting<Of>, isLarge = false): void {
+    const key = isLarge ? `large ${verb}` : verb;
+    let line = this.#lines.get(key);
+    if (line === undefined) {
+      line = { verb, maxParts: isLarge ? 1 : maxStreamParts, waiting: new Set(), sent: 0, isDue: false };
+      this.#lines.set(key, line);
+    }
+    line.waiting.add(part);
+    this.#flushSoon(line);
+  }
+
+  send<Of extends Verb>(verb: Of, part: Part<Of>, moreBytes = 0): Promise<Outcome> {
+    const bytes = bytesAround(part.name) + moreBytes;
+    return new Promise((resolve, reject) => this.add(verb, { bytes, take: () => part, resolve, reject }));
+  }
+
+  /** Any command renews the lease. This kind is not refused when the storage is full. */
+  async renew(): Promise<void> {
+    await this.#order('close', [], writerLeaseMs / 4);
+  }
+
+  stop(): void {
+    this.#stopping.abort(stopped());
+  }
+
+  #flushSoon(line: Line): void {
+    if (line.isDue || line.sent >= maxSent || line.waiting.size === 0) return;
+    line.isDue = true;
+    this.#defer(() => {
+      line.isDue = false;
+      while (line.sent < maxSent && line.waiting.size > 0) {
+        const next = nextOf(line);
+        if (next === undefined) return;
+        void this.#sendAll(line, next);
+      }
+    });
+  }
+
+  async #sendAll(line: Line, all: readonly Waiting<Verb>[]): Promise<void> {
+    for (const one of all) line.waiting.delete(one);
+    line.sent += 1;
+    try {
+      const parts = all.map((one) => one.take());
+      const answers = await this.#order(line.verb, parts, Math.max(writerLeaseMs, this.#tools.timeoutMs));
+      for (const [index, one] of all.entries()) one.resolve(answers[index] as Outcome);
+    } catch (error) {
+      for (const one of all) one.reject(error);
+    }
+    line.sent -= 1;
+    this.#flushSoon(line);
+  }
+
+  async #order(verb: Verb, parts: readonly Part<Verb>[], withinMs: number): Promise<Outcome[]> {
+    const { client, epoch } = this.#tools;
+    const number = ++this.#number;
+    const command = { kind: `streams.${verb}`, epoch, number, awaited: [...this.#awaited], parts };
+    const need = verb === 'write' ? 'open' : 'new';
+    this.#awaited.add(number);
+    try {
+      const answer = await client.repeat(command, { withinMs, isPatient: true, need, signal: this.#stopping.signal });
+      return understood(outcomes, accepted(answer));
+    } finally {
+      this.#awaited.delete(number);
+    }
+  }
+}
+
+/** Returns the parts of the next command. While another is on its way, only a full one is worth sending. */
+function nextOf({ waiting, sent, maxParts }: Line): Waiting<Verb>[] | undefined {
+  const parts: Waiting<Verb>[] = [];
+  let bytes = 0;
+  for (const part of waiting) {
+    bytes += part.bytes;
+    if (bytes > maxPartsBytes && parts.length > 0) return parts;
+    if (parts.push(part) === maxParts) return parts;
+  }
+  return sent === 0 ? parts : undefined;
+}

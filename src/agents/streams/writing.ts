@@ -1,0 +1,76 @@
+/** The writers and topics of one node, and the lease that they share. */
+import { stopped } from '../../base/errors.ts';
+import { every } from '../../base/runtime/clock.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { type Part, writerLeaseMs } from './commands.ts';
+import { ItemQueue } from './item-queue.ts';
+import { offsetOf } from './offsets.ts';
+import type { Sender } from './sender.ts';
+import { Writer } from './writer.ts';
+
+const renewMs = writerLeaseMs / 6;
+
+export class Writing {
+  readonly #tools: CoordinationTools;
+  readonly #sender: Sender;
+  readonly #backlog = { bytes: 0 };
+  readonly #writers = new Set<Pick<Writer<unknown>, 'abort' | 'left'>>();
+  /** The topics that have items waiting. Handles with the same name and terms share a queue. */
+  readonly #topics = new Map<string, ItemQueue<'append'>>();
+  #lastWriter = 0;
+  #stopRenewing: (() => void) | undefined;
+  #hasStopped = false;
+
+  constructor(tools: CoordinationTools, sender: Sender) {
+    this.#tools = tools;
+    this.#sender = sender;
+  }
+
+  async open<T>({ name, ...terms }: Omit<Part<'open'>, 'writer'>, signal: AbortSignal | undefined): Promise<Writer<T>> {
+    if (this.#hasStopped) throw stopped();
+    signal?.throwIfAborted();
+    const part = { name, writer: ++this.#lastWriter };
+    const writer = new Writer<T>({ sender: this.#sender, backlog: this.#backlog, part, signal });
+    this.#writers.add(writer);
+    this.#stopRenewing ??= every(this.#tools.clock, renewMs, () => void this.#renew());
+    void writer.left.then(() => {
+      if (!this.#writers.delete(writer) || this.#writers.size > 0) return;
+      this.#stopRenewing?.();
+      this.#stopRenewing = undefined;
+    });
+    await writer.open(terms);
+    return writer;
+  }
+
+  async append(part: Omit<Part<'append'>, 'items'>, value: unknown): Promise<string> {
+    if (this.#hasStopped) throw stopped();
+    const key = JSON.stringify(part);
+    const onEmpty = (): void => void this.#topics.delete(key);
+    const queue =
+      this.#topics.get(key) ??
+      new ItemQueue({ sender: this.#sender, backlog: this.#backlog, verb: 'append', part, onEmpty });
+    const { promise, items } = queue.push(value);
+    this.#topics.set(key, queue);
+    const count = items.length;
+    const [id, last] = (await promise) as [string, number];
+    return offsetOf(id, last - items.length + count);
+  }
+
+  /** Takes no more, and interrupts the open streams. The promises settle when what was taken is stored. */
+  stop(): Promise<unknown>[] {
+    this.#hasStopped = true;
+    this.#stopRenewing?.();
+    for (const writer of this.#writers) writer.abort(stopped());
+    const appended = [...this.#topics.values()].flatMap(({ stored }) => stored ?? []);
+    return [...[...this.#writers].map(({ left }) => left), ...appended];
+  }
+
+  async #renew(): Promise<void> {
+    try {
+      await this.#sender.renew();
+    } catch (error) {
+      if (!isExpected(error)) this.#tools.onError(error, 'renewing the lease of streams');
+    }
+  }
+}

@@ -1,0 +1,4 @@
+import { streamsConformance } from '../../src/conformance/streams.ts';
+import { forMeshes } from './meshes.ts';
+
+forMeshes(streamsConformance);
