@@ -43,6 +43,7 @@ import type {
 import type { AgentFeatures } from './context.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
+import type { AgentRecords } from './states/agent-records.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
 import { Fences } from './supervision/earlier-release.ts';
@@ -60,6 +61,7 @@ export interface MeshAgentsParts
     Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly registry: SupervisorParts['registry'] & Pick<Registry, 'lookup' | 'resolve' | 'watch'>;
   readonly rng: Rng;
+  readonly records: AgentRecords;
   readonly membership: Pick<Membership, 'get'>;
   readonly messaging: Messaging;
   readonly infrastructure: Infrastructure;
@@ -395,7 +397,7 @@ export class MeshAgents implements Agents, AgentKeeper {
       await this.#supervisor.drain(true);
     } finally {
       this.#supervisor.stop();
-      await this.#states.archive.stop();
+      await Promise.all([this.#parts.records.stop(), this.#states.archive.stop()]);
     }
   }
 

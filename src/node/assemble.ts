@@ -8,6 +8,7 @@ import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
 import { ScheduleDriver } from '../agents/schedules/driver.ts';
 import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
+import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
 import { MeshStreams } from '../agents/streams/mesh-streams.ts';
@@ -181,6 +182,7 @@ export async function assemble<Custom>(
           resumption: platform.resumption ?? noResumption,
           ...platform.states,
           client: coordination.tools.client,
+          records: new AgentRecords(coordination.tools),
           status: () => coordination.coordination.status(),
         });
   const outboxParts: OutboxParts = {

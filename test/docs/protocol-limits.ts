@@ -21,7 +21,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
   'docs/protocol/saved-states.md': [
     ['conflicting saves of one agent in the archive', 'maxConflicts'],
     ['time for which a deletion is kept', 'deletionMs'],
-    ['saves in one page', 'pageSaves'],
+    ['saves in one page', 'pageIds'],
     ['values that a node hands to one peer at once. The peer takes four times as many', 'maxHandedOver'],
     ['archived endings in one feed', 'maxEndings'],
   ],

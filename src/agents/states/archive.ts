@@ -11,10 +11,10 @@ import { type CommandClient, isExpected } from '../../protocols/coordination/cli
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { SavedAgent } from '../agents.ts';
-import { IdFilter } from './id-filter.ts';
+import { type ArchivedSave, filterSchema, pageSchema, savesSchema, sizeOf } from './commands.ts';
+import { IdFilter, kindMark } from './id-filter.ts';
 import { includes, maxStateBytes, type SaveName } from './lineage.ts';
 import type { OwnStore } from './own-store.ts';
-import { type ArchivedSave, filterSchema, kindMark, pageSchema, savesSchema, sizeOf } from './reducer.ts';
 
 export interface ArchiveParts {
   readonly clock: Clock;
@@ -96,7 +96,7 @@ export class Archive {
 
   /** Returns false if the archive had no state of this agent when this node last heard of it. */
   mayHave(id: AgentId): boolean {
-    if (this.#filter.has(id)) return true;
+    if (this.#filter.covers(id)) return true;
     if (this.#hasRefreshed) return false;
     // This node is new or was away, and others know more.
     const { entries } = this.#parts;
@@ -165,8 +165,8 @@ export class Archive {
   }
 
   /**
-   * Resolves with true when a quorum has the save on disk, and with false if the validators do not answer, or hold too
-   * many saves that conflict with it. Throws `LIMIT_EXCEEDED` at the quota, and `WRONG_VERSION`.
+   * Resolves with true when a quorum has the save on disk, and with false if the validators do not answer, hold too
+   * many saves that conflict with it, or have given the record to a strong run. Throws `LIMIT_EXCEEDED` at the quota, and `WRONG_VERSION`.
    */
   async save(id: AgentId, save: ArchivedSave, need: 'new' | 'open'): Promise<boolean> {
     const command = { kind: 'states.save', id, save, need };

@@ -29,6 +29,15 @@ export function setBits(block: Uint8Array, bits: readonly number[]): boolean {
   return true;
 }
 
+/** The filter also holds the kinds that have states. */
+export const kindMark = (kind: string): string => `\n${kind}`;
+
+/**
+ * These stand for all ids that begin with `KIND/`, so that a million sleeping agents do not fill the filter. There are
+ * three, because a false match would make every new agent of a kind wait.
+ */
+export const keyedMarks = (kind: string): string[] => [1, 2, 3].map((mark) => `\t${mark}${kind}`);
+
 export class IdFilter {
   /** Undefined while it is empty. */
   bytes: Uint8Array | undefined;
@@ -37,6 +46,13 @@ export class IdFilter {
     if (this.bytes === undefined) return false;
     const { block, bits } = placeOf(id);
     return hasBits(this.bytes.subarray(block * blockBytes), bits);
+  }
+
+  /** Returns whether it has the id, or the marks of a kind that the id begins with. */
+  covers(id: string): boolean {
+    if (this.bytes === undefined) return false;
+    const isMarked = ({ index }: RegExpExecArray): boolean => keyedMarks(id.slice(0, index)).every((m) => this.has(m));
+    return this.has(id) || id.matchAll(/\//g).some(isMarked);
   }
 
   /** Returns whether the filter has changed. */

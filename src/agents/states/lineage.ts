@@ -5,6 +5,9 @@
  * named by its branch and its timestamp, and lists the last save of each other branch that it accounts for. This is a
  * dotted version vector (Preguiça et al., 2010).
  *
+ * The fenced saves of an agent form one branch, whichever process makes them: the validators order them. Only its
+ * descendants include a fenced save, and it wins against every state that does not descend from it.
+ *
  * Invariants: a state is later than its ancestors, and outranks them. So the winner of all conflicts is never the
  * ancestor of a loser. A lineage includes everything that its ancestors included. Its size is bounded, at the price
  * that a full one includes all older saves. The validators use `includes` too, so a change to it is a change of format.
@@ -44,6 +47,8 @@ export interface Saved extends SaveName {
 export const maxStateBytes = 16_384;
 /** The longest `seen`. An agent opens a branch when it first saves in another process. */
 const maxSeen = 16;
+/** The branch of fenced saves. Those of processes are below it. */
+export const fencedBranch = 2 ** 32;
 
 export const stamp = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 export const lineageSchema = v.object({
@@ -65,7 +70,13 @@ const savesOf = (saved: SaveName): readonly Save[] => [
 export const savedOf = ({ state, stored, savedAt, lineage }: Saved): Saved => ({ state, stored, savedAt, lineage });
 
 /** Returns the latest timestamp in a state's lineage. */
-export const latestSave = (saved: Saved): number => Math.max(...savesOf(saved).map(([, at]) => at));
+export const latestSave = (saved: SaveName): number => Math.max(...savesOf(saved).map(([, at]) => at));
+
+export const isFenced = ({ lineage }: SaveName): boolean => lineage?.branch === fencedBranch;
+
+/** Returns the timestamp of the last fenced save that a state is or descends from, or 0. */
+export const fencedAt = (saved: SaveName): number =>
+  savesOf(saved).find(([branch]) => branch === fencedBranch)?.[1] ?? 0;
 
 export const isSameSave = (a: SaveName, b: SaveName): boolean =>
   a.savedAt === b.savedAt && lineageOf(a).branch === lineageOf(b).branch;
@@ -73,21 +84,22 @@ export const isSameSave = (a: SaveName, b: SaveName): boolean =>
 /** Returns whether `a` accounts for `b`, so that `b` can be dropped. If neither includes the other, they conflict. */
 export function includes(a: SaveName, b: SaveName): boolean {
   if (b.savedAt === 0 || isSameSave(a, b)) return true;
+  if (fencedAt(b) > fencedAt(a)) return false;
   const { seen } = lineageOf(a);
   // `b` may have been pruned. Treating it as a conflict would merge it again and again.
-  if (seen.length === maxSeen && seen.every(([, at]) => at >= b.savedAt)) return true;
+  if (seen.length === maxSeen && seen.every(([branch, at]) => at >= b.savedAt || branch === fencedBranch)) return true;
   return savesOf(a).some(([branch, at]) => branch === lineageOf(b).branch && at >= b.savedAt);
 }
 
 /** Returns the two states of a conflict, the winner first. All nodes choose the same winner. */
-export function ranked(a: Saved, b: Saved): readonly [winner: Saved, loser: Saved] {
+export function ranked<S extends SaveName>(a: S, b: S): readonly [winner: S, loser: S] {
   const [one, other] = [lineageOf(a), lineageOf(b)];
-  const byRun = one.claim - other.claim || other.claimedAt - one.claimedAt;
+  const byRun = fencedAt(b) - fencedAt(a) || one.claim - other.claim || other.claimedAt - one.claimedAt;
   return (byRun || b.savedAt - a.savedAt || one.branch - other.branch) <= 0 ? [a, b] : [b, a];
 }
 
 /** Returns `kept`, with a lineage that also includes `dropped`. */
-export function supersede(kept: Saved, dropped: Saved): Saved {
+export function supersede(kept: Saved, dropped: SaveName): Saved {
   const lineage = lineageOf(kept);
   return { ...savedOf(kept), lineage: { ...lineage, seen: pruned([...lineage.seen, ...savesOf(dropped)]) } };
 }
@@ -101,13 +113,26 @@ export function descend(parent: Saved, state: Value, by: Pick<Lineage, 'branch' 
   return { state, stored: undefined, savedAt, lineage: { branch: by.branch, claim, claimedAt, seen } };
 }
 
+/** Returns the name of a fenced save that replaces all of these. `now` is a timestamp. */
+export function fencedAfter(parents: readonly SaveName[], now: number): SaveName {
+  const [first = { savedAt: 0 }, ...others] = inRank(parents);
+  const parent = others.reduce<Saved>(supersede, { ...first, state: undefined });
+  const { savedAt, lineage } = descend(parent, undefined, { branch: fencedBranch, claim: noLineage.claim }, now);
+  return { savedAt, lineage };
+}
+
+/** Sorts conflicting saves, the winner first. */
+export const inRank = <S extends SaveName>(saves: readonly S[]): S[] =>
+  saves.toSorted((a, b) => (ranked(a, b)[0] === a ? -1 : 1));
+
 /** Returns whether a run with a lower claim than this one saved the state. */
 export const isSavedAbove = ({ lineage, savedAt }: Saved, claim: number): boolean =>
   lineage?.claimedAt === savedAt && lineage.claim < claim;
 
-/** Keeps the last save of each of the most recent branches. */
+/** Keeps the last save of the fenced branch, and of each of the most recent others. */
 function pruned(saves: readonly Save[]): readonly Save[] {
   const last = new Map<number, number>();
   for (const [branch, at] of saves) if (at > (last.get(branch) ?? 0)) last.set(branch, at);
-  return [...last].sort((a, b) => b[1] - a[1]).slice(0, maxSeen);
+  const isFencedOne = ([branch]: Save): number => Number(branch === fencedBranch);
+  return [...last].sort((a, b) => isFencedOne(b) - isFencedOne(a) || b[1] - a[1]).slice(0, maxSeen);
 }

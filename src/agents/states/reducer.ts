@@ -1,16 +1,18 @@
 /**
  * The archive: the saved states of agents that the validators keep, until the application deletes them.
  *
- * Intuition: saves arrive late and twice, because they are accepted without a quorum. So their lineages order them, not
- * their arrival. A save replaces those that it includes. Saves that conflict are all kept, for the agent's next host.
- * A deletion is a save without a state.
+ * Intuition: the saves of eventual agents arrive late and twice, because they are accepted without a quorum. So their
+ * lineages order them, not their arrival. A save replaces those that it includes. Saves that conflict are all kept, for
+ * the agent's next host. A deletion is a save without a state.
+ *
+ * A strong agent *takes* its record, and gets all saves with a token. Until it lets go, only saves with that token
+ * enter. So each of them replaces all that was there.
  *
  * Invariant: no save of an agent includes another one that is kept.
  */
-import * as v from 'valibot';
-import { valueBytes } from '../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { msToStamp } from '../../base/runtime/hlc.ts';
 import { type Answer, done, refused } from '../../protocols/coordination/machine/context.ts';
-import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
 import type {
   Need,
   RowCommandContext,
@@ -18,143 +20,245 @@ import type {
   RowDeadline,
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
-import { type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import { bytesOf, name, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
-import { blockBytes, filterBytes, placeOf, setBits } from './id-filter.ts';
-import { includes, isSameSave, lineageSchema, type SaveName } from './lineage.ts';
+import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+import { type ArchivedSave, type Command, type CommandOf, commands, type Query, queries, sizeOf } from './commands.ts';
+import {
+  asHolder,
+  attempts,
+  compareTurns,
+  endSession,
+  enter,
+  forgetOrphan,
+  isWithdrawn,
+  lease,
+  letGo,
+  lossesOf,
+  onTimer,
+  pageOfOrphans,
+  putHold,
+  type Session,
+  sessionOf,
+  validHoldOf,
+  withdraw,
+  withdrawnFrom,
+} from './holds.ts';
+import { keyedMarks, kindMark } from './id-filter.ts';
+import { fencedAfter, fencedAt, includes, inRank, isFenced, isSameSave } from './lineage.ts';
+import {
+  addToFilter,
+  countOf,
+  deletionMs,
+  exists,
+  filterOf,
+  forgetDeletion,
+  hasSaves,
+  inputs,
+  type Kept,
+  pageOfSaves,
+  published,
+  putSave,
+  savesOf,
+} from './saves.ts';
 
 /** The most conflicting saves of one agent. They fit into one answer. */
 export const maxConflicts = 3;
-/** How long a deletion is remembered, so that an earlier save that arrives late stays deleted. Milliseconds. */
-export const deletionMs = 24 * 60 * 60_000;
-/** The most saves in a page of the list. Their ids and kinds fit into one answer. */
-const pageSaves = 100;
-
-const save = v.strictObject({
-  kind: name,
-  savedAt: whole(1),
-  lineage: v.optional(lineageSchema),
-  /** Encoded, or a reference. */
-  state: v.optional(storedValue),
-});
-const command = v.strictObject({
-  kind: v.literal('states.save'),
-  id: name,
-  save,
-  need: v.picklist(['new', 'open']),
-});
-const query = v.variant('kind', [
-  v.strictObject({ kind: v.literal('states.get'), id: name }),
-  v.strictObject({
-    kind: v.literal('states.page'),
-    prefix: v.pipe(v.string(), v.maxLength(maxNameLength)),
-    after: v.optional(name),
-  }),
-  /** The answer has no bytes if `version` is still that of the filter. */
-  v.strictObject({ kind: v.literal('states.filter'), version: whole() }),
-]);
-
-export interface ArchivedSave extends SaveName {
-  readonly kind: string;
-  readonly state?: Uint8Array | undefined;
-}
-
-type Command = v.InferOutput<typeof command>;
-type Query = v.InferOutput<typeof query>;
-
-/** `until` is set on a deletion. */
-const saves = table<readonly [id: string, branch: number], readonly [save: Command['save'], until?: number]>(
-  'states.save',
-);
-const filter = table<[block: number], Uint8Array>('states.filter');
-/** The number of changes of the filter. */
-const filterVersion = table<[], number>('states.version');
-
-const deadlineOf = (id: string, at: number): RowDeadline => ({ at, key: id, kind: 'retention' });
+/** The most ids in a page of a list, or in one deletion. With their kinds and holders, they fit into one answer. */
+const pageIds = 100;
 
 export class ArchiveReducer implements RowReducer<Command, Query> {
   readonly name = 'states';
-  readonly commands = command;
-  readonly queries = query;
+  readonly commands = commands;
+  readonly queries = queries;
 
-  needOf({ save, need }: Command): Need {
-    return save.state === undefined ? 'end' : need;
+  needOf(command: Command): Need {
+    if (command.kind === 'states.take') return command.mode === 'create' ? 'new' : 'open';
+    return 'save' in command && command.save.state !== undefined ? command.need : 'end';
   }
 
-  apply({ id, save }: Command, context: RowCommandContext): Answer {
-    const { rows } = context;
-    const kept = [...rows.range(saves, [id])];
-    if (kept.some(([, [other]]) => !isSameSave(other, save) && replaces(other, save))) return done();
-    const rivals = kept.filter(([, [other]]) => !replaces(save, other));
-    if (rivals.length >= maxConflicts) return refused('CONFLICT', { id });
-    for (const row of kept) if (!rivals.includes(row)) rows.delete(saves, row[0]);
-    const payer = { node: context.client, name: save.kind };
-    const key = [id, save.lineage?.branch ?? 0] as const;
-    if (save.state === undefined) {
-      const until = context.time + deletionMs;
-      rows.put(saves, key, [save, until], payer);
-      context.schedule(deadlineOf(id, until), payer);
-      return done();
+  apply(command: Command, context: RowCommandContext): Answer {
+    switch (command.kind) {
+      case 'states.save':
+        return file(command, context);
+      case 'states.write':
+        return write(command, context);
+      case 'states.delete':
+        return done(erase(command.id, savesOf(context.rows, command.id), context));
+      case 'states.clear':
+        return clear(command, context);
+      case 'states.close': {
+        const session = sessionOf(context.rows, context.client);
+        if (session && compareTurns(session.turn, command.turn) === 0) endSession(session, true, context);
+        return done();
+      }
+      default:
+        return inSession(command, context);
     }
-    rows.put(saves, key, [save], payer);
-    for (const text of [id, kindMark(save.kind)]) {
-      const { block, bits } = placeOf(text);
-      const bytes = Uint8Array.from(rows.get(filter, [block]) ?? new Uint8Array(blockBytes));
-      if (!setBits(bytes, bits)) continue;
-      rows.put(filter, [block], bytes, payer);
-      rows.put(filterVersion, [], (rows.get(filterVersion, []) ?? 0) + 1, payer);
-    }
-    return done();
   }
 
   query(query: Query, rows: RowReader): Answer {
-    if (query.kind === 'states.get') return done([...rows.range(saves, [query.id]).map(([, [save]]) => save)]);
-    if (query.kind === 'states.page') return done(page(rows, query));
-    const version = rows.get(filterVersion, []) ?? 0;
-    if (version === query.version || version === 0) return done({ version });
-    const bytes = new Uint8Array(filterBytes);
-    for (const [[block], bits] of rows.range(filter, [])) bytes.set(bits, block * blockBytes);
-    return done({ version, bytes });
+    switch (query.kind) {
+      case 'states.get':
+        return done(published(savesOf(rows, query.id)));
+      case 'states.filter':
+        return done(filterOf(rows, query.version));
+      case 'states.record':
+        return done(recordOf(rows, query.id, savesOf(rows, query.id)));
+      case 'states.count':
+        return done(countOf(rows, query.of));
+      case 'states.orphans':
+        return done(pageOfOrphans(rows, query.of, query.after));
+      default:
+        return page(query, rows);
+    }
   }
 
-  expire({ key, at }: RowDeadline, { rows }: RowContext): void {
-    for (const [row, [, until]] of rows.range(saves, [key as string])) if (until === at) rows.delete(saves, row);
+  expire(deadline: RowDeadline, context: RowContext): void {
+    if (deadline.kind === 'timer') onTimer(deadline, context);
+    else forgetDeletion(deadline, context);
+  }
+
+  lost(node: NodeId, epoch: number, context: RowContext): void {
+    const session = sessionOf(context.rows, node);
+    if (session !== undefined && session.turn[0] <= epoch) endSession(session, false, context);
   }
 
   isBlank(rows: RowReader): boolean {
-    return rows.first(saves, []) === undefined;
+    return !hasSaves(rows);
   }
 }
 
-/** Lists each id once, with the size of its conflicting saves together. */
-function page(rows: RowReader, { prefix, after }: Query & { kind: 'states.page' }): v.InferOutput<typeof pageSchema> {
-  const found = new Map<string, [id: string, kind: string, bytes: number]>();
-  const listed = () => [...found.values()].filter(([, , bytes]) => bytes > 0);
-  for (const [[id], [save]] of rows.range(saves, [], {
-    from: [prefix],
-    after: after === undefined ? undefined : [after],
-  })) {
-    if (!id.startsWith(prefix)) break;
-    if (found.size === pageSaves && !found.has(id)) return { saves: listed(), next: [...found.keys()].at(-1) };
-    found.set(id, [id, save.kind, (found.get(id)?.[2] ?? 0) + sizeOf(save)]);
+/** Stores a save without a token. */
+function file({ id, save }: CommandOf<'save'>, context: RowCommandContext): Answer {
+  const before = savesOf(context.rows, id);
+  if (before.some((other) => (isSameSave(other, save) ? isFenced(other) : replaces(other, save)))) return done();
+  const stay = before.filter((other) => !replaces(save, other));
+  if (stay.length >= maxConflicts || validHoldOf(context.rows, id) !== undefined) return refused('CONFLICT', { id });
+  if (save.state === undefined) {
+    putSave(id, { ...save, until: context.time + deletionMs }, { before, stay }, context);
+    return done();
   }
-  return { saves: listed() };
+  putSave(id, save, { before, stay }, context);
+  addToFilter([id, kindMark(save.kind)], { node: context.client, name: save.kind }, context);
+  return done();
 }
 
-/** An id has one kind at a time. */
+/** An id has one kind at a time. But a fenced save gives way only to a state that knew of it. */
 const replaces = (a: ArchivedSave, b: ArchivedSave): boolean =>
-  a.kind === b.kind ? includes(a, b) : a.savedAt > b.savedAt;
+  a.kind === b.kind ? includes(a, b) : a.savedAt > b.savedAt && fencedAt(a) >= fencedAt(b);
 
-/** The filter also holds the kinds that have states. */
-export const kindMark = (kind: string): string => `\n${kind}`;
+/** Stores a fenced save. */
+function write({ id, token, save }: CommandOf<'write'>, context: RowCommandContext): Answer {
+  const { rows, client } = context;
+  const hold = validHoldOf(rows, id);
+  if (hold?.token !== token || hold.node !== client) {
+    const isDeleted = isWithdrawn(rows, sessionOf(rows, client)?.number ?? 0, id);
+    return refused('STALE_TOKEN', { id, token, isDeleted });
+  }
+  const { kind } = hold;
+  const before = savesOf(rows, id);
+  // It is a copy, or a later save has overtaken it.
+  if (before.some((other) => other.kind === kind && fencedAt(other) >= save.savedAt)) return done();
+  putSave(id, { ...save, kind }, { before }, context);
+  if (!before.some((other) => other.kind === kind && isFenced(other) && other.state !== undefined)) {
+    const isKeyed = hold.losses !== undefined && id.startsWith(`${kind}/`);
+    addToFilter([kindMark(kind), ...(isKeyed ? keyedMarks(kind) : [id])], { node: client, name: kind }, context);
+  }
+  return done();
+}
 
-export const sizeOf = ({ state }: ArchivedSave): number => (state === undefined ? 0 : valueBytes(state));
+function inSession(command: CommandOf<'attend' | 'take' | 'release'>, context: RowCommandContext): Answer {
+  const { rows } = context;
+  const session = enter(command.turn, context);
+  if (session === undefined) return refused('IDENTITY_IN_USE');
+  if (command.kind === 'states.take') return take(command, session, context);
+  const { number } = session;
+  if (command.kind === 'states.attend') {
+    lease(session, context);
+    return done({ session: number, withdrawn: withdrawnFrom(rows, number) });
+  }
+  const { id, attempt, isUnfinished, isDoubtful } = command;
+  const last = rows.get(attempts, [number, id]) ?? 0;
+  if (last > attempt) return done(number);
+  letGo(session, id, isUnfinished, context);
+  if (isDoubtful) rows.put(attempts, [number, id], attempt, asHolder(session.node));
+  else rows.delete(attempts, [number, id]);
+  return done(number);
+}
 
-// Schemas for clients.
+function take(command: CommandOf<'take'>, { node, number: session }: Session, context: RowCommandContext): Answer {
+  const { id, of: kind, mode, attempt } = command;
+  const { rows } = context;
+  let hold = validHoldOf(rows, id);
+  if (hold !== undefined && hold.session !== session) return refused('CONFLICT', { id, node: hold.node });
+  const last = rows.get(attempts, [session, id]) ?? 0;
+  // The holder has given this attempt up, or the record was deleted.
+  if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
+  const before = savesOf(rows, id);
+  if (hold === undefined || attempt > last) {
+    const losses = lossesOf(kind, id, context);
+    const refusal = mode === 'supervised' ? undefined : admit(command, before, losses !== undefined, context);
+    if (refusal !== undefined) return refusal;
+    const counted = mode === 'supervised' ? undefined : (losses ?? 0);
+    const token = command.token ?? context.nextToken();
+    hold = { kind, node, session, token, losses: counted, since: context.time };
+    putHold(id, hold, context);
+    if (losses !== undefined) forgetOrphan(kind, id, context);
+    rows.put(attempts, [session, id], attempt, { node, name: kind });
+  }
+  const saves = published(before.filter((save) => save.kind === kind));
+  return done({ session, token: hold.token, losses: hold.losses ?? 0, input: rows.get(inputs, [id]), saves });
+}
 
-export const savesSchema = v.array(v.object(save.entries));
-export const pageSchema = v.object({
-  saves: v.array(v.tuple([v.string(), v.string(), whole()])),
-  next: v.optional(v.string()),
-});
-export const filterSchema = v.object({ version: whole(), bytes: v.optional(bytesOf(filterBytes)) });
+/** Creates the record if that is wanted. Returns a refusal if it may not be taken. */
+function admit(
+  { id, of: kind, mode, input }: CommandOf<'take'>,
+  before: readonly Kept[],
+  isOrphan: boolean,
+  context: RowCommandContext,
+): Answer | undefined {
+  const existing = before.filter(exists);
+  if (mode === 'orphan' && !isOrphan) return refused('NOT_FOUND', { id });
+  if (existing.some((save) => save.kind === kind)) return undefined;
+  if (existing[0] !== undefined) return refused('ALREADY_REGISTERED', { id, kind: existing[0].kind });
+  if (mode !== 'create') return refused('NOT_FOUND', { id });
+  // A deletion becomes the empty state of the new agent, so that late saves of the deleted one stay out.
+  const [deletion] = inRank(before.filter((save) => save.kind === kind));
+  const stay = before.filter((save) => save !== deletion && save.kind === kind);
+  putSave(id, { kind, savedAt: 0, ...deletion, until: undefined }, { before, stay }, context);
+  if (input !== undefined) context.rows.put(inputs, [id], input, { node: context.client, name: kind });
+  return undefined;
+}
+
+/** Returns whether the agent existed, or was held. */
+function erase(id: string, before: readonly Kept[], context: RowCommandContext): boolean {
+  const wasHeld = withdraw(id, context);
+  const [existing] = inRank(before.filter(exists));
+  if (existing === undefined) return wasHeld;
+  const deletion = { ...fencedAfter(before, msToStamp(context.time)), until: context.time + deletionMs };
+  putSave(id, { ...deletion, kind: existing.kind }, { before }, context);
+  return true;
+}
+
+function clear({ of, prefix, after }: CommandOf<'clear'>, context: RowCommandContext): Answer {
+  const { found, next } = pageOfSaves(context.rows, prefix, after, pageIds);
+  const meant = [...found].filter(([, kept]) => kept.some((save) => exists(save) && save.kind === of));
+  for (const [id, kept] of meant) erase(id, kept, context);
+  return done({ deleted: meant.length, next });
+}
+
+/** Describes an agent that exists. Its size is that of its conflicting saves together. */
+function recordOf(rows: RowReader, id: string, kept: readonly Kept[]) {
+  const [first] = inRank(kept.filter(exists));
+  if (first === undefined) return undefined;
+  const bytes = kept.reduce((sum, save) => sum + sizeOf(save), 0);
+  return [id, first.kind, bytes, bytes === 0 ? 0 : first.savedAt, validHoldOf(rows, id)?.node] as const;
+}
+
+function page(query: Query & { kind: 'states.page' | 'states.records' }, rows: RowReader): Answer {
+  const { found, next } = pageOfSaves(rows, query.prefix, query.after, pageIds);
+  const more = next === undefined ? {} : { next };
+  const ofKind = (save: Kept): boolean => query.kind === 'states.page' || save.kind === query.of;
+  const records = [...found].map(([id, kept]) => recordOf(rows, id, kept.filter(ofKind))).filter((one) => !!one);
+  if (query.kind === 'states.records') return done({ records, ...more });
+  return done({ saves: records.flatMap(([id, kind, bytes]) => (bytes > 0 ? [[id, kind, bytes]] : [])), ...more });
+}

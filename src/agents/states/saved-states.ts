@@ -11,10 +11,10 @@ import { decodeStored } from '../../protocols/coordination/client/answers.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import { Slots } from '../workflows/slots.ts';
 import type { Archive } from './archive.ts';
+import type { ArchivedSave } from './commands.ts';
 import { maxStateBytes, type Saved, type SaveName } from './lineage.ts';
 import { isShort, type OwnStore } from './own-store.ts';
 import { maxHandedOver, type StatePeers } from './peers.ts';
-import type { ArchivedSave } from './reducer.ts';
 
 export interface SavedStatesParts {
   readonly store: OwnStore;

@@ -121,8 +121,9 @@ export class RunStates {
   /** As `AgentContext.save`. */
   async save(run: Run, state: Value): Promise<void> {
     const bytes = this.#encode(run, run.saved, state);
-    if (!run.isSaving && this.#specs.hasRoomFor(bytes.length)) this.#saveInline(run, state, bytes.length);
-    else await run.saveInTurn(bytes, (latest) => this.#saveEncoded(run, latest));
+    if (run.saves.last === undefined && this.#specs.hasRoomFor(bytes.length))
+      this.#saveInline(run, state, bytes.length);
+    else await run.saves.save(bytes, (latest) => this.#saveEncoded(run, latest));
     await this.#parts.settled({ gathers: true });
   }
 

@@ -12,6 +12,7 @@ import type { LostEvent, Registration, Registry } from '../../protocols/registry
 import type { Agents, RunContext } from '../agents.ts';
 import type { RunFactory } from '../context.ts';
 import type { Saved } from '../states/lineage.ts';
+import { SaveTurns } from '../states/save-turns.ts';
 import type { KindTerms } from './kind-options.ts';
 import { claimStamp, type Spec } from './spec.ts';
 
@@ -60,6 +61,7 @@ export class Run {
   lostAt: number | undefined;
   /** The state that the agent started from or saved last; undefined until its factory is called. */
   saved: Saved | undefined;
+  readonly saves = new SaveTurns();
   /** When the agent became callable (`clock.now`). */
   #calledSince: number | undefined;
   readonly #left = Promise.withResolvers<void>();
@@ -69,10 +71,6 @@ export class Run {
   #token: number | undefined;
   #isMade = false;
   #ending: Promise<void> | undefined;
-  /** Settles when the last save that takes its turn has. */
-  #saving: Promise<void> | undefined;
-  /** The save that waits for its turn. */
-  #nextSave: { state: Uint8Array; readonly done: Promise<void> } | undefined;
 
   constructor(id: AgentId, spec: Spec, tools: RunTools, port: RunPort) {
     this.id = id;
@@ -129,30 +127,6 @@ export class Run {
   async end(reason: Error): Promise<void> {
     this.#ending ??= this.#end(reason);
     await this.#ending;
-  }
-
-  get isSaving(): boolean {
-    return this.#saving !== undefined;
-  }
-
-  /** Writes a state after the one that is being written. Of the states that wait, only the latest is written. */
-  saveInTurn(state: Uint8Array, write: (state: Uint8Array) => Promise<void>): Promise<void> {
-    if (this.#nextSave !== undefined) {
-      this.#nextSave.state = state;
-      return this.#nextSave.done;
-    }
-    const begin = (): Promise<void> => {
-      this.#nextSave = undefined;
-      return write(next.state);
-    };
-    const next = { state, done: (this.#saving ?? Promise.resolve()).then(begin) };
-    const leave = (): void => {
-      if (this.#saving === saving) this.#saving = undefined;
-    };
-    const saving: Promise<void> = next.done.then(leave, leave);
-    this.#saving = saving;
-    this.#nextSave = next;
-    return next.done;
   }
 
   /** How long it has been callable. Milliseconds. */
@@ -231,7 +205,7 @@ export class Run {
     // Even when running calls have used up the time: the agent must close what it has opened.
     await waitFor(this.#dispose(this.#handler));
     // A save counts even if the agent has not awaited it.
-    await this.#saving;
+    await this.saves.last;
   }
 
   async #dispose(handler: AgentHandler | undefined): Promise<void> {

@@ -12,7 +12,7 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Assembly } from '../parts.ts';
 
-export interface AgentsParts extends Pick<MeshAgentsParts, 'client' | 'status' | 'store' | 'peers'> {
+export interface AgentsParts extends Pick<MeshAgentsParts, 'client' | 'records' | 'status' | 'store' | 'peers'> {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;

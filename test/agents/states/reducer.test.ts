@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import type { ArchivedSave } from '../../../src/agents/states/commands.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
 import { descend, includes, type Saved } from '../../../src/agents/states/lineage.ts';
-import { type ArchivedSave, ArchiveReducer, deletionMs, maxConflicts } from '../../../src/agents/states/reducer.ts';
+import { ArchiveReducer, maxConflicts } from '../../../src/agents/states/reducer.ts';
+import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../src/base/encoding/payload.ts';
 import { CoordinationMachine } from '../../../src/protocols/coordination/machine/machine.ts';

@@ -1,6 +1,7 @@
 /** Commands to every part of the coordination machine, over few names, nodes and values, so that they meet; some of them odd. */
 import fc from 'fast-check';
 import type { Due } from '../../../../src/agents/schedules/commands.ts';
+import { fencedAfter } from '../../../../src/agents/states/lineage.ts';
 import { decodeValue, encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
@@ -100,7 +101,7 @@ export class Known {
     const { kind, id, at } = command as { kind: string; id: string; at?: { id: string } };
     const fields = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, number>>;
     const learnt: Record<string, number | undefined> = {
-      [`token ${client} ${id}`]: kind === 'grant.acquire' ? fields['token'] : undefined,
+      [`token ${client} ${id}`]: kind === 'grant.acquire' || kind === 'states.take' ? fields['token'] : undefined,
       [`session ${client}`]: kind === 'names.open' ? (value as number) : undefined,
       [`name ${id}`]: kind === 'names.claim' ? (value as number) : undefined,
       [`opening ${id}`]: kind === 'auction.open' ? fields['opening'] : undefined,
@@ -180,6 +181,7 @@ const stored = anyValue.map((value) => encodeValue(value)).filter(({ length }) =
 const ms = fc.constantFrom(1_000, 60_000, 60_000);
 /** 0: the one that is right there (`Known`). */
 const token = fc.oneof({ weight: 6, arbitrary: fc.constant(0) }, whole(60));
+const turn = fc.tuple(whole(2), whole(2));
 const nonce = whole(2).map((n) => new Uint8Array(32).fill(n));
 const maybe = <T>(key: string, value: fc.Arbitrary<T>) =>
   fc.option(value, { nil: undefined }).map((v) => (v === undefined ? {} : { [key]: v }));
@@ -332,6 +334,19 @@ const command: fc.Arbitrary<Value> = fc.oneof(
       { requiredKeys: ['kind', 'savedAt'] },
     ),
   }),
+  make('states.take', {
+    ...{ turn, attempt: whole(3), id: name, of: name, input: stored },
+    mode: fc.constantFrom('create', 'create', 'existing', 'orphan', 'supervised'),
+  }),
+  make('states.write', {
+    ...{ id: name, token, need: fc.constantFrom('new', 'open') },
+    save: fc.tuple(whole(9), stored).map(([at, state]) => ({ ...fencedAfter([], at), state })),
+  }),
+  make('states.release', { turn, attempt: whole(3), id: name, isUnfinished: fc.boolean(), isDoubtful: fc.boolean() }),
+  make('states.attend', { turn }),
+  make('states.close', { turn }),
+  make('states.delete', { id: name }),
+  make('states.clear', { of: name, prefix: fc.constantFrom('', 'a') }),
   make('names.open', { nonce: name, leaseMs: ms }),
   make('names.renew', { session: token }),
   make('names.claim', { session: token, id: name, attempt: fc.nat(3) }),

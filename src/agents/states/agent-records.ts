@@ -1,0 +1,236 @@
+/** Implements `Records`. There is one for each node. */
+import * as v from 'valibot';
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { stampToMs } from '../../base/runtime/hlc.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { accepted, decodeStored, isReleased, understood } from '../../protocols/coordination/client/answers.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { Answer } from '../../protocols/coordination/machine/context.ts';
+import {
+  type ArchivedSave,
+  type CommandOf,
+  clearedSchema,
+  maxRecordInputBytes,
+  orphansSchema,
+  orphanTopic,
+  recordSchema,
+  recordsSchema,
+  takenSchema,
+} from './commands.ts';
+import { RecordHold } from './held-record.ts';
+import { inRank } from './lineage.ts';
+import { RecordSession, type RecordTools } from './record-session.ts';
+import type { Orphan, RecordInfo, RecordListOptions, Records, TakeOptions, Taking } from './records.ts';
+
+type Wanted = Pick<CommandOf<'take'>, 'id' | 'of' | 'mode' | 'input' | 'token'>;
+
+/** What a take has found, before any state is loaded. */
+export type Holding =
+  | Exclude<Taking, { outcome: 'taken' }>
+  | {
+      readonly outcome: 'taken';
+      readonly record: RecordHold;
+      readonly saves: readonly ArchivedSave[];
+      readonly input: Uint8Array | undefined;
+    };
+
+export class AgentRecords implements Records {
+  readonly orphanTopic: (kind: string) => string = orphanTopic;
+  readonly #tools: RecordTools;
+  #session: RecordSession | undefined;
+  #turns = 0;
+  #attempts = 0;
+  #hasStopped = false;
+
+  constructor(tools: RecordTools) {
+    this.#tools = tools;
+  }
+
+  async take(id: AgentId, kind: string, options: TakeOptions = {}): Promise<Taking> {
+    const { onlyIfExists, onlyIfOrphan, signal, timeoutMs } = options;
+    const patience = { signal, timeoutMs };
+    const mode = onlyIfOrphan === true ? 'orphan' : onlyIfExists === true ? 'existing' : 'create';
+    const wanted = { id, of: kind, mode, input: encodeInput(id, options.input) } as const;
+    const holding = await this.hold(wanted, patience).catch(async (error: unknown) => {
+      if (mode !== 'create' || !isQuorateError(error, 'LIMIT_EXCEEDED')) throw error;
+      // At the quota, agents that exist still wake.
+      const existing = await this.hold({ ...wanted, mode: 'existing' }, patience);
+      if (existing.outcome === 'absent') throw error;
+      return existing;
+    });
+    if (holding.outcome !== 'taken') return holding;
+    const { record, saves, input } = holding;
+    try {
+      record.startWith(input && decodeStored(input), await this.#stateOf(kind, saves, options));
+    } catch (error) {
+      void record.release({ isUnfinished: true });
+      // It was deleted while its state was loaded.
+      if (isReleased(error)) return this.take(id, kind, options);
+      throw error;
+    }
+    return { outcome: 'taken', record };
+  }
+
+  /** Like `take`, but leaves the saves to the caller. */
+  hold(wanted: Wanted, options: OrderingOptions): Promise<Holding> {
+    let record: RecordHold | undefined;
+    const takeOnce = async (within: OrderingOptions): Promise<Holding> => {
+      for (let other = this.#heldHere(wanted.id); other !== undefined && other !== record; ) {
+        if (other.releasing === undefined) return { outcome: 'held', node: this.#tools.self };
+        await untilAborted(other.releasing, within.signal);
+        other = this.#heldHere(wanted.id);
+      }
+      const session = this.#open();
+      if (record?.isHeld !== true)
+        record = new RecordHold(this.#tools, session, { id: wanted.id, kind: wanted.of, attempt: ++this.#attempts });
+      const { attempt, isDoubtful } = record;
+      record.isDoubtful = true;
+      const command = { kind: 'states.take', turn: session.turn, attempt, ...wanted };
+      const answer = await this.#tools.client.submit(command, within).catch((error: unknown) => {
+        if (record !== undefined && isUnsent(error)) record.isDoubtful = isDoubtful;
+        throw error;
+      });
+      record.isDoubtful = isDoubtful;
+      return holdingOf(answer, record, session);
+    };
+    const giveUp = (): void => {
+      if (record?.isDoubtful === true) void record.release({ isUnfinished: true });
+      else record?.drop();
+    };
+    return this.#tools.client.retry(takeOnce, options).then(
+      (holding) => {
+        if (holding.outcome !== 'taken') giveUp();
+        return holding;
+      },
+      (error: unknown) => {
+        giveUp();
+        throw error;
+      },
+    );
+  }
+
+  async get(id: AgentId, options?: OrderingOptions): Promise<RecordInfo | undefined> {
+    const answer = await this.#tools.client.query({ kind: 'states.record', id }, options);
+    const record = understood(v.optional(recordSchema), accepted(answer));
+    return record && infoOf(record);
+  }
+
+  async *list(
+    kind: string,
+    { prefix = '', after, ...options }: RecordListOptions = {},
+  ): AsyncGenerator<RecordInfo, void> {
+    const query = { kind: 'states.records', of: kind, prefix, after };
+    for await (const { records } of this.#tools.client.pages(query, recordsSchema, ({ next }) => next, options)) {
+      yield* records.map(infoOf);
+    }
+  }
+
+  async count(kind: string, options?: OrderingOptions): Promise<number> {
+    return understood(
+      v.number(),
+      accepted(await this.#tools.client.query({ kind: 'states.count', of: kind }, options)),
+    );
+  }
+
+  async *orphans(kind: string, options?: OrderingOptions): AsyncGenerator<Orphan, void> {
+    const query = { kind: 'states.orphans', of: kind };
+    for await (const { orphans } of this.#tools.client.pages(query, orphansSchema, ({ next }) => next, options)) {
+      for (const [id, losses] of orphans) yield { id, losses };
+    }
+  }
+
+  /** It is sent once: a copy could delete the next agent with this id. */
+  async delete(id: AgentId, options?: OrderingOptions): Promise<boolean> {
+    const before = this.#heldHere(id);
+    const isTaken = (before?.token ?? 0) > 0;
+    const answer = await this.#tools.client.submit({ kind: 'states.delete', id }, options);
+    const existed = understood(v.boolean(), accepted(answer));
+    if (isTaken) before?.lose('withdrawn');
+    return existed;
+  }
+
+  async deleteAll(kind: string, { prefix = '', ...options }: Omit<RecordListOptions, 'after'> = {}): Promise<number> {
+    let [all, after]: [number, string | undefined] = [0, undefined];
+    do {
+      const answer = await this.#tools.client.submit({ kind: 'states.clear', of: kind, prefix, after }, options);
+      const { deleted, next }: v.InferOutput<typeof clearedSchema> = understood(clearedSchema, accepted(answer));
+      all += deleted;
+      after = next;
+    } while (after !== undefined);
+    return all;
+  }
+
+  async stop(): Promise<void> {
+    this.#hasStopped = true;
+    const records = [...(this.#session?.members.values() ?? [])] as RecordHold[];
+    await Promise.all(records.map(({ saving }) => saving));
+    await this.#session?.close('stopped');
+  }
+
+  #heldHere(id: AgentId): RecordHold | undefined {
+    return this.#session?.isOver === false ? (this.#session.members.get(id) as RecordHold | undefined) : undefined;
+  }
+
+  #open(): RecordSession {
+    if (this.#hasStopped) throw stopped();
+    if (this.#session?.isOver !== false)
+      this.#session = new RecordSession(this.#tools, [this.#tools.epoch, ++this.#turns]);
+    return this.#session;
+  }
+
+  /** Returns the state of the winning save, merged with the others. */
+  async #stateOf(kind: string, saves: readonly ArchivedSave[], { merge, signal }: TakeOptions): Promise<Value> {
+    const { client, onError } = this.#tools;
+    const [winner, ...losers] = inRank(saves);
+    if (winner?.state === undefined) return undefined;
+    let state = await client.loadValue<Value>(winner.state, { signal });
+    for (const loser of losers) {
+      if (merge === undefined || loser.state === undefined) continue;
+      const other = await client.loadValue<Value>(loser.state, { signal });
+      try {
+        state = merge(decodeStored(encodeLarge('A merged state', state)), other);
+      } catch (error) {
+        onError(error, `merge of the kind '${kind}'`);
+      }
+    }
+    return state;
+  }
+}
+
+const isUnsent = (error: unknown): boolean =>
+  error instanceof QuorateError && ['NO_QUORUM', 'NO_VALIDATORS', 'REJECTED', 'WRONG_VERSION'].includes(error.code);
+
+function holdingOf(answer: Answer, record: RecordHold, session: RecordSession): Holding {
+  const { id, kind } = record;
+  if (!answer.ok && answer.code === 'CONFLICT') return { outcome: 'held', node: answer.data['node'] as NodeId };
+  if (!answer.ok && answer.code === 'NOT_FOUND') return { outcome: 'absent' };
+  const taken = answer.ok ? understood(takenSchema, answer.value) : undefined;
+  if (taken !== undefined) session.confirm(taken.session);
+  if (!record.isHeld) {
+    const text = `This node's lease ended while it took the record of agent '${id}'. Try again.`;
+    throw new QuorateError('UNKNOWN_OUTCOME', text, { id });
+  }
+  accepted(answer, {
+    ALREADY_REGISTERED: (data) =>
+      `Agent '${id}' cannot be started as '${kind}': the id has a state of the kind '${String(data['kind'])}'. Delete that, or choose another id.`,
+    IDENTITY_IN_USE: () => 'A later process with the key of this node holds agents. Give each process its own key.',
+  });
+  const { token, losses, saves, input } = taken as NonNullable<typeof taken>;
+  Object.assign(record, { token, losses }).replace(saves);
+  return { outcome: 'taken', record, saves, input };
+}
+
+function encodeInput(id: AgentId, input: Value): Uint8Array | undefined {
+  if (input === undefined) return undefined;
+  const bytes = encodeLarge(`The input of agent '${id}'`, input);
+  if (bytes.length <= maxRecordInputBytes) return bytes;
+  const text = `The input of agent '${id}' takes ${bytes.length} bytes, and ${maxRecordInputBytes} is the limit. Give it a reference to large data.`;
+  throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: bytes.length, limit: maxRecordInputBytes });
+}
+
+function infoOf([id, kind, bytes, stamp, node]: v.InferOutput<typeof recordSchema>): RecordInfo {
+  return { id, kind, node, bytes, savedAt: stamp === 0 ? undefined : stampToMs(stamp) };
+}

@@ -1,0 +1,116 @@
+/** The commands, queries and answers of the archive and of the records of strong agents. */
+import * as v from 'valibot';
+import { valueBytes } from '../../base/encoding/value-reference.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { maxNameLength } from '../../protocols/coordination/machine/limits.ts';
+import { bytesOf, knownNode, name, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
+import { filterBytes } from './id-filter.ts';
+import { isFenced, lineageSchema, type SaveName } from './lineage.ts';
+
+/** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
+export const leaseMs = 10_000;
+/** The largest input, in encoded bytes. It fits into one answer with the most conflicting saves. */
+export const maxRecordInputBytes = 16_384;
+
+/** Has an event when the kind has new orphans. */
+export const orphanTopic = (kind: string): string => `states/orphans/${kind}`;
+/** Tells a node the id and the token of each record that was deleted while it held it. */
+export const holderTopic = (node: NodeId): string => `states/holder/${node}`;
+
+const save = v.strictObject({
+  kind: name,
+  savedAt: whole(1),
+  lineage: v.optional(lineageSchema),
+  /** Encoded, or a reference. */
+  state: v.optional(storedValue),
+});
+const need = v.picklist(['new', 'open']);
+const prefix = v.pipe(v.string(), v.maxLength(maxNameLength));
+/** The epoch of the process, and its count of sessions. A later turn ends the node's earlier session. */
+const turn = v.strictTuple([whole(), whole()]);
+/** Rises with each take of a process. A resent take keeps its number. */
+const attempt = whole(1);
+
+export const commands = v.variant('kind', [
+  v.strictObject({ kind: v.literal('states.save'), id: name, save, need }),
+  /** Renews the lease. Like `take` and `release`, it opens the session if necessary. */
+  v.strictObject({ kind: v.literal('states.attend'), turn }),
+  v.strictObject({ kind: v.literal('states.close'), turn }),
+  v.strictObject({
+    kind: v.literal('states.take'),
+    turn,
+    attempt,
+    id: name,
+    of: name,
+    /** `supervised`: a spec knows the agent. So its record begins with its first save, and is never an orphan. */
+    mode: v.picklist(['create', 'existing', 'orphan', 'supervised']),
+    /** That of the agent's name, so that a supervised run has only one. Default: a new one. */
+    token: v.optional(whole(1)),
+    input: v.optional(v.pipe(storedValue, v.maxLength(maxRecordInputBytes))),
+  }),
+  v.strictObject({
+    kind: v.literal('states.write'),
+    id: name,
+    token: whole(),
+    save: v.pipe(
+      v.strictObject({ savedAt: whole(1), lineage: lineageSchema, state: storedValue }),
+      v.check((given) => isFenced(given)),
+    ),
+    need,
+  }),
+  v.strictObject({
+    kind: v.literal('states.release'),
+    turn,
+    attempt,
+    id: name,
+    isUnfinished: v.boolean(),
+    /** A copy of the take may still be on its way, and must be refused. */
+    isDoubtful: v.boolean(),
+  }),
+  v.strictObject({ kind: v.literal('states.delete'), id: name }),
+  v.strictObject({ kind: v.literal('states.clear'), of: name, prefix, after: v.optional(name) }),
+]);
+
+export const queries = v.variant('kind', [
+  v.strictObject({ kind: v.literal('states.get'), id: name }),
+  v.strictObject({ kind: v.literal('states.page'), prefix, after: v.optional(name) }),
+  /** The answer has no bytes if `version` is still that of the filter. */
+  v.strictObject({ kind: v.literal('states.filter'), version: whole() }),
+  v.strictObject({ kind: v.literal('states.record'), id: name }),
+  v.strictObject({ kind: v.literal('states.records'), of: name, prefix, after: v.optional(name) }),
+  v.strictObject({ kind: v.literal('states.count'), of: name }),
+  v.strictObject({ kind: v.literal('states.orphans'), of: name, after: v.optional(name) }),
+]);
+
+export type Command = v.InferOutput<typeof commands>;
+export type Query = v.InferOutput<typeof queries>;
+export type CommandOf<Verb extends string> = Extract<Command, { kind: `states.${Verb}` }>;
+export type Turn = v.InferOutput<typeof turn>;
+
+export interface ArchivedSave extends SaveName {
+  readonly kind: string;
+  readonly state?: Uint8Array | undefined;
+}
+
+export const sizeOf = ({ state }: Pick<ArchivedSave, 'state'>): number => (state === undefined ? 0 : valueBytes(state));
+
+// Schemas for clients.
+
+const next = v.optional(v.string());
+export const savesSchema = v.array(v.object(save.entries));
+export const pageSchema = v.object({ saves: v.array(v.tuple([v.string(), v.string(), whole()])), next });
+export const filterSchema = v.object({ version: whole(), bytes: v.optional(bytesOf(filterBytes)) });
+export const withdrawnSchema = v.tuple([v.string(), whole()]);
+export const attendedSchema = v.object({ session: whole(), withdrawn: v.array(withdrawnSchema) });
+export const takenSchema = v.object({
+  session: whole(),
+  token: whole(),
+  losses: whole(),
+  input: v.optional(storedValue),
+  saves: savesSchema,
+});
+/** The id, the kind, the size of the state, the timestamp of the last save or 0, and the holder. */
+export const recordSchema = v.tuple([v.string(), v.string(), whole(), whole(), v.optional(knownNode)]);
+export const recordsSchema = v.object({ records: v.array(recordSchema), next });
+export const orphansSchema = v.object({ orphans: v.array(v.tuple([v.string(), whole()])), next });
+export const clearedSchema = v.object({ deleted: whole(), next });

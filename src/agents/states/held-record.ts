@@ -1,0 +1,177 @@
+/** One take of a record by this node, from the command until its release. */
+import * as v from 'valibot';
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import { msToStamp } from '../../base/runtime/hlc.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
+import type { LossReason } from '../../protocols/coordination/client/lease.ts';
+import type { RetryOptions } from '../../protocols/coordination/client/ordering.ts';
+import { type ArchivedSave, leaseMs, sizeOf } from './commands.ts';
+import { fencedAfter, includes, type SaveName } from './lineage.ts';
+import type { RecordSession, RecordTools, SessionMember } from './record-session.ts';
+import type { HeldRecord } from './records.ts';
+import { SaveTurns } from './save-turns.ts';
+
+const whyLost: Partial<Record<LossReason, string>> = {
+  released: 'its run has ended',
+  withdrawn: 'it was deleted',
+  stopped: 'the mesh has stopped',
+};
+const leaseEnded =
+  "this node's lease has ended, because it was paused or could not reach a quorum of validators. The agent starts again from its last saved state";
+
+export class RecordHold implements HeldRecord, SessionMember {
+  readonly id: AgentId;
+  readonly kind: string;
+  readonly attempt: number;
+  token = 0;
+  losses = 0;
+  /** A copy of the take may still be on its way. */
+  isDoubtful = false;
+  /** Set once the record is being given up. Never rejects. */
+  releasing: Promise<void> | undefined;
+  readonly #tools: RecordTools;
+  readonly #session: RecordSession;
+  readonly #lost = new AbortController();
+  /** Aborts the release. */
+  readonly #done = new AbortController();
+  readonly #turns = new SaveTurns();
+  /** The saves that the next one replaces. */
+  #parents: readonly SaveName[] = [];
+  #bytes = 0;
+  #start: readonly [input: Value, state: Value] | undefined;
+
+  constructor(
+    tools: RecordTools,
+    session: RecordSession,
+    { id, kind, attempt }: Pick<RecordHold, 'id' | 'kind' | 'attempt'>,
+  ) {
+    this.#tools = tools;
+    this.#session = session;
+    this.id = id;
+    this.kind = kind;
+    this.attempt = attempt;
+    session.members.set(id, this);
+  }
+
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  get isHeld(): boolean {
+    return !this.#session.isOver && !this.signal.aborted;
+  }
+
+  /** Settles when the saves that were begun have. */
+  get saving(): Promise<void> | undefined {
+    return this.#turns.last;
+  }
+
+  /** Makes the next save replace these too. */
+  replace(saves: readonly Pick<ArchivedSave, 'savedAt' | 'lineage' | 'state'>[], bytes = 0): void {
+    this.#parents = [...this.#parents, ...saves.map(({ savedAt, lineage }) => ({ savedAt, lineage }))];
+    this.#bytes = Math.max(this.#bytes, bytes, ...saves.map(sizeOf));
+  }
+
+  /** Returns whether the state of the holder accounts for this save. */
+  includes(save: SaveName): boolean {
+    return save.savedAt === 0 || this.#parents.some((parent) => includes(parent, save));
+  }
+
+  startWith(input: Value, state: Value): void {
+    this.#start = [input, state];
+  }
+
+  open(): readonly [input: Value, state: Value] {
+    const start = this.#start;
+    if (start === undefined) throw new Error(`The record of agent '${this.id}' was opened twice.`);
+    this.#start = undefined;
+    return start;
+  }
+
+  async save(state: Value): Promise<void> {
+    await this.saveEncoded(encodeLarge(`The state of agent '${this.id}'`, state));
+  }
+
+  async saveEncoded(state: Uint8Array): Promise<void> {
+    if (!this.isHeld) throw this.signal.reason;
+    if (this.releasing !== undefined) throw this.#lossOf('released');
+    await this.#turns.save(state, (latest) => this.#write(latest));
+  }
+
+  release({ isUnfinished = false } = {}): Promise<void> {
+    this.releasing ??= this.#release(isUnfinished);
+    return this.releasing;
+  }
+
+  lose(reason: LossReason): void {
+    this.#abort(reason);
+    if (reason !== 'withdrawn') this.#done.abort(this.signal.reason);
+    void this.release();
+  }
+
+  /** Ends a take that has certainly taken nothing. */
+  drop(): void {
+    if (this.#session.members.get(this.id) === this) this.#session.members.delete(this.id);
+  }
+
+  async #write(state: Uint8Array): Promise<void> {
+    const { client, clock } = this.#tools;
+    const { id, token, signal } = this;
+    const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
+    // Even if it fails, it may be stored. So the next one must be later.
+    this.#parents = [name];
+    const need = state.length > this.#bytes ? 'new' : 'open';
+    const command = { kind: 'states.write', id, token, save: { ...name, state }, need };
+    const answer = await client.repeat(command, { ...patiently(signal), need }).catch((error: unknown) => {
+      if (isQuorateError(error, 'STOPPED')) this.#session.end('stopped');
+      throw signal.aborted ? signal.reason : error;
+    });
+    if (!answer.ok && answer.code === 'STALE_TOKEN') {
+      if (answer.data['isDeleted'] === true) this.lose('withdrawn');
+      else this.#session.end('expired');
+      throw signal.reason;
+    }
+    accepted(answer);
+    this.#bytes = state.length;
+  }
+
+  async #release(isUnfinished: boolean): Promise<void> {
+    await this.#turns.last;
+    this.#abort('released');
+    const { id, attempt, isDoubtful } = this;
+    const { signal } = this.#done;
+    const command = { kind: 'states.release', turn: this.#session.turn, id, attempt, isUnfinished, isDoubtful };
+    try {
+      if (signal.aborted) return;
+      const answer = await this.#tools.client.repeat(command, patiently(signal));
+      this.#session.confirm(understood(v.number(), accepted(answer)));
+    } catch (error) {
+      if (signal.aborted) return;
+      // The validators must not go on counting a record as held that this node has forgotten.
+      this.#session.end('unknown');
+      if (!isQuorateError(error, 'STOPPED')) this.#tools.onError(error, `releasing the record of agent ${id}`);
+    } finally {
+      this.drop();
+    }
+  }
+
+  #abort(reason: LossReason): void {
+    if (!this.signal.aborted) this.#lost.abort(this.#lossOf(reason));
+  }
+
+  #lossOf(reason: LossReason): QuorateError {
+    const { id, token } = this;
+    const text = `Agent '${id}' cannot save here any more: ${whyLost[reason] ?? leaseEnded}.`;
+    return new QuorateError('GRANT_LOST', text, { name: id, agent: id, token, reason });
+  }
+}
+
+/** Resends until the signal aborts. An attempt has time for a change of the primary. */
+const patiently = (signal: AbortSignal): RetryOptions => ({
+  signal,
+  isPatient: true,
+  timeoutMs: leaseMs,
+  withinMs: 2 ** 31 - 1,
+});

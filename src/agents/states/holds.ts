@@ -1,0 +1,178 @@
+/**
+ * Which node holds the record of an agent. A node has one session with a lease, and holds its records under it.
+ *
+ * Invariant: a hold counts only while its session is the node's present one. So a session ends in constant time, and its
+ * rows are swept afterwards, in portions. The agents of a session that was not closed become orphans then.
+ */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
+import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
+import { holderTopic, leaseMs, orphanTopic, type Turn } from './commands.ts';
+
+/** The most agents that one call sweeps, or lists. */
+const portion = 200;
+/** A loss after holding this long counts as the first in a row. Milliseconds. */
+const goodHoldMs = 60_000;
+
+export interface Session {
+  readonly node: NodeId;
+  /** A token. It tells the holder whether a late command has opened an ended turn again. */
+  readonly number: number;
+  readonly turn: Turn;
+  readonly until: number;
+}
+
+export interface Hold {
+  readonly kind: string;
+  readonly node: NodeId;
+  readonly session: number;
+  readonly token: number;
+  /** How many holders in a row were lost before this one. Undefined if a supervisor restarts the agent. */
+  readonly losses: number | undefined;
+  readonly since: number;
+}
+
+const sessions = table<[node: NodeId], readonly [number: number, turn: Turn, until: number]>('states.session');
+/** Sessions that are being swept. */
+const ended = table<[session: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
+const holds = table<[id: string], readonly [string, NodeId, number, number, number | undefined, number]>('states.hold');
+/** The last take of each id in a session. It outlives its hold if a copy of that take must be refused. */
+export const attempts = table<[session: number, id: string], number>('states.attempt');
+/** The tokens of deleted records, until their holder has released them. */
+const withdrawn = table<[session: number, id: string], number>('states.withdrawn');
+const orphans = table<[kind: string, id: string], number>('states.orphan');
+
+/** Returns the payer of a node's rows that belong to no single kind. */
+export const asHolder = (node: NodeId): Payer => ({ node, name: '' });
+const leaseOf = ({ node, until }: Session): RowDeadline => ({ at: until, key: node, kind: 'timer' });
+export const compareTurns = (a: Turn, b: Turn): number => a[0] - b[0] || a[1] - b[1];
+
+export function sessionOf(rows: RowReader, node: NodeId): Session | undefined {
+  const row = rows.get(sessions, [node]);
+  return row && { node, number: row[0], turn: row[1], until: row[2] };
+}
+
+/** Returns the client's session of this turn, which it opens if necessary. Undefined if a later turn has begun. */
+export function enter(turn: Turn, context: RowCommandContext): Session | undefined {
+  const present = sessionOf(context.rows, context.client);
+  const order = present === undefined ? 1 : compareTurns(turn, present.turn);
+  if (order <= 0) return order === 0 ? present : undefined;
+  if (present !== undefined) endSession(present, false, context);
+  return lease({ node: context.client, number: context.nextToken(), turn, until: 0 }, context);
+}
+
+export function lease(session: Session, context: RowContext): Session {
+  const renewed = { ...session, until: context.time + leaseMs };
+  const { node, number, turn, until } = renewed;
+  if (session.until > 0) context.unschedule(leaseOf(session));
+  context.rows.put(sessions, [node], [number, turn, until], asHolder(node));
+  context.schedule(leaseOf(renewed), asHolder(node));
+  return renewed;
+}
+
+export function endSession(session: Session, isClosed: boolean, context: RowContext): void {
+  const { node, number } = session;
+  context.unschedule(leaseOf(session));
+  context.rows.delete(sessions, [node]);
+  context.rows.put(ended, [number], [node, isClosed], asHolder(node));
+  sweep(number, context);
+}
+
+/** Handles the end of a lease, or goes on with a sweep. */
+export function onTimer({ key }: RowDeadline, context: RowContext): void {
+  const session = typeof key === 'string' ? sessionOf(context.rows, key as NodeId) : undefined;
+  if (session !== undefined) endSession(session, false, context);
+  if (typeof key === 'number') sweep(key, context);
+}
+
+function sweep(session: number, context: RowContext): void {
+  const { rows } = context;
+  const [node, isClosed] = rows.get(ended, [session]) as readonly [NodeId, boolean];
+  const kinds = new Set<string>();
+  for (const [[, id]] of rows.range(attempts, [session]).take(portion)) {
+    rows.delete(attempts, [session, id]);
+    rows.delete(withdrawn, [session, id]);
+    const hold = holdOf(rows, id);
+    if (hold?.session !== session) continue;
+    rows.delete(holds, [id]);
+    if (isClosed || hold.losses === undefined) continue;
+    rows.put(orphans, [hold.kind, id], lossesAfter(hold, context.time), { node, name: hold.kind });
+    kinds.add(hold.kind);
+  }
+  for (const kind of kinds) context.emit(orphanTopic(kind), true);
+  if (rows.first(attempts, [session]) === undefined) rows.delete(ended, [session]);
+  else context.schedule({ at: context.time, key: session, kind: 'timer' }, asHolder(node));
+}
+
+/** Returns the hold of an id, even if its session has ended. */
+function holdOf(rows: RowReader, id: string): Hold | undefined {
+  const row = rows.get(holds, [id]);
+  return row && { kind: row[0], node: row[1], session: row[2], token: row[3], losses: row[4], since: row[5] };
+}
+
+export function validHoldOf(rows: RowReader, id: string): Hold | undefined {
+  const hold = holdOf(rows, id);
+  return hold === undefined || rows.has(ended, [hold.session]) ? undefined : hold;
+}
+
+/** Returns the token of the present holder of a record, if it has one. */
+export const holderToken = (rows: RowReader, id: string): number | undefined => validHoldOf(rows, id)?.token;
+
+const lossesAfter = ({ losses = 0, since }: Hold, time: number): number => (time - since > goodHoldMs ? 1 : losses + 1);
+
+/** Returns the losses of an orphan, also of one that the sweep has not reached. Undefined if it is none. */
+export function lossesOf(kind: string, id: string, { rows, time }: RowContext): number | undefined {
+  const hold = holdOf(rows, id);
+  if (hold === undefined) return rows.get(orphans, [kind, id]);
+  const isLost = rows.get(ended, [hold.session])?.[1] === false;
+  return isLost && hold.kind === kind && hold.losses !== undefined ? lossesAfter(hold, time) : undefined;
+}
+
+export function putHold(id: string, { kind, node, session, token, losses, since }: Hold, { rows }: RowContext): void {
+  rows.put(holds, [id], [kind, node, session, token, losses, since], { node, name: kind });
+}
+
+/** Also keeps the sweep from making it one. */
+export function forgetOrphan(kind: string, id: string, { rows }: RowContext): void {
+  rows.delete(orphans, [kind, id]);
+  if (validHoldOf(rows, id) === undefined) rows.delete(holds, [id]);
+}
+
+/** Ends a session's hold of an id, or its notice of a deletion. */
+export function letGo({ number, node }: Session, id: string, isUnfinished: boolean, context: RowContext): void {
+  const { rows } = context;
+  rows.delete(withdrawn, [number, id]);
+  const hold = holdOf(rows, id);
+  if (hold?.session !== number) return;
+  rows.delete(holds, [id]);
+  if (!isUnfinished || hold.losses === undefined) return;
+  rows.put(orphans, [hold.kind, id], 0, { node, name: hold.kind });
+  context.emit(orphanTopic(hold.kind), true);
+}
+
+/** Takes a record away from its holder, and tells it. Returns whether it was held. */
+export function withdraw(id: string, context: RowContext): boolean {
+  const hold = validHoldOf(context.rows, id);
+  context.rows.delete(holds, [id]);
+  if (hold === undefined) return false;
+  context.rows.put(withdrawn, [hold.session, id], hold.token, asHolder(hold.node));
+  context.emit(holderTopic(hold.node), [id, hold.token]);
+  return true;
+}
+
+export const isWithdrawn = (rows: RowReader, session: number, id: string): boolean =>
+  rows.has(withdrawn, [session, id]);
+
+/** Returns some of the deleted records that a session has not released, with their tokens. */
+export const withdrawnFrom = (rows: RowReader, session: number): (readonly [string, number])[] => [
+  ...rows
+    .range(withdrawn, [session])
+    .take(portion / 2)
+    .map(([[, id], token]) => [id, token] as const),
+];
+
+export function pageOfOrphans(rows: RowReader, kind: string, after: string | undefined) {
+  const range = rows.range(orphans, [kind], { after: after === undefined ? undefined : [kind, after] });
+  const found = [...range.take(portion / 2).map(([[, id], losses]) => [id, losses] as const)];
+  return { orphans: found, next: found.length === portion / 2 ? found.at(-1)?.[0] : undefined };
+}

@@ -1,0 +1,100 @@
+/** The lease under which a node holds records. It begins with a take, and ends when the node holds nothing. */
+import * as v from 'valibot';
+import type { AgentId } from '../../base/value.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import { isExpected } from '../../protocols/coordination/client/client.ts';
+import { KeptLease, type LossReason, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { attendedSchema, holderTopic, leaseMs, type Turn, withdrawnSchema } from './commands.ts';
+
+export type RecordTools = Pick<CoordinationTools, 'self' | 'epoch' | 'client' | 'clock' | 'onError'>;
+
+/** A record that is held, or that is being taken or released. */
+export interface SessionMember {
+  readonly token: number | undefined;
+  lose(reason: LossReason): void;
+}
+
+/** How long closing the session may delay shutdown. After that, the lease frees the records. Milliseconds. */
+const closeMs = 1_000;
+
+export class RecordSession {
+  readonly turn: Turn;
+  readonly members = new Map<AgentId, SessionMember>();
+  readonly #tools: RecordTools;
+  readonly #lease: KeptLease;
+  readonly #unsubscribe: () => void;
+  #number: number | undefined;
+  #isOver = false;
+
+  /** The first command that names `turn` opens the session at the validators. It must be sent after this call. */
+  constructor(tools: RecordTools, turn: Turn) {
+    this.#tools = tools;
+    this.turn = turn;
+    this.#lease = new KeptLease({
+      tools,
+      leaseMs,
+      lease: leaseFromNow(tools.clock, leaseMs),
+      what: 'the records of the agents of this node',
+      renew: (options) => this.#renew(options),
+      onLost: (reason) => this.end(reason),
+    });
+    this.#unsubscribe = tools.client.subscribe(holderTopic(tools.self), {
+      onEvent: (payload) => {
+        if (v.is(withdrawnSchema, payload)) this.#withdraw(payload);
+      },
+      onGap: () => undefined, // Each renewal tells what was deleted.
+    });
+  }
+
+  /** Each read checks this process's clocks. */
+  get isOver(): boolean {
+    this.#lease.check();
+    return this.#isOver;
+  }
+
+  /** Notes the number that the validators have for this turn. Another one than before means that the session had ended. */
+  confirm(number: number): void {
+    this.#number ??= number;
+    if (number !== this.#number) this.end('expired');
+  }
+
+  end(reason: LossReason): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#lease.end();
+    this.#unsubscribe();
+    for (const member of [...this.members.values()]) member.lose(reason);
+  }
+
+  /** Releases all records, if the validators are reachable. */
+  async close(reason: LossReason): Promise<void> {
+    if (this.isOver) return;
+    this.end(reason);
+    try {
+      await this.#tools.client.submit({ kind: 'states.close', turn: this.turn }, { timeoutMs: closeMs });
+    } catch (error) {
+      if (!isExpected(error)) this.#tools.onError(error, 'releasing the records of agents');
+    }
+  }
+
+  async #renew(options: OrderingOptions): Promise<LossReason | undefined> {
+    if (this.members.size === 0) {
+      // Without a number, nothing was taken. A session that a late take opens ends with its lease.
+      if (this.#number !== undefined) await this.close('released');
+      return 'released';
+    }
+    const answer = await this.#tools.client.submit({ kind: 'states.attend', turn: this.turn }, options);
+    if (!answer.ok) return 'unknown';
+    const { session, withdrawn } = understood(attendedSchema, answer.value);
+    this.confirm(session);
+    for (const record of withdrawn) this.#withdraw(record);
+    return undefined;
+  }
+
+  #withdraw([id, token]: readonly [AgentId, number]): void {
+    const member = this.members.get(id);
+    if (member?.token === token) member.lose('withdrawn');
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * The records of strong agents, as the node that runs them sees them. A node takes a record, saves under its token, and
+ * releases it. All records of a node are held under one lease.
+ */
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+
+export interface TakeOptions extends OrderingOptions {
+  /** Kept if this creates the record. Default: none. */
+  readonly input?: Value;
+  /** Creates no record. Default false. */
+  readonly onlyIfExists?: boolean | undefined;
+  /** Takes it only if it is an orphan, and is `absent` otherwise. Default false. */
+  readonly onlyIfOrphan?: boolean | undefined;
+  /** Combines states that conflict, which an eventual run can have left. Default: the winner is used. */
+  readonly merge?: ((winner: Value, loser: Value) => Value) | undefined;
+}
+
+export type Taking =
+  | { readonly outcome: 'taken'; readonly record: HeldRecord }
+  /** `node` is this node if it holds the record already, or is taking it. */
+  | { readonly outcome: 'held'; readonly node: NodeId }
+  | { readonly outcome: 'absent' };
+
+export interface HeldRecord {
+  readonly id: AgentId;
+  readonly kind: string;
+  /** Higher than that of every earlier holder. */
+  readonly token: number;
+  /** How many processes in a row were lost while they held it. A release resets it, and so does holding it for a minute. */
+  readonly losses: number;
+  /** False once `signal` has aborted. Each read checks this process's clocks. */
+  readonly isHeld: boolean;
+  /** Aborts with `GRANT_LOST` when the record is no longer held. `data.reason` is `withdrawn` if it was deleted. */
+  readonly signal: AbortSignal;
+  /** Returns the input and the state that the record had when it was taken. Call it once: they are not kept. */
+  open(): readonly [input: Value, state: Value];
+  /**
+   * Resolves when a quorum has this state or a later one. Without a quorum, it waits as long as the lease lasts. Rejects
+   * with `GRANT_LOST`, `LIMIT_EXCEEDED`, `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`.
+   */
+  save(state: Value): Promise<void>;
+  /**
+   * Gives the record up after the saves that were begun. Resolves when others can take it, or the lease has ended.
+   * Never rejects. A `take` by this node waits for it. With `isUnfinished`, the record becomes an orphan.
+   */
+  release(options?: { readonly isUnfinished?: boolean }): Promise<void>;
+}
+
+export interface RecordInfo {
+  readonly id: AgentId;
+  readonly kind: string;
+  /** The node that holds it, if any. */
+  readonly node: NodeId | undefined;
+  /** The size of its state. */
+  readonly bytes: number;
+  /** Milliseconds since 1970; undefined if it has never saved. */
+  readonly savedAt: number | undefined;
+}
+
+/** An agent whose holder was lost. It stays one until it is taken or deleted. */
+export interface Orphan {
+  readonly id: AgentId;
+  readonly losses: number;
+}
+
+export interface RecordListOptions extends OrderingOptions {
+  /** Of the whole id, such as `chat/`. */
+  readonly prefix?: string | undefined;
+  /** Starts behind this id. */
+  readonly after?: AgentId | undefined;
+}
+
+/** All methods reject as commands do, and with `WRONG_VERSION` while the validators are in format 5. */
+export interface Records {
+  /**
+   * Takes a record in one commit. Rejects with `ALREADY_REGISTERED` if the id has another kind, and with
+   * `LIMIT_EXCEEDED`. If it rejects, what it may have taken becomes an orphan.
+   */
+  take(id: AgentId, kind: string, options?: TakeOptions): Promise<Taking>;
+  get(id: AgentId, options?: OrderingOptions): Promise<RecordInfo | undefined>;
+  /** Yields the records of a kind in the order of their ids. It reads all ids with the prefix, in pages. */
+  list(kind: string, options?: RecordListOptions): AsyncGenerator<RecordInfo, void>;
+  count(kind: string, options?: OrderingOptions): Promise<number>;
+  orphans(kind: string, options?: OrderingOptions): AsyncGenerator<Orphan, void>;
+  /** Has an event when the kind has new orphans. For `CommandClient.follow`. */
+  orphanTopic(kind: string): string;
+  /** Deletes a record and its state, even if it is held. Returns false if there was none. */
+  delete(id: AgentId, options?: OrderingOptions): Promise<boolean>;
+  /** Deletes the records of a kind whose ids begin with `prefix`, in portions. Returns their number. */
+  deleteAll(kind: string, options?: Omit<RecordListOptions, 'after'>): Promise<number>;
+  /** Releases all records with one command, and takes no more. They do not become orphans. Never rejects. */
+  stop(): Promise<void>;
+}
