@@ -348,6 +348,18 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['replaced timings that a schedule keeps', 'maxFormer', 'SchedulesReducer'],
     ['schedules that one `deleteAll` deletes', 'maxDeleted', 'SchedulesReducer'],
   ],
+  'docs/protocol/durable-streams.md': [
+    ['name of a stream', 'maxStreamName'],
+    ['name of a reader', 'maxReaderName'],
+    ['stored positions of a stream', 'maxStreamReaders'],
+    ['parts of a command, and wants of a read', 'maxStreamParts'],
+    ['items of a part', 'maxBatchItems', 'streamCommands'],
+    ['error of a mark', 'maxStreamErrorBytes'],
+    ['awaited numbers', 'maxAwaited', 'streamCommands'],
+    ['lease of a session', 'writerLeaseMs'],
+    ['memory of a silent session', 'sessionKeepMs', 'onSessionDue'],
+    ['streams that one `deleteAll` looks at', 'maxDeleted', 'StreamsReducer'],
+  ],
   'docs/protocol/barrier.md': [
     ['participants of a barrier', 'maxParticipants', 'nameSchema'],
     ['lease of an arrival, shortest', 'minLeaseMs', 'maxParticipants'],

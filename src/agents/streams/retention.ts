@@ -18,9 +18,11 @@ const nobody = { node: '' as NodeId, name: '' };
 
 /** Returns the deadline for what is kept from `since` on. */
 function retentionFrom(since: number, { keepMs, state }: Head, time: number): Head['due'] {
-  if (keepMs !== undefined) return since + keepMs < unlimited ? [since + keepMs, 'retention'] : undefined;
-  if (time < since + leastKeepMs) return [since + leastKeepMs, 'retention'];
-  return [since + (state === 'topic' ? topicKeepMs : streamKeepMs), 'spare'];
+  // Whole seconds, so that an idle mesh does not need a command for each batch.
+  const after = (ms: number): number => Math.ceil((since + ms) / 1_000) * 1_000;
+  if (keepMs !== undefined) return after(keepMs) < unlimited ? [after(keepMs), 'retention'] : undefined;
+  if (time < since + leastKeepMs) return [after(leastKeepMs), 'retention'];
+  return [after(state === 'topic' ? topicKeepMs : streamKeepMs), 'spare'];
 }
 
 function isOver(since: number, head: Head, time: number, isShort: boolean): boolean {
