@@ -48,7 +48,7 @@ export interface RunContext<State = Value, Input = Value> {
    * Send it with each write, so that a database can reject an older run.
    */
   readonly token: number | undefined;
-  /** Ends the agent because its work is done. With `restart: 'permanent'` it starts again. */
+  /** Ends the agent because its work is done. With `restart: 'permanent'` it starts again. With `idleMs` it falls asleep. */
   done(): void;
   /** Ends the agent with an error. It starts again, unless `restart` is `temporary`. */
   fail(error: unknown): void;
@@ -69,6 +69,12 @@ export type AgentFactory<Api extends AgentHandler, State, Input> = (
 
 /** The metadata of each agent of the kind, and how it is kept running. */
 export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetadata, 'kind' | 'zone' | 'health'>> {
+  /**
+   * Lets each agent fall asleep after this many milliseconds without a message, a save or `keepAwake`. It then takes no
+   * memory, and its next message wakes it with its state, on any host. Ids are `KIND/KEY`, and `consistency` is `strong`.
+   * Default: agents do not sleep.
+   */
+  readonly idleMs?: number;
   /** How many messages each agent handles at a time. With 1, it handles them one by one. Default: the node's limit. */
   readonly concurrency?: number;
   /** How many messages may wait for each agent. Default: the node's limit. */
@@ -143,6 +149,8 @@ export interface AgentKind<Api = AnyApi> extends AsyncDisposable {
   readonly name: string;
   /** Starts an agent of this kind, like `Agents.start`, and returns a typed reference. */
   start(options?: StartOptions): Promise<StartedAgent<Api>>;
+  /** Returns the agent for a key, like `Agents.get`, as a typed reference. */
+  get(key: string): StartedAgent<Api>;
 }
 
 /**
@@ -169,6 +177,25 @@ export interface SavedAgent {
   readonly kind: string;
   /** Its encoded size. */
   readonly bytes: number;
+}
+
+/** An agent whose id is `KIND/KEY`. */
+export interface KeyedAgent {
+  readonly id: AgentId;
+  readonly key: string;
+  readonly state: 'awake' | 'asleep';
+  /** The node on which it is awake. */
+  readonly node: NodeId | undefined;
+  /** The encoded size of its saved state. */
+  readonly bytes: number;
+  /** When it last saved, in milliseconds since 1970. */
+  readonly savedAt: number | undefined;
+}
+
+export interface KeyRange {
+  /** Only the keys that begin with this. Default: all. */
+  readonly prefix?: string;
+  readonly signal?: AbortSignal;
 }
 
 /** The agents that have been unable to start for a while. */
@@ -215,7 +242,7 @@ export interface Agents {
   start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>>;
   /**
    * Ends an agent and its children, wherever they run. Resolves when the agent can no longer be called.
-   * Resolves with false if there is no such agent.
+   * Resolves with false if there is no such agent. An agent with `idleMs` falls asleep, and its next message wakes it.
    */
   stop(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
   /**
@@ -224,6 +251,16 @@ export interface Agents {
    * not answer, and `CONFLICT` if the agent is started again meanwhile.
    */
   delete(id: AgentId, options?: Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<boolean>;
+  /**
+   * Yields the agents of a kind with `idleMs` or `consistency: 'strong'` whose ids are `KIND/KEY`, ordered by key. It reads
+   * them in pages, and wakes none. `after` continues behind a key. Throws `NO_QUORUM`.
+   *
+   * @example
+   * for await (const { key, state } of mesh.agents.all('chat', { prefix: 'acme:' })) console.log(key, state);
+   */
+  all(kind: string, options?: KeyRange & { readonly after?: string }): AsyncIterable<KeyedAgent>;
+  /** Deletes the agents of a kind whose ids are `KIND/KEY`, like `delete`. Resolves with their number. */
+  deleteAll(kind: string, options?: KeyRange): Promise<number>;
   /**
    * Yields the states that the validators keep, ordered by id: those of agents that have ended, and large ones.
    * Throws `NO_QUORUM`.
@@ -237,7 +274,7 @@ export interface Agents {
    * and none is lost. Throws `NOT_FOUND`, `NO_MATCH`, `CONFLICT` and `TIMED_OUT`.
    */
   move(id: AgentId, options?: { readonly to?: NodeId } & Pick<StartOptions, 'signal' | 'timeoutMs'>): Promise<void>;
-  /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. */
+  /** Returns the agents that the mesh keeps running and those that ended or failed recently, ordered by id. Of those with `idleMs`, it has the awake ones. */
   list(): readonly AgentStatus[];
   /**
    * Returns the agent for a key, such as a customer. Its id is `KIND/KEY`. The first call starts it, and so does the

@@ -1,32 +1,22 @@
-/** Implements `Agents`: validates each request, writes a spec, and waits until the supervisors have carried it out. */
-
-import * as v from 'valibot';
-import { checkCall, checked, text as textUpTo } from '../base/checks/arguments.ts';
-import { didYouMean } from '../base/checks/known-names.ts';
-import { decodeValue, encodeValue } from '../base/encoding/codec.ts';
+import { checkCall, checked } from '../base/checks/arguments.ts';
 import { copyPayload } from '../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
-import { duration } from '../base/reporting/duration.ts';
-import { pause, type Rng } from '../base/runtime/clock.ts';
+import type { Rng } from '../base/runtime/clock.ts';
 import { openedLater } from '../base/runtime/closable.ts';
 import { neverUnhandled } from '../base/runtime/emitter.ts';
 import { untilAborted } from '../base/runtime/waiting.ts';
-import { reviveThrown, thrownIn } from '../base/thrown.ts';
 import type { AgentId, Value } from '../base/value.ts';
-import { type Criteria, compileCriteria } from '../crdt/registry/criteria.ts';
-import { agentIdProblem } from '../crdt/registry/record.ts';
-import { orderingOptions, signalArguments } from '../protocols/coordination/client/arguments.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Membership } from '../protocols/membership/membership.ts';
 import type { CallOptions, CastOptions, StreamOptions } from '../protocols/messaging/call-options.ts';
-import { type AgentKeeper, againMs } from '../protocols/messaging/kept-agents.ts';
-import type { KindLimits } from '../protocols/messaging/limits.ts';
-import type { AgentHandler, Messaging } from '../protocols/messaging/messaging.ts';
-import { isUndelivered, notBack, notDelivered } from '../protocols/messaging/outcome.ts';
+import type { AgentKeeper } from '../protocols/messaging/kept-agents.ts';
+import type { KindRules } from '../protocols/messaging/limits.ts';
+import type { LocalMessaging } from '../protocols/messaging/local.ts';
+import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import { copyOptions } from '../protocols/messaging/outgoing.ts';
 import { type AgentRef, createRef, type RefTarget } from '../protocols/messaging/ref.ts';
-import type { Registry } from '../protocols/registry/registry.ts';
+import type { LocalRegistry } from '../protocols/registry/local-registry.ts';
 import type {
   AgentFactory,
   AgentKind,
@@ -34,22 +24,39 @@ import type {
   AgentStatus,
   Agents,
   AnyApi,
+  KeyedAgent,
+  KeyRange,
   RebalanceOptions,
+  RunContext,
   SavedAgent,
   StartedAgent,
   StartOptions,
   StuckAgents,
 } from './agents.ts';
-import type { AgentFeatures } from './context.ts';
+import {
+  allArguments,
+  checkStart,
+  getArguments,
+  moveArguments,
+  rangeArguments,
+  rebalanceArguments,
+  savedArguments,
+  startArguments,
+  stopArguments,
+} from './arguments.ts';
+import type { AgentFeatures, PlainContext } from './context.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
+import { byId } from './placement/residents.ts';
+import { kindOfId } from './sleep/kinds.ts';
+import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import type { AgentRecords } from './states/agent-records.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
 import { Fences } from './supervision/earlier-release.ts';
 import { type HostedKind, kindTerms } from './supervision/kind-options.ts';
 import { type Placed, Placer } from './supervision/placer.ts';
-import type { Spec } from './supervision/spec.ts';
+import { type MoveOptions, type Patience, SupervisedAgents, type Wanted } from './supervision/supervised-agents.ts';
 import { Supervisor, type SupervisorParts } from './supervision/supervisor.ts';
 import { WrittenSpecs } from './supervision/written-specs.ts';
 import { makeTeam, type TeamTools } from './teams/make-team.ts';
@@ -58,59 +65,33 @@ import type { Team, TeamOptions } from './teams/team.ts';
 export interface MeshAgentsParts
   extends Omit<SupervisorParts, 'startChild' | 'specs' | 'states' | 'fences' | 'kinds' | 'place' | 'hasRoom'>,
     Pick<ArchiveParts, 'client' | 'status'>,
+    Pick<SleepParts, 'suspects'>,
     Pick<SavedStatesParts, 'store' | 'peers'> {
-  readonly registry: SupervisorParts['registry'] & Pick<Registry, 'lookup' | 'resolve' | 'watch'>;
+  readonly registry: LocalRegistry;
   readonly rng: Rng;
   readonly records: AgentRecords;
   readonly membership: Pick<Membership, 'get'>;
-  readonly messaging: Messaging;
+  readonly messaging: LocalMessaging;
   readonly infrastructure: Infrastructure;
   readonly features: AgentFeatures;
 }
 
-type Wanted = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
-type Patience = Pick<StartOptions, 'signal' | 'timeoutMs'>;
 type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
-type MoveOptions = NonNullable<Parameters<Agents['move']>[1]>;
 
-const kindName = textUpTo(128);
-const keyText = 'must be a number, or a string that is not empty';
-const getArguments = v.object({
-  kind: kindName,
-  key: v.union([v.pipe(v.string(), v.nonEmpty(keyText)), v.number(), v.bigint()], keyText),
-});
-/** `checkStart` validates `id` and `input`. */
-const startArguments = v.object({
-  kind: kindName,
-  id: v.optional(v.unknown()),
-  input: v.optional(v.unknown()),
-  ...orderingOptions,
-});
-const shareText = 'must be above 0 and at most 1';
-const rebalanceArguments = v.object({
-  share: v.optional(v.pipe(v.number(shareText), v.gtValue(0, shareText), v.maxValue(1, shareText)), 0.1),
-  dryRun: v.optional(v.boolean('must be true or false'), false),
-  ...signalArguments.entries,
-});
-const savedArguments = v.object({
-  prefix: v.optional(v.pipe(v.string('must be a string'), v.maxLength(256, 'must have at most 256 characters')), ''),
-  ...signalArguments.entries,
-});
-const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...orderingOptions });
-const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
 /** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
-const defaultTimeoutMs = 60_000;
-/** Encoded bytes. Input and state together fit into one entry. */
-const maxInputBytes = 8_192;
+const batchSize = 256;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
-export class MeshAgents implements Agents, AgentKeeper {
+export class MeshAgents implements Agents {
+  /** What messaging must know of these agents. */
+  readonly keeper: AgentKeeper;
   readonly #parts: MeshAgentsParts;
   readonly #supervisor: Supervisor;
   readonly #placer: Placer;
   readonly #states: SavedStates;
-  readonly #fences: Fences;
+  readonly #supervised: SupervisedAgents;
+  readonly #sleep: Sleep;
   readonly #kinds = new Map<string, HostedKind>();
 
   constructor(parts: MeshAgentsParts) {
@@ -124,7 +105,6 @@ export class MeshAgents implements Agents, AgentKeeper {
     this.#states = states;
     const kinds = this.#kinds;
     const fences = new Fences(parts.entries, specs, archive);
-    this.#fences = fences;
     this.#placer = new Placer(specs, parts.membership, parts.clock, kinds, fences);
     this.#supervisor = new Supervisor({
       ...parts,
@@ -136,6 +116,24 @@ export class MeshAgents implements Agents, AgentKeeper {
       hasRoom: (wanted) => this.#placer.hasRoom(wanted),
       startChild: (parent) => (kind, options) => this.#start(kind, options, { parent }),
     });
+    const supervised = new SupervisedAgents({ ...parts, supervisor: this.#supervisor, placer: this.#placer, fences });
+    this.#supervised = supervised;
+    this.#sleep = new Sleep({
+      ...parts,
+      hosts: specs.hosts,
+      supervised: {
+        runs: (id) => supervised.keeps(id),
+        has: (id) => supervised.needsSpec(id),
+        start: (id, input) => supervised.startAwake(kindOfId(id), id, input),
+      },
+    });
+    this.keeper = {
+      rulesOf: (id) => this.#rulesOf(id),
+      keeps: (id) => supervised.keeps(id),
+      awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
+      whenBack: (id, patience) => supervised.whenBack(id, patience),
+      wake: (id) => supervised.wake(id),
+    };
   }
 
   define<Api extends AgentHandler, State = Value, Input = Value>(
@@ -149,46 +147,104 @@ export class MeshAgents implements Agents, AgentKeeper {
         fields: { factory: 'must be a function' },
       });
     }
-    const make = factory as unknown as AgentFactory<AgentHandler, Value, Value>;
-    const hosted: HostedKind = {
-      terms,
-      factory: (run) => {
-        const keepAwake = (work: PromiseLike<unknown>): void =>
-          void Promise.resolve(work).catch((error: unknown) => this.#parts.onError(error, `agent ${run.id}`));
-        const plain = { ...run, keepAwake };
-        return make({ ...plain, ...this.#parts.features.membersOf(plain) });
-      },
-    };
+    const { features, onError } = this.#parts;
+    const make = (plain: PlainContext) =>
+      (factory as unknown as AgentFactory<AgentHandler, Value, Value>)({ ...plain, ...features.membersOf(plain) });
+    const plain = (run: RunContext): PlainContext => ({
+      ...run,
+      keepAwake: (work) => void Promise.resolve(work).catch((error: unknown) => onError(error, `agent ${run.id}`)),
+    });
+    const sleeping = terms.idleMs === undefined ? undefined : this.#sleep.kindOf(terms, terms.idleMs, make, plain);
+    const hosted: HostedKind = sleeping ?? { terms, factory: (run) => make(plain(run)) };
     this.#supervisor.define(hosted);
+    if (sleeping !== undefined) this.#sleep.define(sleeping);
     return {
       name: kind,
       start: (startOptions) => this.start<Api>(kind, startOptions),
-      [Symbol.asyncDispose]: () => this.#supervisor.undefine(hosted),
+      get: (key) => this.get<Api>(kind, key),
+      [Symbol.asyncDispose]: async () => {
+        await Promise.all([this.#supervisor.undefine(hosted), this.#sleep.undefine(hosted)]);
+      },
     };
+  }
+
+  #rulesOf(id: AgentId): KindRules | undefined {
+    const terms = this.#kinds.get(this.#parts.registry.lookup(id)?.kind ?? '')?.terms;
+    if (terms === undefined) return undefined;
+    const { concurrency, mailboxSize, idleMs } = terms;
+    return { concurrency, mailboxSize, admits: idleMs === undefined ? undefined : this.#sleep.admits };
   }
 
   start<Api = AnyApi>(kind: string, options?: StartOptions): Promise<StartedAgent<Api>> {
     return this.#start<Api>(kind, options, {});
   }
 
+  async #start<Api>(kind: string, options: StartOptions = {}, wanted: Wanted): Promise<StartedAgent<Api>> {
+    checkCall('start', startArguments, options, { kind });
+    // A child lives as long as its parent.
+    const sleeps = this.#sleep.kinds.has(kind) && wanted.parent === undefined;
+    const { id = this.#newId(sleeps ? `${kind}/` : `${kind}-`), input } = options;
+    checkStart(id, input);
+    if (sleeps && kindOfId(id) === kind) await this.#sleep.wake(id, { input: copyPayload(input) }, options);
+    else if (sleeps && !this.#supervised.keeps(id)) {
+      const text = `The kind '${kind}' has idleMs, so the ids of its agents are '${kind}/KEY', not '${id}'. Use agents.get('${kind}', key).`;
+      throw new QuorateError('INVALID_ARGUMENT', text, { id, kind });
+    } else await this.#supervised.start(kind, id, options, wanted);
+    return withId(this.#parts.messaging.ref<Api>(id), id);
+  }
+
   async stop(id: AgentId, options: Patience = {}): Promise<boolean> {
     checkCall('stop', stopArguments, options, { id });
-    if (this.#isBehind) await this.#until(id, () => !this.#isBehind, options);
-    if (!this.#supervisor.specs.end(id, 'stopped')) return false;
-    await this.#until(id, () => this.#parts.registry.lookup(id) === undefined, options);
-    await this.#parts.settled();
-    return true;
+    return this.#sleep.has(id) ? this.#sleep.stop(id, options) : this.#supervised.stop(id, options);
   }
 
   async delete(id: AgentId, options: Patience = {}): Promise<boolean> {
     checkCall('delete', stopArguments, options, { id });
     checkStart(id, undefined);
     const wasRunning = await this.stop(id, options);
-    await this.#until(id, () => !this.#isEnding(id), options);
+    await this.#supervised.untilEnded(id, options);
     const hadState = await untilAborted(this.#supervisor.archiver.erase(id), options.signal);
+    const hadRecord = this.#sleep.kinds.mayWake(id) && (await this.#sleep.delete(id, options));
     const had = await Promise.all(this.#parts.features.belongings.map((owned) => owned.delete(id, options)));
     await this.#parts.settled();
-    return wasRunning || hadState || had.includes(true);
+    return wasRunning || hadState || hadRecord || had.includes(true);
+  }
+
+  async *all(kind: string, options: KeyRange & { readonly after?: string } = {}): AsyncGenerator<KeyedAgent, void> {
+    const { prefix, after, signal } = checkCall('all', allArguments, options, { kind });
+    const range = { prefix: `${kind}/${prefix}`, after: after && `${kind}/${after}`, signal };
+    for await (const { id, node, bytes, savedAt } of this.#parts.records.list(kind, range)) {
+      yield {
+        id,
+        key: id.slice(kind.length + 1),
+        state: node === undefined ? 'asleep' : 'awake',
+        node,
+        bytes,
+        savedAt,
+      };
+    }
+  }
+
+  async deleteAll(kind: string, options: KeyRange = {}): Promise<number> {
+    const { prefix: keys, signal } = checkCall('deleteAll', rangeArguments, options, { kind });
+    const { records, registry, features } = this.#parts;
+    const prefix = `${kind}/${keys}`;
+    const patience = signal === undefined ? {} : { signal };
+    const isMeant = (agent: { readonly id: AgentId; readonly kind?: string | undefined }): boolean =>
+      agent.kind === kind && agent.id.startsWith(prefix);
+    const stopAwake = () =>
+      inBatches(registry.query({ kind }).filter(isMeant), ({ id }) => this.#sleep.stopIfRegistered(id, patience));
+    const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, patience);
+    let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
+    await stopAwake();
+    count += await records.deleteAll(kind, { prefix, signal });
+    await stopAwake();
+    // Those that have never had a record.
+    for await (const saved of this.#states.archive.list(prefix, signal)) {
+      if (isMeant(saved) && (await deleteOne(saved))) count += 1;
+    }
+    await Promise.all(features.belongings.map((owned) => owned.deleteAll(prefix, patience)));
+    return count;
   }
 
   async *saved(options: SavedOptions = {}): AsyncGenerator<SavedAgent, void> {
@@ -198,49 +254,7 @@ export class MeshAgents implements Agents, AgentKeeper {
 
   async move(id: AgentId, options: MoveOptions = {}): Promise<void> {
     checkCall('move', moveArguments, options);
-    if (this.#isBehind) await this.#until(id, () => !this.#isBehind, options);
-    const spec = this.#spec(id);
-    if (spec?.host === undefined) {
-      throw new QuorateError(
-        'NOT_FOUND',
-        `Agent '${id}' cannot move: the mesh is not running an agent with that id. See agents.list().`,
-        { id },
-      );
-    }
-    const { host, kind, zone } = spec;
-    const { to } = options;
-    if (to === host) return;
-    const isMeant = (node: NodeId): boolean => (to ?? node) === node && node !== host;
-    const { node: next, text } = this.#placer.planOne({ id, kind, zone }, isMeant);
-    if (next === undefined) {
-      const hasHost = this.#supervisor.specs.hosts.of(kind).some(({ node }) => isMeant(node));
-      const none =
-        to === undefined
-          ? `No other live node hosts the kind '${kind}'.`
-          : `That node does not host the kind '${kind}', or is not alive.`;
-      const why = hasHost ? text : none;
-      throw new QuorateError('NO_MATCH', `Agent '${id}' cannot move. ${why}`, { id, kind, to });
-    }
-    this.#supervisor.specs.write(id, spec, { next });
-    const isThere = (): boolean => {
-      const now = this.#spec(id);
-      const at = this.#parts.registry.lookup(id)?.node;
-      if (at === next) return true;
-      if (now === undefined) throw new QuorateError('NOT_FOUND', `Agent '${id}' ended before it had moved.`, { id });
-      // The agent left its host and was placed there again. Asking again would repeat that in a busy loop.
-      const isBack = now.host === host && now.from !== spec.from && now.next === undefined;
-      if (now.host === host && now.next !== next && !isBack) {
-        if (now.next !== undefined) {
-          throw new QuorateError('CONFLICT', `Agent '${id}' was moved to another node at the same moment.`, { id });
-        }
-        // The host saved a state before it received the request, and so overwrote it.
-        this.#supervisor.specs.write(id, now, { next });
-      }
-      if (at === undefined || (at === host && !isBack) || now.host !== at) return false;
-      const text = `Agent '${id}' could not be moved there: one of the two nodes was lost meanwhile. It runs on another one.`;
-      throw new QuorateError('NO_MATCH', text, { id, kind, node: at });
-    };
-    await this.#until(id, isThere, options);
+    await (this.#sleep.has(id) ? this.#sleep.move(id, options.to, options) : this.#supervised.move(id, options));
   }
 
   get<Api = AnyApi>(kind: string, key: string): StartedAgent<Api> {
@@ -248,78 +262,26 @@ export class MeshAgents implements Agents, AgentKeeper {
     const id = `${kind}/${key}`;
     checkStart(id, undefined);
     const { messaging } = this.#parts;
+    const send = <Options extends CastOptions, Result>(
+      message: unknown,
+      options: Options | undefined,
+      deliver: (message: unknown, options: Options | undefined) => Promise<Result>,
+    ): Promise<Result> =>
+      messaging.lines.takes(id)
+        ? deliver(message, options)
+        : this.#supervised.startAndSend(kind, id, message, options, deliver);
     const target: RefTarget = {
       call: <Reply>(_: unknown, message: unknown, options?: CallOptions) =>
-        this.#startAndSend(kind, id, message, options, (...sent) => messaging.call<Reply>(id, ...sent)),
-      cast: neverUnhandled((_, message, options) =>
-        this.#startAndSend(kind, id, message, options, (...sent) => messaging.cast(id, ...sent)),
-      ),
+        send(message, options, (...sent) => messaging.call<Reply>(id, ...sent)),
+      cast: neverUnhandled((_, message, options) => send(message, options, (...sent) => messaging.cast(id, ...sent))),
       stream: <Item>(_: unknown, message: unknown, options?: StreamOptions) => {
         const copies = [copyPayload(message), copyOptions(options)] as const; // The stream opens when it is read.
         return openedLater(async () => (await open<Item>(...copies))[Symbol.asyncIterator]());
       },
     };
     const open = <Item>(message: unknown, options?: StreamOptions) =>
-      this.#startAndSend(kind, id, message, options, async (sent) => messaging.stream<Item>(id, sent, options));
+      send(message, options, async (sent) => messaging.stream<Item>(id, sent, options));
     return withId(createRef<Api>(target, id), id);
-  }
-
-  /** Sends a message to the agent of a key. Starts the agent again whenever it finishes before the message arrives. */
-  async #startAndSend<Options extends CastOptions, Result>(
-    kind: string,
-    id: AgentId,
-    message: unknown,
-    given: Options | undefined,
-    send: (message: unknown, options: Options | undefined) => Promise<Result>,
-  ): Promise<Result> {
-    const { clock } = this.#parts;
-    const beganAt = clock.now();
-    const copy = copyPayload(message); // The caller may change the message or the options meanwhile.
-    const options = copyOptions(given);
-    const rest = (): Options | undefined =>
-      options?.timeoutMs === undefined
-        ? options
-        : { ...options, timeoutMs: Math.max(1, Math.ceil(beganAt + options.timeoutMs - clock.now())) };
-    const lastTryAt = beganAt + (options?.timeoutMs ?? defaultTimeoutMs) - againMs;
-    for (let misses = 0; ; misses++) {
-      const waits = misses > 0 || !this.#mayStart(id);
-      if (waits) await this.#untilStartable(id, (rest() ?? {}) as Patience);
-      this.#want(kind, id, {});
-      try {
-        return await (waits ? send(copy, rest()) : send(message, options));
-      } catch (error) {
-        const ending = this.#supervisor.specs.newest(id)?.spec.ending;
-        // Another caller may have started it again already.
-        if (!isMissed(error) || (ending !== 'done' && ending !== undefined)) throw error;
-        // A factory that calls `done` would do so each time.
-        const isHopeless = isQuorateError(error.cause, 'AGENT_FAILED') || clock.now() >= lastTryAt;
-        if (misses > 0 && isHopeless) throw error;
-      }
-      // This node may not have heard of the end yet.
-      if (misses > 0) await pause(clock, againMs);
-    }
-  }
-
-  async #untilStartable(id: AgentId, patience: Patience): Promise<void> {
-    await this.#until(id, () => this.#mayStart(id), patience).catch((error: unknown) => {
-      if (patience.signal?.aborted === true) throw notDelivered(id, 'cancelled');
-      throw isQuorateError(error, 'TIMED_OUT') ? notBack(id, error) : error;
-    });
-  }
-
-  /** Whether other nodes may know agents, or states, that this one does not. */
-  get #isBehind(): boolean {
-    return !this.#parts.resumption.isCurrent;
-  }
-
-  #mayStart(id: AgentId): boolean {
-    return !this.#isBehind && !this.#isEnding(id);
-  }
-
-  /** Returns whether the last run may still save a state. A new start must wait for that state. */
-  #isEnding(id: AgentId): boolean {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
-    return spec?.ending !== undefined && this.#parts.registry.lookup(id)?.kind === spec.kind;
   }
 
   team<Reply = Value>(name: string, options: TeamOptions<Reply>): Promise<Team<Reply>> {
@@ -338,7 +300,7 @@ export class MeshAgents implements Agents, AgentKeeper {
     const wanted: Placed[] = [];
     for (let number = 1; wanted.length < count; number++) {
       const id = `${kind}-${number}`;
-      if (this.#spec(id) === undefined) wanted.push({ id, kind });
+      if (!this.#supervised.keeps(id)) wanted.push({ id, kind });
     }
     return this.#placer.plan(wanted);
   }
@@ -364,197 +326,37 @@ export class MeshAgents implements Agents, AgentKeeper {
   }
 
   list(): readonly AgentStatus[] {
-    const { specs } = this.#supervisor;
-    const { obstacle } = this.#parts.resumption;
-    return specs
-      .ids()
-      .toSorted()
-      .flatMap((id) => {
-        const spec = specs.newest(id)?.spec;
-        if (spec === undefined) return [];
-        const status = this.#statusOf(id, spec);
-        const isHeld = obstacle !== undefined && spec.ending === undefined && status.state !== 'running';
-        return [isHeld ? { ...status, state: 'waiting', error: obstacle } : status];
-      });
+    const awake = this.#sleep.list();
+    const supervised = this.#supervised.list();
+    if (awake.length === 0) return supervised;
+    return [...new Map([...supervised, ...awake].map((status) => [status.id, status])).values()].sort(byId);
   }
 
-  /** Returns the agents that have been unable to start for a while, and why one of them is. */
   stuck(): StuckAgents | undefined {
-    const ids = this.#supervisor.stuck();
-    const [id] = ids;
-    return id === undefined ? undefined : { count: ids.length, id, why: this.#whyLate(id, this.#spec(id)) };
+    return this.#supervised.stuck();
   }
 
   /** Moves the agents of this node to other nodes that can run them. */
-  drain(): Promise<void> {
-    return this.#supervisor.drain(false);
+  async drain(): Promise<void> {
+    await Promise.all([this.#supervisor.drain(false), this.#sleep.drain(false)]);
   }
 
   /** Moves the agents of this node, ends those that cannot move, and stops the supervisor. */
   async close(): Promise<void> {
     this.#parts.resumption.leave();
     try {
-      await this.#supervisor.drain(true);
+      await Promise.all([this.#supervisor.drain(true), this.#sleep.drain(true)]);
     } finally {
+      this.#sleep.close();
       this.#supervisor.stop();
       await Promise.all([this.#parts.records.stop(), this.#states.archive.stop()]);
     }
   }
 
-  #spec(id: AgentId): Spec | undefined {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
-    return spec?.ending === undefined ? spec : undefined;
-  }
-
-  #statusOf(id: AgentId, { kind, host, ending, error, isWaiting }: Spec): AgentStatus {
-    const isHosted = host !== undefined && this.#supervisor.specs.hosts.has(host, kind);
-    const alive = this.#isAt(id, host) ? 'running' : isHosted && !isWaiting ? 'starting' : 'waiting';
-    const state = ending === undefined ? alive : ending === 'failed' ? 'failed' : 'ended';
-    return { id, kind, state, node: host, error: this.#supervisor.problemOf(id) ?? error };
-  }
-
-  async #start<Api>(kind: string, options: StartOptions = {}, wanted: Wanted): Promise<StartedAgent<Api>> {
-    checkCall('start', startArguments, options, { kind });
-    const { id = this.#newId(kind), input } = options;
-    checkStart(id, input);
-    if (!this.#mayStart(id)) await this.#until(id, () => this.#mayStart(id), options);
-    const former = this.#want(kind, id, { input: input as Value, ...wanted });
-    try {
-      await this.#until(id, () => this.#isRunning(id, kind), options);
-    } catch (error) {
-      // The caller gives up, so an agent that has never run is not wanted any more.
-      const spec = this.#spec(id);
-      const isUnknown = options.id === undefined || (former === undefined && spec?.host === undefined);
-      if (isUnknown && spec?.kind === kind) this.#supervisor.specs.end(id, 'unwanted');
-      throw error;
-    }
-    await this.#parts.settled();
-    return withId(this.#parts.messaging.ref<Api>(id), id);
-  }
-
-  /** Writes a spec for the agent, unless it is running. Returns the previous spec. Throws `ALREADY_REGISTERED`. */
-  #want(kind: string, id: AgentId, wanted: Wanted): Spec | undefined {
-    const former = this.#supervisor.specs.newest(id)?.spec;
-    const isOther = former === undefined ? this.#parts.registry.lookup(id) !== undefined : former.kind !== kind;
-    if (isOther && former?.ending === undefined) throw otherAgent(id, kind);
-    if (former === undefined || former.ending !== undefined) {
-      // Only this node has its own round-trip times.
-      const host = this.#placer.isNearest(kind) ? this.#placer.place([{ id, kind }])[0] : undefined;
-      this.#supervisor.specs.create(id, former, { kind, host, ...wanted });
-    }
-    return former;
-  }
-
-  limitsOf(id: AgentId): KindLimits | undefined {
-    return this.#kinds.get(this.#parts.registry.lookup(id)?.kind ?? '')?.terms;
-  }
-
-  keeps(id: AgentId): boolean {
-    return this.#spec(id) !== undefined;
-  }
-
-  awaited(criteria: Criteria, exclude: readonly AgentId[]): AgentId | undefined {
-    const { specs } = this.#supervisor;
-    const tests = compileCriteria(criteria);
-    const isAwaited = (id: AgentId): boolean => {
-      const kind = this.#parts.registry.lookup(id) === undefined ? this.#spec(id)?.kind : undefined;
-      const host = kind === undefined ? undefined : specs.hosts.of(kind)[0];
-      if (kind === undefined || host === undefined) return false;
-      const { capabilities } = host;
-      return !exclude.includes(id) && tests.every((test) => test.holds({ id, kind, capabilities }));
-    };
-    // An agent that is not registered is unsettled.
-    return [...specs.agents.unsettled].find(({ id }) => isAwaited(id))?.id;
-  }
-
-  whenBack(id: AgentId, patience: Patience): Promise<void> {
-    const isBack = (): boolean => {
-      if (this.#parts.registry.lookup(id) !== undefined) return true;
-      const spec = this.#supervisor.specs.newest(id)?.spec;
-      if (spec?.ending === 'failed' || (spec?.ending === 'done' && !spec.hasWorked)) throw notRunning(id, spec);
-      return this.#spec(id) === undefined;
-    };
-    return this.#until(id, isBack, patience);
-  }
-
-  wake(id: AgentId): void {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
-    if (spec?.ending !== 'done' || !spec.hasWorked || spec.isDeclared || spec.parent !== undefined) return;
-    if (id.startsWith(`${spec.kind}/`)) this.#want(spec.kind, id, {});
-  }
-
-  #isRunning(id: AgentId, kind: string): boolean {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
-    if (spec === undefined) return false;
-    // Two nodes started the same id at the same moment, with different kinds. Either may win until one runs.
-    if (spec.kind !== kind && (spec.ending !== undefined || this.#isAt(id, spec.host))) throw otherAgent(id, kind);
-    // The spec of a run on this node must say that it has begun, before the caller waits for the disk.
-    if (spec.ending === undefined)
-      return this.#isAt(id, spec.host) && (spec.hasBegun || spec.host !== this.#parts.entries.self);
-    if (spec.ending === 'unwanted' && spec.parent === undefined) {
-      this.#want(kind, id, { input: spec.input }); // Another caller that waited for it has given up.
-      return false;
-    }
-    throw notRunning(id, spec);
-  }
-
-  #isAt(id: AgentId, host: NodeId | undefined): boolean {
-    return host !== undefined && this.#parts.registry.lookup(id)?.node === host;
-  }
-
-  #newId(kind: string): AgentId {
+  #newId(start: string): AgentId {
     const { rng } = this.#parts;
-    return `${kind}-${Array.from({ length: 8 }, () => letters[rng.below(letters.length)]).join('')}`;
+    return `${start}${Array.from({ length: 8 }, () => letters[rng.below(letters.length)]).join('')}`;
   }
-
-  /** Resolves when `test` returns true, and rejects if it throws. Calls it after each change of the agent. */
-  #until(id: AgentId, test: () => boolean, { signal, timeoutMs = defaultTimeoutMs }: Patience): Promise<void> {
-    return this.#supervisor.waiters.until(id, test, { signal, timeoutMs, late: () => this.#late(id, timeoutMs) });
-  }
-
-  #late(id: AgentId, timeoutMs: number): QuorateError {
-    const spec = this.#supervisor.specs.newest(id)?.spec;
-    const text = `Agent '${id}' was not ready within ${duration(timeoutMs)}: ${this.#whyLate(id, spec)}`;
-    const hosts = this.#supervisor.specs.hosts.of(spec?.kind ?? '').length;
-    return new QuorateError('TIMED_OUT', text, { id, kind: spec?.kind, hosts, error: spec?.error });
-  }
-
-  #whyLate(id: AgentId, spec: Spec | undefined): string {
-    const { kind = '', host, zone } = spec ?? {};
-    const error = this.#supervisor.problemOf(id) ?? spec?.error;
-    const { obstacle } = this.#parts.resumption;
-    if (obstacle !== undefined) return obstacle.replace(/^T/, 't');
-    if (this.#isEnding(id)) return 'its last run has not ended yet.';
-    const more = 'See agents.list() for its state.';
-    if (this.#supervisor.specs.hosts.of(kind).length === 0) {
-      const meant = didYouMean(kind, [...this.#supervisor.specs.hosts.kinds()]);
-      return `no live node hosts the kind '${kind}'.${meant} Call agents.define('${kind}', …) in a process of this mesh.`;
-    }
-    if (this.#supervisor.specs.hosts.of(kind).every(({ node }) => this.#fences.bars(node, kind))) {
-      return `only nodes of an earlier release host the kind '${kind}', and they cannot read its saved states. Upgrade them.`;
-    }
-    if (error !== undefined) return `${withoutStop(error)}. ${more}`;
-    if (host !== undefined && this.#supervisor.specs.hosts.has(host, kind))
-      return `its node has not started it yet. ${more}`;
-    return `${this.#placer.planOne({ id, kind, zone }, () => true).text.replaceAll('\n', ' ')} ${more}`;
-  }
-}
-
-const isMissed = (error: unknown): error is QuorateError => isQuorateError(error, 'REJECTED') && isUndelivered(error);
-
-const withoutStop = (text: string): string => text.replace(/\.$/, '');
-
-function notRunning(id: AgentId, { kind, ending, error, failure, hasWorked }: Spec): QuorateError {
-  const done = hasWorked ? 'it has done its work' : 'its factory called done(), so it ended before it could be called';
-  const why = withoutStop(error ?? (ending === 'done' ? done : 'it was stopped'));
-  const read = ending === 'failed' && failure !== undefined ? decodeValue(failure) : undefined;
-  const cause = read?.ok ? reviveThrown(thrownIn(read.value)) : undefined;
-  return new QuorateError('AGENT_FAILED', `Agent '${id}' does not run: ${why}.`, { id, kind, error }, { cause });
-}
-
-function otherAgent(id: AgentId, kind: string): QuorateError {
-  const text = `Agent '${id}' cannot be started as '${kind}': another agent has that id. Choose another id.`;
-  return new QuorateError('ALREADY_REGISTERED', text, { id, kind });
 }
 
 /** Returns the reference with its id as a property. */
@@ -562,11 +364,11 @@ function withId<Api>(ref: AgentRef<Api>, id: AgentId): StartedAgent<Api> {
   return Object.assign(Object.create(ref as object), { id }) as StartedAgent<Api>;
 }
 
-function checkStart(id: unknown, input: unknown): void {
-  const problem = agentIdProblem(id);
-  if (problem !== undefined) throw new QuorateError('INVALID_ARGUMENT', `The id of an agent ${problem}.`, { id });
-  const { length } = input === undefined ? new Uint8Array() : encodeValue(input);
-  if (length <= maxInputBytes) return;
-  const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Give it a reference to large data.`;
-  throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: length, limit: maxInputBytes });
+/** Returns how many of the calls resolved with true. */
+async function inBatches<T>(all: readonly T[], act: (one: T) => Promise<boolean>): Promise<number> {
+  let count = 0;
+  for (let at = 0; at < all.length; at += batchSize) {
+    count += (await Promise.all(all.slice(at, at + batchSize).map(act))).filter(Boolean).length;
+  }
+  return count;
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { AgentContext, AgentFactory, AgentKindOptions, AgentStatus, Agents } from '../agents/agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import { sleepCases } from './agents-sleep.ts';
 import {
   type AgentNode,
   eventually,
@@ -62,6 +63,8 @@ const becomes = (node: AgentsNode, id: string, state: AgentStatus['state']): Pro
   eventually(`${id} is ${state}`, () => statusOf(node, id)?.state === state);
 
 export const agentsConformance = suite<Subject>({
+  ...sleepCases,
+
   'a started agent can be called, and receives its id, kind and input': async (subject) => {
     const [one, two, other] = three(subject);
     await define(subject, 'poet', ({ id, kind, input, state, token }) => ({

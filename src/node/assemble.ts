@@ -8,6 +8,7 @@ import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
 import { ScheduleDriver } from '../agents/schedules/driver.ts';
 import { MeshSchedules } from '../agents/schedules/mesh-schedules.ts';
+import { RelayedWaker } from '../agents/sleep/relayed-waker.ts';
 import { AgentRecords } from '../agents/states/agent-records.ts';
 import type { OwnStore } from '../agents/states/own-store.ts';
 import type { StatePeers } from '../agents/states/peers.ts';
@@ -183,8 +184,12 @@ export async function assemble<Custom>(
           ...platform.states,
           client: coordination.tools.client,
           records: new AgentRecords(coordination.tools),
+          suspects: coordination.tools.suspects,
           status: () => coordination.coordination.status(),
         });
+  if (options.replicate === 'zone') {
+    messaging.lines.waker = new RelayedWaker({ clock: of('agents').clock, membership, registry: agents, messaging });
+  }
   const outboxParts: OutboxParts = {
     coordination: coordination.coordination,
     tools: coordination.tools,

@@ -46,7 +46,7 @@ export interface OutboxParts {
   /** The tools for the validators of the whole mesh, not of the zone. */
   readonly tools: CoordinationTools;
   readonly registry: Pick<Registry, 'find' | 'lookup'>;
-  readonly messaging: Pick<LocalMessaging, 'call' | 'callAt'>;
+  readonly messaging: Pick<LocalMessaging, 'call' | 'callAt' | 'wake'>;
   /** The largest message that a call can carry, in bytes. */
   readonly maxMessageBytes: number;
   readonly entries: SharedEntries;
@@ -458,7 +458,8 @@ export class MeshOutbox implements Outbox {
     const { message, receiver } = sending;
     const { number, item } = message;
     const { to, method } = item;
-    const node = (await registry.find(to).catch(() => undefined))?.node;
+    const awake = messaging.wake(to, { signal: this.#stopping.signal });
+    const node = (await awake.then(() => registry.find(to)).catch(() => undefined))?.node;
     if (node === undefined) return false;
     const value = await this.#valueOf(sending);
     // The ticket may name `node` too: the call follows an agent that moves away from there.

@@ -1,7 +1,9 @@
 /** A typed view of the shared entries that list which nodes host each kind of agents. */
 import * as v from 'valibot';
+import { numberFrom } from '../../base/checks/arguments.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { PlacementRules } from '../placement/placement.ts';
 import { placementRules } from './kind-options.ts';
@@ -14,6 +16,7 @@ export const fencePrefix = 'quorate.fence\t';
 export const reportKey = 'supervisor';
 
 export const isKindKey = (key: string): boolean => key.startsWith(kindPrefix);
+export const kindOfKey = (key: string): string => key.slice(kindPrefix.length);
 
 /** A live node that can run agents of a kind. */
 export interface KindHost {
@@ -26,6 +29,10 @@ export interface KindHost {
   readonly rules: PlacementRules;
   /** The capabilities with which each agent of the kind is registered. */
   readonly capabilities: readonly string[];
+  /** It has defined the kind with `idleMs`. */
+  readonly sleeps?: boolean;
+  /** The default timeout of a call, if the kind sleeps and has one. */
+  readonly timeoutMs?: number;
 }
 
 export class KindHosts {
@@ -124,6 +131,8 @@ const kindSchema = v.object({
   isMeasured: v.boolean(),
   rules: placementRules,
   capabilities: v.optional(v.array(v.string()), []),
+  sleeps: v.optional(v.boolean()),
+  timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)),
 });
 
 function readKind(value: Value): Omit<KindHost, 'node'> | undefined {

@@ -38,11 +38,12 @@ export const placementRules = v.strictObject({
 });
 
 const own = {
+  idleMs: v.optional(numberFrom(1, 24 * 24 * hour)),
   concurrency: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   mailboxSize: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   requires: placementRules.entries.requires,
   placement: v.optional(v.omit(placementRules, ['requires']), {}),
-  restart: v.optional(oneOf('permanent', 'transient', 'temporary'), 'permanent'),
+  restart: v.optional(oneOf('permanent', 'transient', 'temporary')),
   maxFailures: v.optional(wholeFrom(0, 1_000)),
   startTimeoutMs: v.optional(numberFrom(1, hour), 30_000),
   stopTimeoutMs: v.optional(numberFrom(1, hour), 5_000),
@@ -67,8 +68,15 @@ export interface HostedKind {
 /** Throws `INVALID_ARGUMENT` with `data.fields`. */
 export function kindTerms(name: string, options: object) {
   const { requires, placement, ...terms } = checkOptions('kind of agents', schema, { ...options, name }, problemsOf);
+  const { timeoutMs } = metadataOf(terms) as { readonly timeoutMs?: number };
+  const sleeps = terms.idleMs !== undefined;
   return {
     ...terms,
+    restart: terms.restart ?? 'permanent',
+    // These matter while the supervisor runs its agents.
+    ...(sleeps && ({ consistency: 'strong', restart: 'transient' } as const)),
+    /** What other nodes must know to wake its agents. */
+    sleep: sleeps ? { sleeps, ...(timeoutMs !== undefined && { timeoutMs }) } : {},
     /** The registry metadata of each agent. */
     metadata: { capabilities: [], ...metadataOf(terms), kind: name },
     rules: (requires === undefined ? placement : { ...placement, requires }) as PlacementRules,
@@ -80,10 +88,29 @@ const metadataOf = (terms: object): Record<string, unknown> =>
     Object.entries(terms).filter(([field, value]) => ofRegistry.includes(field as never) && value !== undefined),
   );
 
-function problemsOf(given: { readonly count?: unknown; readonly perZone?: unknown; readonly onEveryNode?: unknown }) {
+function problemsOf(given: Readonly<Record<string, unknown>>) {
   const { count, perZone, onEveryNode } = given;
   const numbers = [count !== undefined, perZone !== undefined, onEveryNode === true].filter(Boolean);
   const problems: Problems = { ...metadataProblems(metadataOf(given)) };
   if (numbers.length > 1) problems['count'] = 'cannot be given with perZone or onEveryNode: choose one of them';
+  return given['idleMs'] === undefined ? problems : { ...problems, ...problemsOfSleep(given) };
+}
+
+function problemsOfSleep(given: Readonly<Record<string, unknown>>): Problems {
+  const { name, consistency, restart } = given;
+  const problems: Problems = {};
+  for (const option of ['count', 'perZone', 'onEveryNode'].filter((option) => given[option])) {
+    problems[option] = 'cannot be given with idleMs: such agents run when they are called. Leave one of them out';
+  }
+  if (consistency === 'eventual') {
+    problems['consistency'] = "must be 'strong' with idleMs: the validators keep an agent that sleeps. Leave it out";
+  }
+  if (restart !== undefined) {
+    problems['restart'] =
+      'cannot be given with idleMs: the next message wakes an agent, however it ended. Leave it out';
+  }
+  if (typeof name === 'string' && name.includes('/')) {
+    problems['name'] = "cannot contain '/' with idleMs: the ids of its agents are KIND/KEY";
+  }
   return problems;
 }

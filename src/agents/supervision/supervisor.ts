@@ -173,9 +173,9 @@ export class Supervisor {
     await this.#runs.clear(() => true, mustEnd);
   }
 
-  #offer({ terms: { name, rules, metadata } }: HostedKind, isLeaving: boolean): void {
+  #offer({ terms: { name, rules, metadata, sleep } }: HostedKind, isLeaving: boolean): void {
     const { capabilities } = metadata;
-    this.specs.hosts.offer(name, { rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
+    this.specs.hosts.offer(name, { ...sleep, rules, capabilities, isLeaving, isMeasured: this.#parts.isMeasured });
   }
 
   // Checks.

@@ -12,7 +12,8 @@ import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
 import type { Assembly } from '../parts.ts';
 
-export interface AgentsParts extends Pick<MeshAgentsParts, 'client' | 'records' | 'status' | 'store' | 'peers'> {
+export interface AgentsParts
+  extends Pick<MeshAgentsParts, 'client' | 'records' | 'suspects' | 'status' | 'store' | 'peers'> {
   readonly entries: SharedEntries;
   readonly hlc: HybridClock;
   readonly registry: LocalRegistry;
@@ -48,7 +49,7 @@ export function agentsOver<Custom>(
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });
-  messaging.kept.keeper = agents;
+  messaging.kept.keeper = agents.keeper;
   return agents;
 }
 

@@ -52,6 +52,8 @@ export function noAgents(): MeshParts<unknown>['agents'] & { close(): Promise<vo
     stop: async () => refuse('stop')(),
     delete: async () => refuse('delete')(),
     move: async () => refuse('move')(),
+    deleteAll: async () => refuse('deleteAll')(),
+    all: refuse('all'),
     saved: refuse('saved'),
     get: refuse('get'),
     team: async () => refuse('team')(),

@@ -31,8 +31,8 @@ export interface AttemptsHost {
   choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId;
   sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void;
   sendCast(outgoing: Outgoing): Promise<void>;
-  /** Returns a promise that resolves when a managed agent runs again, or undefined if there is no need to wait. */
-  absence(outgoing: Outgoing): Promise<void> | undefined;
+  /** Calls `open` once a managed agent runs again, or has woken. */
+  whenPresent<Opened>(outgoing: Outgoing, open: () => Promise<Opened>): Promise<Opened>;
   openStream<Item>(outgoing: Outgoing, options: StreamOptions): AsyncIterator<Item>;
   onRetry(): void;
   onError(error: unknown, where: string): void;
@@ -120,10 +120,11 @@ export class Attempts {
   /** Opens a stream. For the policy, the attempt ends when the stream ends. */
   stream<Item>(request: Request, options: StreamOptions): AsyncIterator<Item> {
     return new GuardedStream<Item>((opening) =>
-      this.#repeat(request, 0, async (outgoing, end) => {
-        await this.#host.absence(outgoing);
-        return opening.first(() => this.#host.openStream<Item>(outgoing, options), outgoing.agent, end);
-      }),
+      this.#repeat(request, 0, (outgoing, end) =>
+        this.#host.whenPresent(outgoing, () =>
+          opening.first(() => this.#host.openStream<Item>(outgoing, options), outgoing.agent, end),
+        ),
+      ),
     );
   }
 

@@ -292,6 +292,7 @@ export class ClusterMessaging extends LocalMessaging {
   }
 
   #follow(call: RemoteCall, from: NodeId, hint: string | undefined): PeerLink | 'here' | undefined {
+    if (call.outgoing.claim !== undefined) return undefined; // Its line sends it again, in order.
     if (this.dispatcher.has(call.outgoing.agent)) return 'here';
     const node = this.#whereTo(call.outgoing.agent, from, hint);
     return node === undefined ? undefined : this.#link(node);

@@ -16,7 +16,7 @@ import type { AgentId } from '../../base/value.ts';
 import { senderOf } from './caller.ts';
 import type { AgentBox, Invocation } from './invocation.ts';
 import { KeyedRuns, type RunHost } from './keyed-runs.ts';
-import type { AgentLimits, KindLimits, MessagingLimits } from './limits.ts';
+import type { AgentLimits, KindRules, MessagingLimits } from './limits.ts';
 import { Mailbox } from './mailbox.ts';
 import type { InputSchemas, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
 import { findMethod } from './methods.ts';
@@ -33,6 +33,13 @@ export interface DispatcherCounters {
   refused: number;
 }
 
+export interface MailboxProgress {
+  /** Whether a message is queued or running. */
+  readonly isBusy: boolean;
+  /** Changes whenever a handler ends. */
+  readonly ended: number;
+}
+
 export interface DispatcherOptions {
   readonly handlers: LocalHandlers;
   readonly limits: MessagingLimits;
@@ -40,7 +47,7 @@ export interface DispatcherOptions {
   /** Creates the `context.mesh` of a handler. */
   readonly scoped: (invocation: Invocation) => Messaging;
   readonly sendOn: SendOn;
-  readonly limitsOfKind: (agent: AgentId) => KindLimits | undefined;
+  readonly rulesOfKind: (agent: AgentId) => KindRules | undefined;
   readonly receipts?: Receipts | undefined;
   /** Starts the telemetry span of a handler. */
   readonly begin: ((invocation: Invocation) => Activity) | undefined;
@@ -106,7 +113,18 @@ export class Dispatcher implements RunHost {
   async hold(agent: AgentId): Promise<void> {
     const box = this.#boxes.get(agent) ?? this.#newBox(agent);
     box.mailbox.isHeld = true;
-    if (box.mailbox.running > 0) await new Promise<void>((resolve) => box.onRest.push(resolve));
+    if (box.mailbox.running > 0) await this.rest(agent);
+  }
+
+  /** Resolves when none of the agent's handlers is running. Unless it is held, its mailbox is then empty. */
+  rest(agent: AgentId): Promise<void> {
+    const box = this.#boxes.get(agent);
+    return box?.mailbox.running ? new Promise((resolve) => box.onRest.push(resolve)) : resolved;
+  }
+
+  progressOf(agent: AgentId): MailboxProgress {
+    const box = this.#boxes.get(agent);
+    return { isBusy: box?.mailbox.idle === false, ended: box?.ended ?? 0 };
   }
 
   /** The number of queued and running messages. */
@@ -170,6 +188,10 @@ export class Dispatcher implements RunHost {
     invocation.handler = handler;
     invocation.run = method;
     const box = this.#boxes.get(invocation.agent) ?? this.#newBox(invocation.agent);
+    if (box.admits?.(invocation.agent, invocation.claim) === false) {
+      this.#refuse(invocation, rejected(invocation.agent, 'agent-gone'));
+      return;
+    }
     invocation.box = box;
     switch (box.mailbox.offer(invocation)) {
       case 'full':
@@ -312,10 +334,11 @@ export class Dispatcher implements RunHost {
 
   #newBox(agent: AgentId): AgentBox {
     const own = this.#agentLimits.get(agent);
-    const ofKind = this.#options.limitsOfKind(agent);
+    const ofKind = this.#options.rulesOfKind(agent);
     const limit = (name: 'concurrency' | 'mailboxSize'): number => own?.[name] ?? ofKind?.[name] ?? this.#limits[name];
     const box: AgentBox = {
       mailbox: new Mailbox(limit('concurrency'), limit('mailboxSize')),
+      admits: ofKind?.admits,
       running: [],
       stale: false,
       ended: 0,

@@ -6,7 +6,7 @@
  *
  * | type | from | fields after the type byte |
  * |---|---|---|
- * | 1 request | opener | id u32, remaining ms u32, flags u8, agent text, [method], [key], [from], [trace], value |
+ * | 1 request | opener | id u32, remaining ms u32, flags u8, agent text, [method], [key], [from], [trace], [claim], value |
  * | 2 cast | opener | as request; the reply comes when it is in the mailbox, remaining ms bound its handler |
  * | 3 cancel | opener | id u32 |
  * | 4 reply | either | id u32, flags u8, [head], value |
@@ -26,9 +26,9 @@
  * | 20 credit | either | u32 more bytes of items may come |
  * | 21 accepted | acceptor | credit u32 for the items of the opener |
  *
- * Flags of 1, 2 and 16: 1 method, 2 key, 4 from, 8 trace (two texts), 16 forwarded. Flags of 4 and 5: 1 head (epoch u64
- * and seq u64 of the sender's registry feed). The caller waits for that position to replicate before it settles the
- * call.
+ * Flags of 1, 2 and 16: 1 method, 2 key, 4 from, 8 trace (two texts), 16 forwarded, 32 claim (u64, only to a host of
+ * agents that sleep). Flags of 4 and 5: 1 head (epoch u64 and seq u64 of the sender's registry feed). The caller waits
+ * for that position to replicate before it settles the call.
  */
 
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
@@ -96,7 +96,7 @@ export type Frame =
 
 const noBound = 0xffff_ffff;
 
-const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, head: 1 } as const;
+const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, head: 1 } as const;
 
 /** A shared writer and reader are safe, because each frame is encoded or decoded synchronously. */
 const writer = new PayloadWriter();
@@ -121,13 +121,14 @@ function write(maxBytes: number, fill: (out: PayloadWriter) => void): Uint8Array
 }
 
 function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader): void {
-  const { method, idempotencyKey, callerAgent, trace, isForwarded } = header;
+  const { method, idempotencyKey, callerAgent, trace, isForwarded, claim } = header;
   out.u8(
     (method === '' ? 0 : flag.method) |
       (idempotencyKey === undefined ? 0 : flag.key) |
       (callerAgent === undefined ? 0 : flag.from) |
       (trace === undefined ? 0 : flag.trace) |
-      (isForwarded ? flag.forwarded : 0),
+      (isForwarded ? flag.forwarded : 0) |
+      (claim === undefined ? 0 : flag.claim),
   );
   out.text(agent);
   if (method !== '') out.text(method);
@@ -137,6 +138,7 @@ function putHeader(out: PayloadWriter, agent: AgentId, header: SentHeader): void
     out.text(trace.traceparent);
     out.text(trace.tracestate ?? '');
   }
+  if (claim !== undefined) out.u64(claim);
 }
 
 /** Writes the remaining time in whole milliseconds, at least 1, so that rounding cannot make a deadline expire. */
@@ -355,7 +357,7 @@ function readHead(): ReplyHead | undefined {
 /** Reads the fields that request, cast and open frames share. */
 function readMessage(isHere: (agent: AgentId) => boolean): Omit<RequestFrame, 'remainingMs'> {
   const flags = reader.u8();
-  if (flags > 31) throw new MalformedFrame('Unknown flags.');
+  if (flags > 63) throw new MalformedFrame('Unknown flags.');
   const agent = readAgent();
   return {
     agent,
@@ -364,6 +366,7 @@ function readMessage(isHere: (agent: AgentId) => boolean): Omit<RequestFrame, 'r
     callerAgent: flags & flag.from ? reader.text(maxAgentIdBytes) : undefined,
     trace: flags & flag.trace ? readTrace() : undefined,
     isForwarded: flags & flag.forwarded ? true : undefined,
+    claim: flags & flag.claim ? reader.u64() : undefined,
     message: isHere(agent) ? reader.value() : undefined,
     memoryBytes: reader.memoryBytes,
   };

@@ -199,6 +199,7 @@ abstract class InboundInvocation extends Invocation {
       callerAgent: frame.callerAgent,
       idempotencyKey: frame.idempotencyKey,
       trace: frame.trace,
+      claim: frame.claim,
       beganAt: host.now(),
     };
     super(host.dispatcher, frame.agent, frame.message, header.beganAt + frame.remainingMs, header);

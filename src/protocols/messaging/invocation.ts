@@ -13,6 +13,7 @@ import type { Activity, TraceContext } from '../../base/reporting/telemetry.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { CallerNode } from './caller.ts';
+import type { KindRules } from './limits.ts';
 import type { Mailbox, MailboxItem } from './mailbox.ts';
 import type { AgentHandler, CallContext, Messaging, MethodHandler } from './messaging.ts';
 import { noAnswer, notDelivered, type UnknownReason, unknownOutcome } from './outcome.ts';
@@ -24,6 +25,8 @@ export interface MessageHeader {
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;
+  /** The `claimedAt` of the only registration that may take the message (see `lines.ts`). */
+  readonly claim?: number | undefined;
 }
 
 /** A message header with the local time from which its timeout is measured. */
@@ -48,6 +51,7 @@ export interface InvocationHost {
 /** The queued and running invocations of one agent. */
 export interface AgentBox {
   readonly mailbox: Mailbox<Invocation>;
+  readonly admits: KindRules['admits'];
   /** Unordered. Each invocation stores its own index in `place`. */
   readonly running: Invocation[];
   /** True if the agent's limits changed while it was busy. */
@@ -74,6 +78,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   trace: TraceContext | undefined;
+  readonly claim: number | undefined;
   /** The telemetry span of the handler, if telemetry is on. */
   activity: Activity | undefined = undefined;
   readonly beganAt: number;
@@ -114,6 +119,7 @@ export abstract class Invocation implements CallContext, MailboxItem {
     this.callerAgent = header.callerAgent;
     this.idempotencyKey = header.idempotencyKey;
     this.trace = header.trace;
+    this.claim = header.claim;
   }
 
   /** Whether the handler may reply with a stream. */

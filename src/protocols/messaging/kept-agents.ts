@@ -7,12 +7,12 @@ import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
-import type { KindLimits } from './limits.ts';
+import type { KindRules } from './limits.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
 export interface AgentKeeper {
-  limitsOf(agent: AgentId): KindLimits | undefined;
+  rulesOf(agent: AgentId): KindRules | undefined;
   /** Reports whether the mesh keeps the agent running. */
   keeps(agent: AgentId): boolean;
   /**

@@ -107,5 +107,10 @@ export interface AgentLimits {
   readonly mailboxSize?: number;
 }
 
-/** The limits that the kind of an agent gives it, unless it has its own. */
-export type KindLimits = { readonly [Name in 'concurrency' | 'mailboxSize']?: number | undefined };
+/** What its kind says about the messages of an agent. Limits of the agent itself take precedence. */
+export interface KindRules {
+  readonly concurrency?: number | undefined;
+  readonly mailboxSize?: number | undefined;
+  /** Whether the agent takes a new message with that `claim`. Default: it does. */
+  readonly admits?: ((agent: string, claim: number | undefined) => boolean) | undefined;
+}

@@ -23,10 +23,11 @@ import { RetryBudget } from './budget.ts';
 import type { CallAllOptions, CallOptions, CastAllOptions, CastOptions, StreamOptions } from './call-options.ts';
 import type { CallPolicy } from './call-policy.ts';
 import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
-import { Dispatcher } from './dispatcher.ts';
+import { Dispatcher, type MailboxProgress } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
 import { KeptAgents } from './kept-agents.ts';
 import { type AgentLimits, defaultMessagingLimits, type MessagingLimits } from './limits.ts';
+import { type Letter, Lines } from './lines.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
 import type { Answers, CastResult, LocalHandlers, MailboxStatus, Messaging } from './messaging.ts';
@@ -107,6 +108,8 @@ export class LocalMessaging implements Messaging {
   #retries = 0;
   /** Handles messages to agents that the mesh keeps running. */
   readonly kept: KeptAgents;
+  /** Handles messages to agents that may be asleep. */
+  readonly lines: Lines;
 
   constructor(options: LocalMessagingOptions) {
     this.self = options.self;
@@ -121,19 +124,20 @@ export class LocalMessaging implements Messaging {
     this.#finder = options.seek === undefined ? options.registry : ofZoneOnly(options.registry);
     this.#budget = new RetryBudget(this.limits.retryRatio, this.limits.retryBurst);
     this.#attempts = this.#makeAttempts();
-    this.kept = new KeptAgents({
+    const waiting = {
       clock: options.clock,
-      isRegistered: (agent) => this.registry.lookup(agent) !== undefined,
-      timeoutFor: (agent) => this.timeoutFor(agent, undefined),
-      checkOpen: (outgoing) => this.#checkOpen(outgoing),
-    });
+      timeoutFor: (agent: AgentId) => this.timeoutFor(agent, undefined),
+      checkOpen: (outgoing: Outgoing) => this.#checkOpen(outgoing),
+    };
+    this.kept = new KeptAgents({ ...waiting, isRegistered: (agent) => this.registry.lookup(agent) !== undefined });
+    this.lines = new Lines({ ...waiting, self: this.self, deliver: (node, letter) => this.#deliver(node, letter) });
     this.dispatcher = new Dispatcher({
       handlers: options.handlers,
       limits: this.limits,
       clock: options.clock,
       scoped: (invocation) => this.#scoped(invocation),
       sendOn: (...message) => this.#sendOn(...message),
-      limitsOfKind: (agent) => this.kept.keeper?.limitsOf(agent),
+      rulesOfKind: (agent) => this.kept.keeper?.rulesOf(agent),
       receipts: options.receipts,
       begin: telemetry && ((invocation) => telemetry.begin(serverSpan(invocation, this.#kindOf))),
       onError: (error, agent) => options.onError(error, `agent ${agent}`),
@@ -232,6 +236,7 @@ export class LocalMessaging implements Messaging {
     if (this.stopped) return;
     this.stopped = true;
     this.dispatcher.stop();
+    this.lines.stop();
   }
 
   /**
@@ -242,8 +247,36 @@ export class LocalMessaging implements Messaging {
     return this.dispatcher.hold(agent);
   }
 
+  /** See `Dispatcher.rest`. */
+  rest(agent: AgentId): Promise<void> {
+    return this.dispatcher.rest(agent);
+  }
+
+  progressOf(agent: AgentId): MailboxProgress {
+    return this.dispatcher.progressOf(agent);
+  }
+
+  /** Wakes the agent if it is asleep. Rejects as a call to it would. */
+  async wake(agent: AgentId, options: CastOptions): Promise<void> {
+    await this.lines.waker?.learn?.(agent);
+    if (!this.lines.takes(agent)) return;
+    const now = this.clock.now();
+    const deadlineAt = now + this.timeoutFor(agent, options);
+    await this.lines.awake(new Outgoing(this.self, agent, undefined, now, deadlineAt, options, undefined));
+  }
+
+  #deliver(node: NodeId, { outgoing, sort, resolve, reject }: Letter): void {
+    if (node !== this.self) this.callRemote({ id: outgoing.agent, node }, outgoing, sort === 'cast', resolve, reject);
+    else if (sort === 'call') this.dispatcher.submit(new LocalCall(this.dispatcher, outgoing, resolve, reject), false);
+    else resolve(castHere(this.dispatcher, outgoing) as never);
+  }
+
   #sendOn(...[outgoing, isCast, resolve, reject]: Parameters<SendOn>): boolean {
     if (this.stopped) return false;
+    if (this.lines.takes(outgoing.agent)) {
+      this.lines.send({ outgoing, sort: isCast ? 'cast' : 'call', resolve, reject });
+      return true;
+    }
     const cast = (): Promise<void> => this.#sendCast(outgoing);
     const castAgain = (error: unknown): void =>
       void this.kept.castAgain(outgoing, error, cast).then(resolve as () => void, reject);
@@ -360,6 +393,8 @@ export class LocalMessaging implements Messaging {
   }
 
   async #sendCast(outgoing: Outgoing): Promise<void> {
+    if (this.lines.takes(outgoing.agent))
+      return new Promise((resolve, reject) => this.lines.send({ outgoing, sort: 'cast', resolve, reject }));
     if (this.dispatcher.has(outgoing.agent)) return castHere(this.dispatcher, outgoing);
     const absence = this.kept.absence(outgoing);
     if (absence !== undefined) return absence.then(() => this.#sendCast(outgoing));
@@ -401,13 +436,19 @@ export class LocalMessaging implements Messaging {
   ): Promise<Result> {
     const beganAt = this.clock.now();
     const isOfMesh = (options?.resolve?.scope ?? 'cluster') === 'cluster';
-    const sought = isOfMesh && !this.stopped ? this.seek?.(target) : undefined;
+    const sought = isOfMesh && !this.stopped ? this.#seek(target) : undefined;
     if (sought === undefined) return send(beganAt);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
     await untilAborted(within(this.clock, timeoutMs, sought), signal).catch((error: unknown) => {
       if (signal?.aborted !== true) throw error; // The attempt reports the cancellation.
     });
     return send(beganAt);
+  }
+
+  #seek(target: AgentId | Criteria): Promise<void> | undefined {
+    if (typeof target !== 'string') return this.seek?.(target);
+    const seek = (): Promise<void> | undefined => (this.lines.takes(target) ? undefined : this.seek?.(target));
+    return this.lines.waker?.learn?.(target)?.then(seek) ?? seek();
   }
 
   // Hooks for remote agents. `ClusterMessaging` overrides them.
@@ -430,7 +471,8 @@ export class LocalMessaging implements Messaging {
   /** Returns the timeout in milliseconds: the caller's, or else the agent's, or else the default. */
   protected timeoutFor(agent: AgentId, options: CastOptions | undefined): number {
     if (options?.timeoutMs !== undefined) return options.timeoutMs;
-    const stated = this.stopped ? undefined : this.registry.lookup(agent)?.timeoutMs;
+    const record = this.stopped ? undefined : this.registry.lookup(agent);
+    const stated = record === undefined ? this.lines.waker?.timeoutOf(agent) : record.timeoutMs;
     return stated ?? this.limits.defaultTimeoutMs;
   }
 
@@ -486,6 +528,10 @@ export class LocalMessaging implements Messaging {
   }
 
   #sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void {
+    if (this.lines.takes(outgoing.agent)) {
+      this.lines.send({ outgoing, sort: 'call', resolve, reject });
+      return;
+    }
     if (this.dispatcher.has(outgoing.agent)) {
       this.dispatcher.submit(new LocalCall(this.dispatcher, outgoing, resolve, reject), false);
       return;
@@ -509,7 +555,7 @@ export class LocalMessaging implements Messaging {
     const deadlineAt = scope?.deadlineAt ?? Number.POSITIVE_INFINITY;
     if (this.#attempts.policy === undefined && options.onAnswered === undefined) {
       const agent = typeof target === 'string' ? target : this.#choose(target, options, []);
-      if (this.registry.lookup(agent) !== undefined) {
+      if (this.registry.lookup(agent) !== undefined && !this.lines.takes(agent)) {
         const outgoing = new Outgoing(this.self, agent, message, beganAt, deadlineAt, options, scope);
         this.#checkOpen(outgoing);
         return this.#sendStream<Item>(outgoing, options);
@@ -535,7 +581,11 @@ export class LocalMessaging implements Messaging {
       choose: (criteria, options, failed) => this.#choose(criteria, options, failed),
       sendCall: (outgoing, resolve, reject) => this.#sendCall(outgoing, resolve, reject),
       sendCast: (outgoing) => this.#sendCast(outgoing),
-      absence: (outgoing) => this.kept.absence(outgoing),
+      whenPresent: async (outgoing, open) => {
+        if (this.lines.takes(outgoing.agent)) return this.lines.whileAwake(outgoing, open);
+        await this.kept.absence(outgoing);
+        return open();
+      },
       openStream: (outgoing, options) => this.#sendStream(outgoing, options),
       onRetry: () => {
         this.#retries += 1;

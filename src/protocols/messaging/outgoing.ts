@@ -17,6 +17,9 @@ export class Outgoing implements TimedHeader {
   readonly callerNode: CallerNode;
   /** True if this node only forwards a message that another node wrote. */
   isForwarded = false;
+  /** Set by `Lines`, like `turn`. */
+  claim: number | undefined = undefined;
+  turn = 0;
   readonly callerAgent: AgentId | undefined;
   readonly idempotencyKey: string | undefined;
   readonly trace: TraceContext | undefined;

@@ -76,6 +76,7 @@ export interface Hosting {
 export class LocalRegistry<Custom = Record<string, Value>> implements Registry<Custom> {
   protected readonly view: RegistryView;
   readonly #self: NodeId;
+  readonly #maxAgents: number;
   /** The handlers of this process, for messaging. */
   readonly handlers: LocalHandlers;
   readonly #own: OwnAgents<Custom>;
@@ -95,6 +96,7 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
   constructor(dependencies: RegistryDependencies<Custom>) {
     const { self, zone, hlc, rng, onListenerError, pendingCalls = () => 0 } = dependencies;
     this.#self = self;
+    this.#maxAgents = dependencies.maxAgents;
     this.view = new RegistryView(onListenerError);
     this.names = dependencies.names ?? (() => noNames);
     this.#own = new OwnAgents(onListenerError);
@@ -231,6 +233,16 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     const applied = await apply();
     await applied.commit();
     return applied.registration as OwnRegistration<Custom>;
+  }
+
+  /** Answers calls to an id at this node, without a record. */
+  serve(id: AgentId, handler: AgentHandler): void {
+    this.#own.services.set(id, handler);
+  }
+
+  /** How many agents this node has, and may have. */
+  get usage(): { readonly agents: number; readonly maxAgents: number } {
+    return { agents: this.#own.size, maxAgents: this.#maxAgents };
   }
 
   /** Unregisters an agent whose grant has ended, because the validators may now give its id to another node. */

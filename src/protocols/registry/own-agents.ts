@@ -78,6 +78,8 @@ export class OwnRegistration<Custom> implements Registration<Custom> {
 
 export class OwnAgents<Custom> implements LocalHandlers {
   readonly #registrations = new Map<AgentId, OwnRegistration<Custom>>();
+  /** Handlers of the library itself, which are called at a node and are not registered. */
+  readonly services = new Map<AgentId, AgentHandler>();
   readonly #events: Emitter<{ gone: AgentId; hanging: OwnRegistration<Custom> }>;
 
   constructor(onListenerError: (error: unknown, type: string) => void) {
@@ -89,7 +91,7 @@ export class OwnAgents<Custom> implements LocalHandlers {
   }
 
   get(id: AgentId): AgentHandler | undefined {
-    return this.#registrations.get(id)?.handler;
+    return this.#registrations.get(id)?.handler ?? this.services.get(id);
   }
 
   schemas(id: AgentId): InputSchemas | undefined {

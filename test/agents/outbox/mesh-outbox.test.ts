@@ -57,7 +57,7 @@ it("keeps a receiver's note exactly until the zone has removed its last message,
     onUndelivered: () => undefined,
     coordination: { tasks: () => tasks },
     registry: { find: async () => ({ node: self }), lookup: () => ({ node: self }) },
-    messaging: { call: async () => undefined },
+    messaging: { wake: async () => {}, call: async () => undefined },
   } as never);
   await (await outbox.cast('rare', 0)).applied();
   const kept = await Promise.all(Array.from({ length: 1_001 }, () => outbox.cast('busy', 0)));

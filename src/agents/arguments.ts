@@ -1,0 +1,47 @@
+/** Validates the arguments of `Agents`. */
+
+import * as v from 'valibot';
+import { text as textUpTo } from '../base/checks/arguments.ts';
+import { encodeValue } from '../base/encoding/codec.ts';
+import { QuorateError } from '../base/errors.ts';
+import { agentIdProblem } from '../crdt/registry/record.ts';
+import { orderingOptions, signalArguments } from '../protocols/coordination/client/arguments.ts';
+
+const kindName = textUpTo(128);
+const keyText = 'must be a number, or a string that is not empty';
+export const getArguments = v.object({
+  kind: kindName,
+  key: v.union([v.pipe(v.string(), v.nonEmpty(keyText)), v.number(), v.bigint()], keyText),
+});
+/** `checkStart` validates `id` and `input`. */
+export const startArguments = v.object({
+  kind: kindName,
+  id: v.optional(v.unknown()),
+  input: v.optional(v.unknown()),
+  ...orderingOptions,
+});
+const shareText = 'must be above 0 and at most 1';
+export const rebalanceArguments = v.object({
+  share: v.optional(v.pipe(v.number(shareText), v.gtValue(0, shareText), v.maxValue(1, shareText)), 0.1),
+  dryRun: v.optional(v.boolean('must be true or false'), false),
+  ...signalArguments.entries,
+});
+export const savedArguments = v.object({
+  prefix: v.optional(v.pipe(v.string('must be a string'), v.maxLength(256, 'must have at most 256 characters')), ''),
+  ...signalArguments.entries,
+});
+export const moveArguments = v.object({ to: v.optional(v.string('must be the id of a node')), ...orderingOptions });
+export const stopArguments = v.object({ id: v.string('must be the id of an agent'), ...orderingOptions });
+export const rangeArguments = v.object({ kind: kindName, ...savedArguments.entries });
+export const allArguments = v.object({ ...rangeArguments.entries, after: v.optional(textUpTo(256)) });
+/** Encoded bytes. Input and state together fit into one entry. */
+const maxInputBytes = 8_192;
+
+export function checkStart(id: unknown, input: unknown): void {
+  const problem = agentIdProblem(id);
+  if (problem !== undefined) throw new QuorateError('INVALID_ARGUMENT', `The id of an agent ${problem}.`, { id });
+  const { length } = input === undefined ? new Uint8Array() : encodeValue(input);
+  if (length <= maxInputBytes) return;
+  const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Give it a reference to large data.`;
+  throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: length, limit: maxInputBytes });
+}

@@ -1,0 +1,114 @@
+/** Chooses hosts for agents that wake. It counts what the registry shows, so a choice costs the same however many are awake. */
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { AgentRecord } from '../../crdt/registry/record.ts';
+import type { Membership } from '../../protocols/membership/membership.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import { refusalInWords } from '../placement/explain.ts';
+import { Place } from '../placement/place.ts';
+import type { PlacementRules, Refusal, SupervisedAgent } from '../placement/placement.ts';
+import { byId } from '../placement/residents.ts';
+import { choose } from '../placement/strategies.ts';
+import { Tallies } from '../placement/tallies.ts';
+import type { KindHost, KindHosts } from '../supervision/kind-hosts.ts';
+
+export interface CensusParts {
+  readonly self: NodeId;
+  readonly registry: Pick<LocalRegistry, 'query' | 'follow'>;
+  readonly membership: Pick<Membership, 'get'>;
+  readonly hosts: KindHosts;
+  /** Only a node that hosts a kind has rules with a function. */
+  readonly ownRules: (kind: string) => PlacementRules | undefined;
+}
+
+/** Whether the node would fit if other agents fell asleep. */
+export const isCrowded = (refusal: Refusal | undefined): boolean =>
+  refusal?.code === 'resource' || refusal?.code === 'apart';
+
+export class Census {
+  readonly #parts: CensusParts;
+  /** Undefined until the first agent wakes. */
+  #tallies: Tallies | undefined;
+  /** For how many reasons an agent counts on a node, if for several: it is registered there, and reserved. */
+  readonly #reasons = new Map<string, number>();
+
+  constructor(parts: CensusParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns a host for the agent, or why there is none. */
+  choose(id: AgentId, kind: string, avoid: readonly NodeId[]): NodeId | { readonly why: string } {
+    const agent = { ...this.#request(id, kind), ...(avoid.length > 0 && { avoid }) };
+    const places = this.#parts.hosts.of(kind).flatMap((host) => this.#placeOf(host, kind) ?? []);
+    places.sort((a, b) => byId(a.node, b.node));
+    const fitting = places.filter((place) => place.refusalOf(agent) === undefined);
+    const able = fitting.length > 0 ? fitting : places.filter((place) => isCrowded(place.refusalOf(agent)));
+    const chosen = able.length > 1 ? choose(agent, able, places) : able[0];
+    if (chosen !== undefined) return chosen.node.id;
+    const reasons = places.map(
+      (place) => `${place.node.name} was refused: ${refusalInWords(place.refusalOf(agent) as Refusal, kind)}`,
+    );
+    return { why: ['it fits on no node', ...reasons].join('. ') };
+  }
+
+  /** Returns why the agent may not run on a node that hosts its kind. */
+  refusalAt(node: NodeId, id: AgentId, kind: string): Refusal | undefined {
+    const host = this.#parts.hosts.of(kind).find((one) => one.node === node);
+    const place = host && this.#placeOf(host, kind);
+    return place === undefined ? { node, code: 'kind', needs: kind } : place.refusalOf(this.#request(id, kind));
+  }
+
+  /** Counts an agent that is not registered yet. */
+  reserve(node: NodeId, id: AgentId, kind: string): Disposable {
+    this.#count(node, id, kind, 1);
+    return { [Symbol.dispose]: () => this.#count(node, id, kind, -1) };
+  }
+
+  readonly rulesOf = (kind: string): PlacementRules =>
+    this.#parts.ownRules(kind) ?? this.#parts.hosts.of(kind)[0]?.rules ?? {};
+
+  #request(id: AgentId, kind: string): SupervisedAgent {
+    // Nodes that wake an agent at the same moment then ask the same host.
+    return { strategy: 'keyed', ...this.rulesOf(kind), id, kind };
+  }
+
+  #placeOf({ node, isLeaving, isMeasured }: KindHost, kind: string): Place | undefined {
+    const member = this.#parts.membership.get(node);
+    if (member === undefined) return undefined;
+    const { id, name, zone, roles, capacity } = member;
+    const rttMs = node === this.#parts.self ? 0 : member.rttMs;
+    const host = { id, name, zone, roles, capacity, rttMs, kinds: [kind], draining: isLeaving, measured: isMeasured };
+    const place = new Place(host);
+    for (const [kind, { ids }] of this.#all().of(node)) {
+      const rules = this.rulesOf(kind);
+      place.addGroup({ ...rules, kind, node, ids, starting: 0, describe: (id) => ({ ...rules, id, kind, node }) });
+    }
+    return place;
+  }
+
+  #count(node: NodeId, id: AgentId, kind: string, by: 1 | -1): void {
+    const tallies = this.#all();
+    const key = `${node} ${id}`;
+    const before = this.#reasons.get(key) ?? (tallies.of(node).get(kind)?.ids.has(id) ? 1 : 0);
+    if (before + by > 1) this.#reasons.set(key, before + by);
+    else this.#reasons.delete(key);
+    if (before === 0 || before + by === 0) tallies.count(node, kind, id, 0, by);
+  }
+
+  #all(): Tallies {
+    if (this.#tallies !== undefined) return this.#tallies;
+    const { registry } = this.#parts;
+    const count = ({ node, id, kind }: AgentRecord, by: 1 | -1): void => this.#count(node, id, kind ?? '', by);
+    this.#tallies = new Tallies();
+    for (const record of registry.query()) count(record, 1);
+    registry.follow(
+      (change) => {
+        if (change.type === 'update') count(change.previous, -1);
+        count(change.record, change.type === 'down' ? -1 : 1);
+      },
+      () => undefined,
+    );
+    return this.#tallies;
+  }
+}

@@ -1,0 +1,68 @@
+/** Tells from the entries of all hosts which kinds of agents sleep. */
+
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { isKindKey, type KindHost, type KindHosts, kindOfKey } from '../supervision/kind-hosts.ts';
+
+/** Returns the part of `KIND/KEY` before the slash, or '' for another id. */
+export function kindOfId(id: AgentId): string {
+  const slash = id.indexOf('/');
+  return slash < 0 || slash === id.length - 1 ? '' : id.slice(0, slash);
+}
+
+/** The most kinds that are remembered without a host. */
+const maxRemembered = 1_000;
+
+export class SleepingKinds {
+  readonly hosts: KindHosts;
+  /** The kinds to which a host gives `idleMs`. One without hosts stays, so that calls wait while all of them restart. */
+  readonly #kinds = new Map<string, KindHost>();
+  readonly stop: () => void;
+
+  constructor(entries: SharedEntries, hosts: KindHosts, onChange: () => void) {
+    this.hosts = hosts;
+    for (const kind of hosts.kinds()) this.#read(kind);
+    this.stop = entries.onAnyKey((key) => {
+      if (!isKindKey(key)) return;
+      this.#read(kindOfKey(key));
+      onChange();
+    });
+  }
+
+  #read(kind: string): void {
+    const hosts = this.hosts.of(kind);
+    const host = hosts.find(({ sleeps }) => sleeps);
+    if (host !== undefined) this.#kinds.set(kind, host);
+    else if (hosts.length > 0 || this.#kinds.size > maxRemembered) this.#kinds.delete(kind);
+  }
+
+  has(kind: string): boolean {
+    return this.#kinds.has(kind);
+  }
+
+  names(): Iterable<string> {
+    return this.#kinds.keys();
+  }
+
+  /** Whether a message to this id wakes its agent, or else has it started by the supervisor. */
+  mayWake(id: AgentId): boolean {
+    return this.#kinds.size > 0 && typeof id === 'string' && this.#kinds.has(kindOfId(id));
+  }
+
+  /**
+   * Whether agents of the kind run without specs. A host that does not let them sleep needs a spec to run one, and a node
+   * of an earlier release takes an agent without one for somebody else's.
+   */
+  sleeps(kind: string): boolean {
+    return this.#kinds.has(kind) && this.hosts.earlier.size === 0 && this.hosts.of(kind).every(({ sleeps }) => sleeps);
+  }
+
+  wakesAt(node: NodeId, kind: string): boolean {
+    return this.hosts.of(kind).some((host) => host.node === node && host.sleeps);
+  }
+
+  timeoutOf(id: AgentId): number | undefined {
+    return this.mayWake(id) ? this.#kinds.get(kindOfId(id))?.timeoutMs : undefined;
+  }
+}

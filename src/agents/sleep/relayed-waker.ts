@@ -1,0 +1,102 @@
+/** Wakes agents for a node that replicates only its zone. It does not know their hosts, so it asks a node that does. */
+
+import * as v from 'valibot';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
+import type { AgentId } from '../../base/value.ts';
+import { holdsAll, type Membership } from '../../protocols/membership/membership.ts';
+import type { Search, Spot, Waker } from '../../protocols/messaging/lines.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import { ownerOf } from '../../protocols/sharing/owner.ts';
+import { kindOfId } from './kinds.ts';
+import { findAnswer, findMs, firstClaim, hostId, kindAnswer } from './requests.ts';
+
+export interface RelayedWakerParts {
+  readonly clock: Clock;
+  readonly membership: Pick<Membership, 'members'>;
+  readonly registry: Pick<Registry, 'lookup' | 'find' | 'count'>;
+  readonly messaging: Pick<LocalMessaging, 'callAt'>;
+}
+
+const askMs = 5_000;
+const againMs = 250;
+
+export class RelayedWaker implements Waker {
+  readonly #parts: RelayedWakerParts;
+  /** The kinds that are known to have `idleMs`, with their timeouts. */
+  readonly #kinds = new Map<string, number | undefined>();
+  readonly #learning = new Map<string, Promise<void>>();
+
+  constructor(parts: RelayedWakerParts) {
+    this.#parts = parts;
+  }
+
+  mayWake(id: AgentId): boolean {
+    return this.#kinds.size > 0 && typeof id === 'string' && this.#kinds.has(kindOfId(id));
+  }
+
+  timeoutOf(id: AgentId): number | undefined {
+    return this.mayWake(id) ? this.#kinds.get(kindOfId(id)) : undefined;
+  }
+
+  spotOf(id: AgentId): Spot | undefined {
+    const record = this.#parts.registry.lookup(id);
+    return record && { node: record.node, claim: record.claimedAt <= firstClaim ? record.claimedAt : undefined };
+  }
+
+  learn(id: AgentId): Promise<void> | undefined {
+    const kind = kindOfId(id);
+    const spot = this.spotOf(id);
+    if (kind === '' || this.#kinds.has(kind) || (spot !== undefined && spot.claim === undefined)) return undefined;
+    const learning = this.#learning.get(kind) ?? this.#learn(kind).finally(() => this.#learning.delete(kind));
+    this.#learning.set(kind, learning);
+    return learning;
+  }
+
+  async #learn(kind: string): Promise<void> {
+    // Without an answer, the id is looked up like any other, and that reports the failure.
+    const answer = await this.#ask('kind', { kind }, 0).catch(() => undefined);
+    if (v.is(kindAnswer, answer)) this.#kinds.set(kind, answer.timeoutMs);
+  }
+
+  async find(id: AgentId, search: Search): Promise<Spot | undefined> {
+    const { clock, registry } = this.#parts;
+    for (let turn = 0; search.isWanted(); turn++) {
+      try {
+        const { spot, why } = v.parse(findAnswer, await this.#ask('find', { id, refused: search.refused }, turn));
+        search.why = why;
+        if (spot !== undefined) {
+          // A reply waits for the registry of its node, and a stream needs the record.
+          if (registry.count({ node: spot.node }) === 0) await registry.find(id);
+          return { node: spot.node, claim: spot.claim };
+        }
+      } catch (error) {
+        if (isQuorateError(error, 'STOPPED')) throw error;
+        if (isQuorateError(error, 'HANDLER_FAILED') && isQuorateError(error.cause, 'AGENT_FAILED')) throw error.cause;
+        search.why = 'no node that knows the whole mesh answers';
+      }
+      await pause(clock, againMs);
+    }
+    return undefined;
+  }
+
+  late(id: AgentId, { why = 'it has not woken yet' }: Pick<Search, 'why'>, after: string): QuorateError {
+    return new QuorateError('TIMED_OUT', `Agent '${id}' was not ready within ${after}: ${printable(why)}.`, { id });
+  }
+
+  async #ask(method: string, request: object, turn: number): Promise<unknown> {
+    const { membership, messaging } = this.#parts;
+    const able = membership.members().filter((member) => member.state === 'alive' && holdsAll(member));
+    const near = able.filter(({ rttMs }) => rttMs !== undefined);
+    const node = ownerOf<NodeId>(
+      hostId,
+      (near.length > 0 ? near : able).map(({ id }) => id),
+      turn,
+    );
+    if (node === undefined) throw new Error('No node knows the whole mesh.');
+    return messaging.callAt(node, hostId, request, { method, timeoutMs: findMs + askMs });
+  }
+}

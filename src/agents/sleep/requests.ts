@@ -1,0 +1,52 @@
+/** What nodes ask of the hosts of sleeping agents. These are calls to an agent that the registry does not list. */
+
+import * as v from 'valibot';
+import { numberFrom } from '../../base/checks/arguments.ts';
+import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
+import { agentIdProblem } from '../../crdt/registry/record.ts';
+import { maxTimeoutMs } from '../../protocols/messaging/limits.ts';
+
+export const hostId = 'quorate\thost';
+
+/** The earliest claim to an id wins in the registry, so each holder claims earlier than the one before it. */
+export const firstClaim = 2 ** 45;
+/** How long a node looks for an agent before it answers the node that has asked. Milliseconds. */
+export const findMs = 1_000;
+
+const claim = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const id = v.custom<string>((given) => agentIdProblem(given) === undefined);
+const node = v.custom<NodeId>(isNodeId);
+
+export const wakeRequest = v.object({
+  id,
+  /** Kept if the agent is new. */
+  input: v.optional(v.unknown()),
+  /** It wakes only if it still is one. */
+  isOrphan: v.optional(v.boolean()),
+});
+
+export const wakeAnswer = v.variant('is', [
+  v.object({ is: v.literal('awake'), claim }),
+  v.object({ is: v.literal('elsewhere'), node }),
+  /** This host cannot wake it now. Another one may. */
+  v.object({ is: v.literal('refused'), why: v.string() }),
+  /** The validators keep no records yet, so it needs a spec. */
+  v.object({ is: v.literal('supervised') }),
+  v.object({ is: v.literal('absent') }),
+  v.object({ is: v.literal('failed'), why: v.string(), failure: v.unknown() }),
+]);
+
+/** The answer says whether it was awake. */
+export const sleepRequest = v.object({ id, next: v.optional(node) });
+
+// For nodes that replicate only their zone.
+
+const spot = v.object({ node, claim: v.optional(claim) });
+export const kindRequest = v.object({ kind: v.string() });
+/** A kind without `idleMs` is answered with undefined. */
+export const kindAnswer = v.object({ timeoutMs: v.optional(numberFrom(1, maxTimeoutMs)) });
+export const findRequest = v.object({ id, refused: v.optional(spot) });
+export const findAnswer = v.object({ spot: v.optional(spot), why: v.optional(v.string()) });
+
+export type WakeRequest = v.InferOutput<typeof wakeRequest>;
+export type WakeAnswer = v.InferOutput<typeof wakeAnswer>;

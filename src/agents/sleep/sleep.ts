@@ -1,0 +1,297 @@
+/**
+ * Agents that sleep: the kinds with `idleMs`. An agent is a record with the validators, and is in the registry only while
+ * it is awake. While its kind cannot sleep (`kinds.ts`), it runs under the supervisor. That run ends once it is idle and
+ * the kind can sleep, and both keep their state in the record.
+ */
+
+import * as v from 'valibot';
+import { isQuorateError, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { every } from '../../base/runtime/clock.ts';
+import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
+import type { AgentId } from '../../base/value.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { Search, Spot } from '../../protocols/messaging/lines.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { LocalRegistry } from '../../protocols/registry/local-registry.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import type { AgentStatus, RunContext } from '../agents.ts';
+import type { PlainContext } from '../context.ts';
+import { refusalInWords } from '../placement/explain.ts';
+import type { KindHosts } from '../supervision/kind-hosts.ts';
+import type { HostedKind, KindTerms } from '../supervision/kind-options.ts';
+import type { Resumption } from '../supervision/resumption.ts';
+import { refuseChild } from './awake-run.ts';
+import { Census, type CensusParts, isCrowded } from './census.ts';
+import { Host, type HostParts, type SleepingKind } from './host.ts';
+import { Activity, IdleWatch } from './idle.ts';
+import { kindOfId, SleepingKinds } from './kinds.ts';
+import { Orphans } from './orphans.ts';
+import { findRequest, hostId, kindRequest, sleepRequest, wakeRequest } from './requests.ts';
+import { hasQuorum, MeshWaker, type WakerParts, type Wish } from './waker.ts';
+
+export interface SleepParts
+  extends Pick<HostParts, 'clock' | 'client' | 'suspects' | 'records' | 'onFailed' | 'onError'>,
+    Pick<WakerParts, 'status' | 'supervised'>,
+    Pick<CensusParts, 'membership'> {
+  readonly entries: SharedEntries;
+  readonly registry: LocalRegistry;
+  readonly messaging: LocalMessaging;
+  readonly hosts: KindHosts;
+  readonly resumption: Pick<Resumption, 'isCurrent' | 'obstacle'>;
+}
+
+type Make = (context: PlainContext) => ReturnType<HostedKind['factory']>;
+
+const defaultTimeoutMs = 60_000;
+/** The interval at which a host looks for awake agents that the supervisor wants to run. Milliseconds. */
+const checkMs = 500;
+/** More wakes than a node has room for. Each peer has its own limit of calls. */
+const maxRequests = 65_536;
+
+export class Sleep {
+  readonly kinds: SleepingKinds;
+  readonly #parts: SleepParts;
+  readonly #self: NodeId;
+  readonly #hosted = new Map<string, SleepingKind>();
+  /** The hosted kinds that are not leaving this node. */
+  readonly #orphans = new Map<string, Orphans>();
+  readonly #census: Census;
+  readonly #host: Host;
+  readonly #waker: MeshWaker;
+  #stopChecking: (() => void) | undefined;
+  #isDraining = false;
+
+  constructor(parts: SleepParts) {
+    this.#parts = parts;
+    const { self } = parts.entries;
+    this.#self = self;
+    const hosted = this.#hosted;
+    const kinds = new SleepingKinds(parts.entries, parts.hosts, () => this.#check());
+    const census = new Census({ ...parts, self, ownRules: (kind) => hosted.get(kind)?.terms.rules });
+    this.kinds = kinds;
+    this.#census = census;
+    this.#host = new Host({ ...parts, self, census, hosted, obstacle: (id) => this.#obstacle(id) });
+    this.#waker = new MeshWaker({ ...parts, kinds, census, admits: this.admits });
+    parts.messaging.lines.waker = this.#waker;
+    this.#serve();
+  }
+
+  #serve(): void {
+    const { registry, messaging } = this.#parts;
+    messaging.setAgentLimits(hostId, { concurrency: maxRequests });
+    registry.serve(hostId, {
+      wake: (request: unknown) => this.#host.wake(v.parse(wakeRequest, request)),
+      sleep: (request: unknown) => {
+        const { id, next } = v.parse(sleepRequest, request);
+        return this.#host.end(id, { why: next === undefined ? 'idle' : 'leaving', next });
+      },
+      kind: (request: unknown) => {
+        const { kind } = v.parse(kindRequest, request);
+        return this.kinds.has(kind) ? { timeoutMs: this.kinds.timeoutOf(`${kind}/*`) } : undefined;
+      },
+      find: (request: unknown) => {
+        const { id, refused } = v.parse(findRequest, request);
+        return this.#waker.findForOther(id, refused && { node: refused.node, claim: refused.claim });
+      },
+    });
+  }
+
+  /** Whether an agent of this node takes a message that is meant for the registration with that claim, if for any. */
+  readonly admits = (id: AgentId, claim: number | undefined): boolean => {
+    const run = this.#host.runOf(id);
+    if (run?.hasOpened === true) return run.isOpen && (claim ?? run.claim) === run.claim;
+    return claim === undefined || this.#parts.registry.lookup(id)?.claimedAt === claim;
+  };
+
+  // Hosting.
+
+  /** Returns a kind whose runs, under the supervisor or not, end when they are idle. */
+  kindOf(terms: KindTerms, idleMs: number, make: Make, plain: (run: RunContext) => PlainContext): SleepingKind {
+    const { clock, messaging, client } = this.#parts;
+    const idle = new IdleWatch(clock, idleMs);
+    const parts = { clock, progressOf: (id: AgentId) => messaging.progressOf(id) };
+    const factory = async (run: RunContext) => {
+      const { id, signal } = run;
+      const context = plain(run);
+      // A child or a member of a team lives as long as what it belongs to.
+      if (kindOfId(id) !== terms.name) return make(context);
+      const sleep = (): void => {
+        if (this.#host.runOf(id) === undefined && !(this.kinds.sleeps(terms.name) && client.isKnownUpgraded)) return;
+        run.done();
+      };
+      const activity: Activity = new Activity(parts, id, idleMs, sleep);
+      const handler = await make({
+        ...context,
+        startChild: refuseChild,
+        save: (state) => activity.during(run.save(state), 'save'),
+        keepAwake: (work) => context.keepAwake(activity.during(Promise.resolve(work), 'work')),
+        done: () => {
+          // Otherwise it would never get the message that has woken it.
+          if (idle.get(id) === activity && activity.hasHadMessage) run.done();
+          else activity.idleMs = 0;
+        },
+      });
+      if (!signal.aborted) idle.add(activity);
+      signal.addEventListener('abort', () => idle.delete(activity), { once: true });
+      return handler;
+    };
+    return { terms, factory, idle };
+  }
+
+  define(kind: SleepingKind): void {
+    const { name } = kind.terms;
+    this.#hosted.set(name, kind);
+    if (!this.#isDraining) {
+      const parts = { ...this.#parts, self: this.#self, kinds: this.kinds, waker: this.#waker };
+      this.#orphans.set(name, new Orphans(parts, name));
+    }
+    this.#stopChecking ??= every(this.#parts.clock, checkMs, () => this.#check());
+  }
+
+  async undefine(kind: HostedKind): Promise<void> {
+    const { name } = kind.terms;
+    if (this.#hosted.get(name) !== kind) return;
+    await this.#leave(name, true);
+    if (this.#hosted.get(name) === kind) this.#hosted.delete(name);
+  }
+
+  /** Wakes no more agents here. Those that no other node could wake fall asleep only if `mustEnd`. */
+  async drain(mustEnd: boolean): Promise<void> {
+    this.#isDraining = true;
+    await Promise.all([...this.#hosted.keys()].map((kind) => this.#leave(kind, mustEnd)));
+  }
+
+  close(): void {
+    this.kinds.stop();
+    this.#stopChecking?.();
+  }
+
+  async #leave(kind: string, mustEnd: boolean): Promise<void> {
+    const { clock, messaging, hosts, registry, status } = this.#parts;
+    this.#orphans.get(kind)?.stop();
+    this.#orphans.delete(kind);
+    const hasOther = (): boolean => hosts.of(kind).some(({ node, isLeaving }) => node !== this.#self && !isLeaving);
+    if (!mustEnd && !hasOther()) return;
+    const { startTimeoutMs, stopTimeoutMs } = (this.#hosted.get(kind) as SleepingKind).terms;
+    const leave = async (id: AgentId): Promise<void> => {
+      await this.#host.end(id, { why: 'leaving' });
+      // The casts that were left in its mailbox.
+      if (hasOther()) await messaging.lines.handedOver(id);
+    };
+    const ids = this.#host.ids().filter((id) => kindOfId(id) === kind);
+    const left = Promise.all(ids.map(leave));
+    const lastAt = clock.now() + startTimeoutMs + 3 * stopTimeoutMs;
+    while ((await within(clock, checkMs, left)) === undefined && clock.now() < lastAt) {
+      // Without a quorum, nothing can be released or handed over.
+      if (!hasQuorum(status()) && ids.every((id) => registry.lookup(id)?.node !== this.#self)) return;
+    }
+  }
+
+  #obstacle(id: AgentId): string | undefined {
+    const { resumption } = this.#parts;
+    if (!this.#orphans.has(kindOfId(id))) return 'it is shutting down';
+    if (!resumption.isCurrent) return resumption.obstacle ?? 'it has not heard from the other nodes yet';
+    return this.#needsSpec(id) ? 'it leaves the agent to the supervisor' : undefined;
+  }
+
+  #needsSpec(id: AgentId): boolean {
+    return !this.kinds.sleeps(kindOfId(id)) || this.#parts.supervised.has(id);
+  }
+
+  #check(): void {
+    if (this.#hosted.size === 0) return;
+    const awake = new Set([...this.#hosted.keys()].filter((kind) => !this.kinds.sleeps(kind)));
+    for (const id of this.#host.ids()) {
+      if (awake.has(kindOfId(id)) || this.#parts.supervised.runs(id)) void this.#host.end(id, { why: 'leaving' });
+    }
+  }
+
+  // Requests of the application.
+
+  /** Whether the id is that of an agent which is asleep, or awake without a spec. */
+  has(id: AgentId): boolean {
+    return this.kinds.mayWake(id) && !this.#parts.supervised.runs(id);
+  }
+
+  /** Rejects with `AGENT_FAILED` and `TIMED_OUT`. */
+  async wake(id: AgentId, wish: Wish, { signal, timeoutMs = defaultTimeoutMs }: OrderingOptions): Promise<Spot> {
+    using late = new Deadline(this.#parts.clock, timeoutMs, () => this.#waker.late(id, search, duration(timeoutMs)));
+    const over = firstOf(late.signal, signal);
+    const search: Search = { refused: undefined, why: undefined, isWanted: () => !over.aborted };
+    const spot = await untilAborted(this.#waker.find(id, search, wish), over);
+    over.throwIfAborted();
+    return spot as Spot;
+  }
+
+  /** Puts an agent to sleep. Resolves with false if it was not awake. */
+  async stop(id: AgentId, options: OrderingOptions): Promise<boolean> {
+    const node = await this.#holderOf(id, options);
+    return node !== undefined && this.#stopAt(node, id, options);
+  }
+
+  async stopIfRegistered(id: AgentId, options: OrderingOptions): Promise<boolean> {
+    const node = this.has(id) ? this.#parts.registry.lookup(id)?.node : undefined;
+    return node !== undefined && this.#stopAt(node, id, options);
+  }
+
+  /** Deletes an agent that was stopped. Resolves with false if it had no record. */
+  async delete(id: AgentId, options: OrderingOptions): Promise<boolean> {
+    const { client, records } = this.#parts;
+    const hadRecord = (await client.isUpgraded(options)) && (await records.delete(id, options));
+    // It may have woken in between, with the state that is deleted now.
+    await this.stopIfRegistered(id, options);
+    return hadRecord;
+  }
+
+  async #stopAt(node: NodeId, id: AgentId, options: OrderingOptions, next?: NodeId): Promise<boolean> {
+    const { signal, timeoutMs = defaultTimeoutMs } = options;
+    const asked = { method: 'sleep', timeoutMs, ...(signal && { signal }) };
+    try {
+      return (await this.#parts.messaging.callAt(node, hostId, { id, next }, asked)) === true;
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (!isQuorateError(error) || error.code === 'STOPPED') throw error;
+      if (error.data['reason'] !== 'deadline') return false; // Its node is gone, or hosts no agents that sleep.
+      const text = `Agent '${id}' has not fallen asleep within ${duration(timeoutMs)}. It may still do so.`;
+      throw new QuorateError('TIMED_OUT', text, { id }, { cause: error });
+    }
+  }
+
+  async move(id: AgentId, to: NodeId | undefined, options: OrderingOptions): Promise<void> {
+    const kind = kindOfId(id);
+    const from = await this.#holderOf(id, options);
+    if (from === undefined) {
+      throw new QuorateError('NOT_FOUND', `Agent '${id}' cannot move: it is not awake. See agents.list().`, { id });
+    }
+    if (to === from) return;
+    const next = to ?? this.#census.choose(id, kind, [from]);
+    const refusal = typeof next === 'string' ? this.#census.refusalAt(next, id, kind) : undefined;
+    if (typeof next !== 'string' || next === from || (refusal !== undefined && !isCrowded(refusal))) {
+      const why = refusal ? `That node was refused: ${refusalInWords(refusal, kind)}.` : 'No other node can take it.';
+      throw new QuorateError('NO_MATCH', `Agent '${id}' cannot move. ${why}`, { id, kind, to });
+    }
+    await this.#stopAt(from, id, options, next);
+    const { node } = await this.wake(id, { node: next }, options);
+    if (node === next || (to === undefined && node !== from)) return;
+    throw new QuorateError('CONFLICT', `Agent '${id}' was woken on another node at the same moment.`, { id, node });
+  }
+
+  /** Returns the agents that are awake without a spec. */
+  list(): AgentStatus[] {
+    return [...this.kinds.names()].flatMap((kind) =>
+      this.#parts.registry
+        .query({ kind })
+        .filter(({ id }) => this.has(id))
+        .map(({ id, node }) => ({ id, kind, state: 'running' as const, node, error: undefined })),
+    );
+  }
+
+  async #holderOf(id: AgentId, options: OrderingOptions): Promise<NodeId | undefined> {
+    const { registry, records, client } = this.#parts;
+    // The registry may not show a wake yet.
+    const node = registry.lookup(id)?.node;
+    return node ?? ((await client.isUpgraded(options)) ? (await records.get(id, options))?.node : undefined);
+  }
+}

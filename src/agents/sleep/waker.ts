@@ -1,0 +1,181 @@
+/** The side of the sender: finds an agent that may be asleep, and has a host wake it. */
+
+import * as v from 'valibot';
+import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import { duration } from '../../base/reporting/duration.ts';
+import { printable } from '../../base/reporting/printable.ts';
+import { type Clock, pause } from '../../base/runtime/clock.ts';
+import { reviveThrown, thrownIn } from '../../base/thrown.ts';
+import type { AgentId, Value } from '../../base/value.ts';
+import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
+import type { Search, Spot, Waker } from '../../protocols/messaging/lines.ts';
+import type { LocalMessaging } from '../../protocols/messaging/local.ts';
+import type { Registry } from '../../protocols/registry/registry.ts';
+import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { leaseMs } from '../states/commands.ts';
+import type { Census } from './census.ts';
+import { kindOfId, type SleepingKinds } from './kinds.ts';
+import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
+
+/** The agents that run under the supervisor, although their kind has `idleMs`. */
+export interface Supervised {
+  /** Whether a spec runs the agent. */
+  runs(id: AgentId): boolean;
+  /** Whether a spec runs the agent, or has a state that the validators lack. */
+  has(id: AgentId): boolean;
+  /** Gives the agent a spec. Resolves when it runs or has ended, or with what delays it. Rejects with `AGENT_FAILED`. */
+  start(id: AgentId, input: Value): Promise<string | undefined>;
+}
+
+export interface WakerParts {
+  readonly clock: Clock;
+  readonly entries: Pick<SharedEntries, 'self' | 'standing' | 'nameOf'>;
+  readonly registry: Pick<Registry, 'lookup'>;
+  readonly messaging: Pick<LocalMessaging, 'callAt'>;
+  readonly status: () => Pick<OrderingStatus, 'present' | 'quorum'>;
+  readonly kinds: SleepingKinds;
+  readonly census: Census;
+  readonly supervised: Supervised;
+  /** Whether an agent of this node takes messages. */
+  readonly admits: (id: AgentId, claim: number) => boolean;
+}
+
+export interface Wish extends Omit<WakeRequest, 'id'> {
+  /** The node to ask first. */
+  readonly node?: NodeId | undefined;
+}
+
+const firstPauseMs = 20;
+const longestPauseMs = 500;
+/** A host that has not answered by then is asked again, or another one is. The wake itself goes on. Milliseconds. */
+const askMs = 10_000;
+/** The most nodes that are asked without a pause. */
+const maxHops = 4;
+
+const isSame = (a: Spot, b: Spot | undefined): boolean => a.node === b?.node && a.claim === b.claim;
+
+export class MeshWaker implements Waker {
+  readonly #parts: WakerParts;
+
+  constructor(parts: WakerParts) {
+    this.#parts = parts;
+  }
+
+  mayWake(id: AgentId): boolean {
+    return this.#parts.kinds.mayWake(id);
+  }
+
+  timeoutOf(id: AgentId): number | undefined {
+    return this.#parts.kinds.timeoutOf(id);
+  }
+
+  spotOf(id: AgentId): Spot | undefined {
+    const { registry, kinds, entries, admits } = this.#parts;
+    const record = registry.lookup(id);
+    if (record === undefined) return undefined;
+    const { node, claimedAt: claim } = record;
+    if (node === entries.self) return admits(id, claim) ? { node, claim } : undefined;
+    return { node, claim: kinds.wakesAt(node, kindOfId(id)) ? claim : undefined };
+  }
+
+  /** Also resolves with undefined if the agent is no orphan any more. */
+  async find(id: AgentId, search: Search, { node: first, ...wish }: Wish = {}): Promise<Spot | undefined> {
+    const { clock } = this.#parts;
+    let { refused } = search;
+    for (let pauseMs = firstPauseMs; search.isWanted(); pauseMs = Math.min(longestPauseMs, 2 * pauseMs)) {
+      // The registry may still show an orphan on the lost node.
+      const known = wish.isOrphan ? undefined : this.spotOf(id);
+      if (known !== undefined && !isSame(known, refused)) return known;
+      const found = await this.#try({ id, ...wish }, first ?? refused?.node, search);
+      if (found === 'absent') return undefined;
+      if (found !== undefined && !isSame(found, refused)) return found;
+      await pause(clock, pauseMs);
+      // Only the connection may have failed.
+      refused = undefined;
+    }
+    return undefined;
+  }
+
+  async #try(request: WakeRequest, first: NodeId | undefined, search: Search): Promise<Spot | 'absent' | undefined> {
+    const { kinds, supervised, census, entries } = this.#parts;
+    const { id } = request;
+    const kind = kindOfId(id);
+    if (supervised.has(id) || !kinds.sleeps(kind)) return this.#supervise(request, search);
+    const asked: NodeId[] = [];
+    let next = first !== undefined && kinds.wakesAt(first, kind) ? first : undefined;
+    for (let hops = 0; hops < maxHops && search.isWanted(); hops++) {
+      const node = next ?? census.choose(id, kind, asked);
+      if (typeof node !== 'string') search.why = node.why;
+      if (typeof node !== 'string' || asked.includes(node)) return undefined;
+      asked.push(node);
+      const answer = await this.#ask(node, request);
+      next = undefined;
+      if (answer.is === 'awake') return { node, claim: answer.claim };
+      if (answer.is === 'absent') return 'absent';
+      if (answer.is === 'supervised') return this.#supervise(request, search);
+      if (answer.is === 'failed') throw failed(id, answer.why, answer.failure);
+      if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
+      else {
+        search.why = `${entries.nameOf(answer.node)} holds it. If that node hangs or is cut off, its lease ends within ${duration(leaseMs)}`;
+        if (!kinds.wakesAt(answer.node, kind)) return undefined;
+        next = answer.node;
+      }
+    }
+    return undefined;
+  }
+
+  async #supervise({ id, input }: WakeRequest, search: Search): Promise<Spot | undefined> {
+    search.why = await this.#parts.supervised.start(id, input as Value);
+    return this.spotOf(id);
+  }
+
+  async #ask(node: NodeId, request: WakeRequest): Promise<WakeAnswer> {
+    const { messaging, census, entries } = this.#parts;
+    // The host counts its own.
+    using _reserved = node === entries.self ? undefined : census.reserve(node, request.id, kindOfId(request.id));
+    try {
+      return v.parse(wakeAnswer, await messaging.callAt(node, hostId, request, { method: 'wake', timeoutMs: askMs }));
+    } catch (error) {
+      if (isQuorateError(error, 'STOPPED')) throw error;
+      const isSilent = isQuorateError(error) && error.code !== 'HANDLER_FAILED';
+      return { is: 'refused', why: isSilent ? 'it does not answer' : messageOf(error) };
+    }
+  }
+
+  /** Looks for an agent on behalf of a node that does not know its hosts. */
+  async findForOther(id: AgentId, refused: Spot | undefined): Promise<{ spot?: Spot | undefined; why?: string }> {
+    const { clock } = this.#parts;
+    if (!this.mayWake(id)) return { spot: this.spotOf(id), why: 'its kind no longer has idleMs' };
+    const lastAt = clock.now() + findMs;
+    const search: Search = { refused, why: undefined, isWanted: () => clock.now() < lastAt };
+    const spot = await this.find(id, search);
+    return spot === undefined ? { why: this.#whyLate(id, search.why) } : { spot };
+  }
+
+  late(id: AgentId, { why }: Pick<Search, 'why'>, after: string): QuorateError {
+    const kind = kindOfId(id);
+    const text = `Agent '${id}' was not ready within ${after}: ${this.#whyLate(id, why)}.`;
+    return new QuorateError('TIMED_OUT', text, { id, kind, hosts: this.#parts.kinds.hosts.of(kind).length });
+  }
+
+  #whyLate(id: AgentId, why = 'its host still waits for a quorum of validators, or for its factory'): string {
+    const kind = kindOfId(id);
+    if (this.#parts.kinds.hosts.of(kind).length === 0)
+      return `no live node hosts the kind '${kind}'. Call agents.define('${kind}', …) in a process of this mesh`;
+    if (!hasQuorum(this.#parts.status()))
+      return "an agent wakes only with a quorum of validators, and too few are reachable. See 'quorate doctor'";
+    return withoutStop(printable(why));
+  }
+}
+
+export const hasQuorum = ({ present, quorum }: ReturnType<WakerParts['status']>): boolean =>
+  present.length >= Math.max(1, quorum);
+
+const withoutStop = (text: string): string => text.replace(/\.$/, '');
+
+function failed(id: AgentId, error: string, failure: unknown): QuorateError {
+  const cause = reviveThrown(thrownIn(failure as Value));
+  const text = `Agent '${id}' does not run: ${withoutStop(error)}.`;
+  return new QuorateError('AGENT_FAILED', text, { id, kind: kindOfId(id), error }, { cause });
+}

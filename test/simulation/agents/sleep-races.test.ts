@@ -1,0 +1,99 @@
+/** Messages race with agents that fall asleep, wake, move and lose their hosts. */
+import { expect, it } from 'vitest';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import { type AgentContext, isQuorateError, type Mesh } from '../../../src/index.ts';
+import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { seeds } from '../seeds.ts';
+
+type Message = readonly [sender: number, number: number];
+const keys = ['ada', 'bob'];
+
+async function race(seed: number, kills: boolean) {
+  const rng = seededRng(seed);
+  const latency = { minMs: 0.2, maxMs: [2, 10, 30][rng.below(3)] as number };
+  await using mesh: SimulatedMesh = await simulateMesh({
+    nodes: 5,
+    validators: 1,
+    seed,
+    latency,
+    loss: seed % 2 ? 0 : 0.01,
+  });
+  let wakes = 0;
+  const log = ({ state = [], save }: AgentContext<readonly Message[]>) => {
+    wakes += 1;
+    return {
+      async add(message: Message) {
+        state = [...state, message];
+        await save(state);
+      },
+      all: () => state,
+      [Symbol.asyncDispose]: () => mesh.advance(rng.below(20)),
+    };
+  };
+  const strategy = (['keyed', 'leastLoaded', 'nearest'] as const)[rng.below(3)] as 'keyed';
+  const options = { idleMs: 1 + rng.below(30), concurrency: 1, placement: { strategy } };
+  const define = (node: Mesh) => node.agents.define('log', log, options);
+  const at = (index: number) => mesh.nodes[index] as Mesh;
+  // Nodes 0 to 2 send, 2 to 4 host, and 3 and 4 come and go.
+  for (const index of [2, 3, 4]) define(at(index));
+  await mesh.advance(2_000);
+
+  const acknowledged = new Map(keys.map((key) => [key, [] as Message[]]));
+  const failures: unknown[] = [];
+  const send = async (sender: number) => {
+    const pending: Promise<unknown>[] = [];
+    for (let number = 0; number < 60; number++) {
+      const key = keys[rng.below(keys.length)] as string;
+      const { add } = at(sender).agents.get<ReturnType<typeof log>>('log', key);
+      const isCast = rng.below(2) === 0;
+      const sent = isCast ? add.cast([sender, number]) : add([sender, number]);
+      // A mailbox dies with its process.
+      const count = () => (isCast && kills) || acknowledged.get(key)?.push([sender, number]);
+      pending.push(sent.then(count, (error) => failures.push(error)));
+      if (rng.below(3) > 0) await mesh.advance(rng.below(rng.below(3) === 0 ? 40 * latency.maxMs + 200 : 10));
+    }
+    await Promise.all(pending);
+  };
+  let isOver = false;
+  const disturb = async () => {
+    while (!isOver) {
+      await mesh.advance(rng.below(100 * latency.maxMs + 500));
+      const id = `log/${keys[rng.below(keys.length)]}`;
+      const choice = rng.below(4);
+      if (choice === 0) await at(0).agents.stop(id);
+      else if (choice === 1) {
+        await at(1)
+          .agents.move(id)
+          .catch((error) => expect(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']).toContain(error.code));
+      } else {
+        const host = at(3 + rng.below(2));
+        if (kills) mesh.crash(host);
+        define(await mesh.restart(host));
+      }
+    }
+  };
+  const disturbing = disturb();
+  await Promise.all([0, 1, 2].map(send));
+  isOver = true;
+  await disturbing;
+
+  for (const key of keys) {
+    const applied = await at(0).agents.get<ReturnType<typeof log>>('log', key).all();
+    expect(new Set(applied.map(String)).size).toBe(applied.length);
+    expect(applied).toEqual(expect.arrayContaining(acknowledged.get(key) as Message[]));
+    for (const sender of [0, 1, 2]) {
+      const numbers = applied.filter(([from]) => from === sender).map(([, number]) => number);
+      expect(numbers, `${key} from ${sender}`).toEqual(numbers.toSorted((a, b) => a - b));
+    }
+  }
+  expect(failures.filter((error) => !kills || !isQuorateError(error, 'UNKNOWN_OUTCOME'))).toEqual([]);
+  expect(wakes).toBeGreaterThan(keys.length + 1);
+  await mesh.advance(5_000);
+  for (const node of mesh.nodes) expect([node.registry.count(), node.agents.list()]).toEqual([0, []]);
+}
+
+it.each(seeds(8))('every message is handled once and in order (seed %i)', (seed) => race(seed, false));
+
+it.each(seeds(8))('when hosts are killed, every answered call counts once and in order (seed %i)', (seed) =>
+  race(seed, true),
+);
