@@ -31,6 +31,8 @@ const terms = {
   keepMs: v.optional(whole(1)),
   keepBytes: v.optional(whole(1)),
   token: v.optional(whole()),
+  /** The token of the agent whose id is the name up to its last slash. */
+  agentToken: v.optional(whole()),
 };
 /** A process numbers its writers. */
 const writer = whole(1);

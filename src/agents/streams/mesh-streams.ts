@@ -92,7 +92,7 @@ export class MeshStreams implements Streams {
     const terms = {
       ...(keepMs !== undefined && { keepMs: Math.min(keepMs, unlimited) }),
       ...(keepBytes !== undefined && { keepBytes: Math.min(keepBytes, unlimited) }),
-      ...(owner?.token !== undefined && { token: owner.token }),
+      ...(owner?.token !== undefined && { token: owner.token, agentToken: owner.token }),
     };
     return new StreamHandle({ ...this.#shared, name, terms, owner });
   }

@@ -18,6 +18,7 @@ import type {
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+import { holderToken } from '../states/holds.ts';
 import {
   maxStreamReaders,
   type NumberedCommand,
@@ -108,22 +109,26 @@ function adopt(head: Head, { keepMs, keepBytes, token }: Part<'open' | 'append'>
   if (token !== undefined) head.token = token;
 }
 
-const isStale = ({ token }: Part<'open' | 'append'>, head: Head | undefined): boolean =>
-  token !== undefined && token < (head?.token ?? 0);
+/** True if another instance holds the agent's record. One that has no record is fenced by each stream's own token. */
+const isReplaced = (rows: RowReader, name: string, agentToken: number | undefined): boolean =>
+  agentToken !== undefined && (holderToken(rows, name.slice(0, name.lastIndexOf('/'))) ?? 0) > agentToken;
+
+const isStale = (rows: RowReader, part: Part<'open' | 'append'>, head: Head | undefined): boolean =>
+  (part.token !== undefined && part.token < (head?.token ?? 0)) || isReplaced(rows, part.name, part.agentToken);
 
 function open({ changes, node, epoch }: Sender, part: Part<'open'>): Outcome {
   const { context } = changes;
   const { name, writer, graceMs } = part;
   const known = context.rows.get(heads, [name]);
   if (known?.state === 'topic') return 'is-topic';
-  if (isStale(part, known)) return 'stale';
+  if (isStale(context.rows, part, known)) return 'stale';
   const head = known ?? changes.create(name, node, 'open');
   if (known !== undefined) {
     changes.mark(name, head, ['restart', undefined]);
     head.start = head.last;
     head.restarts += 1;
   }
-  Object.assign(head, { owner: node, writer: [epoch, writer, graceMs] });
+  Object.assign(head, { owner: node, writer: [epoch, writer, graceMs, part.agentToken] });
   adopt(head, part);
   context.rows.put(held, [node, epoch, name], true, payerOf(node, name));
   save(context, name, head);
@@ -142,6 +147,8 @@ function asWriter(sender: Sender, part: Part<'write' | 'close'>): Outcome {
   if (head === undefined) return 'deleted';
   const problem = problemOf(sender, head, part.writer);
   if (problem !== undefined) return problem;
+  const isLeaving = 'how' in part && part.how === 'interrupted';
+  if (!isLeaving && isReplaced(changes.context.rows, name, head.writer?.[3])) return 'stale';
   if ('items' in part) changes.add(name, head, part.items, node);
   else changes.mark(name, head, [part.how, part.error]);
   save(changes.context, name, head);
@@ -152,7 +159,7 @@ function append({ changes, node }: Sender, part: Part<'append'>): Outcome {
   const { name } = part;
   const known = changes.context.rows.get(heads, [name]);
   if (known !== undefined && known.state !== 'topic') return 'has-writer';
-  if (isStale(part, known)) return 'stale';
+  if (isStale(changes.context.rows, part, known)) return 'stale';
   const head = known ?? changes.create(name, node, 'topic');
   adopt(head, part);
   changes.add(name, head, part.items, node);

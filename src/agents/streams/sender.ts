@@ -29,7 +29,7 @@ interface Line {
 }
 
 /** An upper bound for a part without its items or its error. */
-export const bytesAround = (name: string): number => Buffer.byteLength(name) + 100;
+export const bytesAround = (name: string): number => Buffer.byteLength(name) + 120;
 
 export class Sender {
   readonly #tools: CoordinationTools;

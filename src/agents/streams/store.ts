@@ -25,7 +25,7 @@ export interface Head {
   /** The highest fencing token that has written. */
   token: number;
   /** The last writer, which is one of `owner`. */
-  writer?: readonly [epoch: number, writer: number, graceMs: number];
+  writer?: readonly [epoch: number, writer: number, graceMs: number, agentToken: number | undefined];
   keepMs?: number;
   keepBytes?: number;
   due?: readonly [at: number, kind: RowDeadline['kind']] | undefined;

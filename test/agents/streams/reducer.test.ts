@@ -43,6 +43,24 @@ test.each(['its lease ends', 'it is reported'])('all streams of a process are in
   expect(rig.log(names[119] as string)).toEqual(['<interrupted>', '<abandoned>']);
 });
 
+test('an agent that was replaced writes to none of its streams, even those that its successor has not touched', () => {
+  const rig = new Rig();
+  const take = { kind: 'states.take', turn: [1, 1], attempt: 1, id: 'chat/ada', of: 'chat', mode: 'create' };
+  const [name, agentToken] = ['chat/ada/1', (rig.send(take) as { token: number }).token];
+  expect(rig.do('open', { name, ...opening, agentToken })).toBe(true);
+  expect(rig.do('write', { name, writer: 1, items: items(1) })).toBe(true);
+  rig.send({ kind: 'states.close', turn: [1, 1] });
+  expect(rig.send(take, 'b')).toMatchObject({ token: expect.any(Number) });
+  expect([
+    rig.do('write', { name, writer: 1, items: items(2) }),
+    rig.do('close', { name, writer: 1, how: 'end' }),
+    rig.do('open', { name: 'chat/ada/2', ...opening, agentToken }),
+    rig.do('append', { name: 'chat/ada/3', items: items(1), agentToken }),
+  ]).toEqual(Array(4).fill('stale'));
+  rig.do('close', { name, writer: 1, how: 'interrupted' });
+  expect(rig.log(name)).toEqual([1, '<interrupted>']);
+});
+
 test('a topic loses items one by one, and another stream goes whole, counted from its end', () => {
   const rig = new Rig();
   rig.do('append', { name: 't', items: items(1) });

@@ -1,4 +1,5 @@
 /** The streams reducer in a machine. The test is the clock and the clients. */
+import { ArchiveReducer } from '../../../src/agents/states/reducer.ts';
 import type { Batch, Page, Shown, Update, Want } from '../../../src/agents/streams/commands.ts';
 import { StreamsReducer } from '../../../src/agents/streams/reducer.ts';
 import { decodeValue, encodeValue } from '../../../src/base/encoding/codec.ts';
@@ -20,7 +21,7 @@ export class Rig {
   #seq = 0;
 
   constructor(quotaBytes?: number) {
-    this.machine = new CoordinationMachine([new StreamsReducer()], undefined, { quotaBytes });
+    this.machine = new CoordinationMachine([new StreamsReducer(), new ArchiveReducer()], undefined, { quotaBytes });
   }
 
   /** Returns the value of the answer, or the code of the refusal. */

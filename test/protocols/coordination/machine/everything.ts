@@ -156,12 +156,25 @@ export class Replica {
   /** Aims a command for a due schedule at the first one. Its only tick is the end of its span. */
   #completed(command: Value): Value {
     const { kind } = command as { kind?: string };
+    if (kind?.startsWith('streams.') && 'parts' in (command as object)) return this.#numbered(command as object);
     if (kind !== 'schedules.fire' && kind !== 'schedules.stall') return command;
     const answer = decodeValue(this.machine.query(encodePayload({ kind: 'schedules.due' }, 100)));
     const { name = 'a', version = 1, span } = (answer as unknown as { value: Partial<Due>[][] }).value[0]?.[0] ?? {};
     const ticks = span !== undefined && span.upTo > span.after ? [span.upTo] : [];
     const plan = span && { upTo: span.upTo, ticks, earlier: 0, next: span.upTo + 1_000 };
     return { ...(command as object), name, version, ...(kind === 'schedules.fire' && { plan }) };
+  }
+
+  /** Numbers a command for streams, and aims a position at the stream that has its name. */
+  #numbered(command: object): Value {
+    const aimed = (part: { name: string }): object => {
+      const answer = decodeValue(this.machine.query(encodePayload({ kind: 'streams.info', name: part.name }, 2_000)));
+      return { ...part, id: (answer as unknown as { value: { id?: string }[] }).value[0]?.id ?? 'none' };
+    };
+    const parts = (command as { parts: { name: string }[] }).parts.map((part) =>
+      'reader' in part ? aimed(part) : part,
+    );
+    return { ...command, number: this.#seq, awaited: [], parts } as Value;
   }
 
   /** As after a restart: everything is read back. */
@@ -233,6 +246,13 @@ const auctionTerms = fc.oneof(
   }),
 );
 const seat = fc.record({ agent: name, node, zone: name, weight: whole(3) });
+
+const items = fc.array(stored, { minLength: 1, maxLength: 3 });
+const streamTerms = fc.record({ keepMs: ms, keepBytes: whole(50), token: whole(3) }, { requiredKeys: [] });
+const inStream = (verb: string, fields: Record<string, fc.Arbitrary<unknown>>, more = fc.constant({})) => {
+  const part = fc.tuple(fc.record({ name, ...fields }), more).map(([one, other]) => ({ ...one, ...other }));
+  return make(`streams.${verb}`, { epoch: whole(2), parts: fc.array(part, { minLength: 1, maxLength: 2 }) });
+};
 
 const command: fc.Arbitrary<Value> = fc.oneof(
   make('grant.acquire', {
@@ -441,6 +461,19 @@ const command: fc.Arbitrary<Value> = fc.oneof(
   ),
   // `Replica` adds the version and the plan.
   fc.oneof(make('schedules.fire', {}), make('schedules.stall', { code: fc.constant('LIMIT_EXCEEDED'), message: name })),
+  // `Replica` numbers them.
+  fc.oneof(
+    inStream('open', { writer: whole(2), graceMs: ms }, streamTerms),
+    inStream('write', { writer: whole(2), items }),
+    inStream('close', { writer: whole(2), how: fc.constantFrom('end', 'fail', 'interrupted'), error: stored }),
+  ),
+  fc.oneof(
+    inStream('append', { items }, streamTerms),
+    inStream('advance', { reader: name, token: whole(3), position: whole(5) }),
+    make('streams.delete', { name }),
+    make('streams.deleteReader', { name, reader: name }),
+    make('streams.deleteAll', { prefix: name, depth: fc.constantFrom('any', 'flat', 'nested') }),
+  ),
   make('lost', { node: fc.constantFrom(...nodes), epoch: whole(2) }),
   make('machines.submit', {
     name: fc.constant('notes'),
@@ -501,6 +534,9 @@ export const queries = (of: string): Value[] => [
   { kind: 'schedules.get', name: of },
   { kind: 'schedules.list', prefix: '', stalled: false },
   { kind: 'schedules.due' },
+  { kind: 'streams.info', name: of },
+  { kind: 'streams.read', wants: [[of, 'oldest']] },
+  { kind: 'streams.list', prefix: '', depth: 'any' },
   { kind: 'journal.versions', workflow: of },
   { kind: 'machines.query', name: 'notes', version: 1, query: encodePayload(of, 1_000) },
   { kind: 'machines.query', name: 'texts', version: 1, query: encodePayload(of, 1_000) },
