@@ -37,8 +37,9 @@ export interface RunContext<State = Value, Input = Value> {
    * changed is sent. The state is kept until `agents.delete`, also when the agent ends.
    * Resolves when the state is on disk and has been sent to other nodes, which takes milliseconds. One of more than
    * 16 KiB is then on the disks of a quorum, if there is one. If the process is killed before that, it may be lost.
+   * With `consistency: 'strong'` it resolves only when a quorum has the state, which can then no longer be lost.
    * Throws `PAYLOAD_TOO_LARGE`, `UNSUPPORTED_VALUE`, `LIMIT_EXCEEDED` if the state grows while the storage is full,
-   * and `NOT_REGISTERED` once the agent runs elsewhere.
+   * and `NOT_REGISTERED` once the agent runs elsewhere, or a strong one has lost its grant.
    */
   save(state: State): Promise<void>;
   /** Aborts when the agent must end on this node. It then has `stopTimeoutMs` to finish. */
@@ -112,8 +113,8 @@ export interface AgentKindOptions<State = Value> extends Partial<Omit<AgentMetad
   /** Runs one agent on each node that hosts the kind. */
   readonly onEveryNode?: boolean;
   /**
-   * With `strong`, an agent runs only while the validators grant its id to its node. If the node is lost, the agent
-   * starts elsewhere when the grant expires, after about half a minute.
+   * With `strong`, an agent runs only while the validators grant its id to its node, and no acknowledged save is
+   * lost. It starts elsewhere within two seconds if its process exits, and after half a minute if that hangs.
    * With `eventual`, the default, it starts elsewhere at once, and both sides of a partition may run it.
    */
   readonly consistency?: 'eventual' | 'strong';

@@ -50,7 +50,6 @@ import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
 import { kindOfId } from './sleep/kinds.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
-import type { AgentRecords } from './states/agent-records.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
 import { Fences } from './supervision/earlier-release.ts';
@@ -69,7 +68,6 @@ export interface MeshAgentsParts
     Pick<SavedStatesParts, 'store' | 'peers'> {
   readonly registry: LocalRegistry;
   readonly rng: Rng;
-  readonly records: AgentRecords;
   readonly membership: Pick<Membership, 'get'>;
   readonly messaging: LocalMessaging;
   readonly infrastructure: Infrastructure;

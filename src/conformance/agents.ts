@@ -216,6 +216,25 @@ export const agentsConformance = suite<Subject>({
     assert.ok(first < second, `${first} and then ${second}`);
   },
 
+  'a strong agent keeps its saves until it is deleted, and a run that has ended cannot save': async (subject) => {
+    const [one, two] = three(subject);
+    const runs: AgentContext<number, unknown>[] = [];
+    const factory = (context: AgentContext<number, unknown>) => {
+      runs.push(context);
+      return new Counter(context);
+    };
+    await define(subject, 'counter', factory, { consistency: 'strong' });
+    const start = (node: AgentsNode) => node.agents.start<Counter>('counter', { id: 'ada', timeoutMs: generousMs });
+    assert.equal(await (await start(one)).add(2), 2);
+    await one.agents.stop('ada');
+    await failure('NOT_REGISTERED', async () => runs[0]?.save(100));
+    await becomes(two, 'ada', 'ended');
+    assert.equal(await (await start(two)).add(3), 5);
+    await failure('NOT_REGISTERED', async () => runs[0]?.save(100));
+    assert.equal(await two.agents.delete('ada'), true);
+    assert.equal(await (await start(two)).add(1), 1);
+  },
+
   'starting a kind that no node hosts times out, and succeeds once a node hosts it': async (subject) => {
     const [one] = three(subject);
     const late = await failure('TIMED_OUT', one.agents.start('poet', { id: 'ada', timeoutMs: 50 }), { hosts: 0 });

@@ -22,6 +22,8 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['conflicting saves of one agent in the archive', 'maxConflicts'],
     ['time for which a deletion is kept', 'deletionMs'],
     ['saves in one page', 'pageIds'],
+    ['the largest input of a record', 'maxRecordInputBytes'],
+    ['lease of a session', 'recordLeaseMs'],
     ['values that a node hands to one peer at once. The peer takes four times as many', 'maxHandedOver'],
     ['archived endings in one feed', 'maxEndings'],
   ],

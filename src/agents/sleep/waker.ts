@@ -13,7 +13,7 @@ import type { Search, Spot, Waker } from '../../protocols/messaging/lines.ts';
 import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
-import { leaseMs } from '../states/commands.ts';
+import { recordLeaseMs } from '../states/commands.ts';
 import type { Census } from './census.ts';
 import { kindOfId, type SleepingKinds } from './kinds.ts';
 import { findMs, hostId, type WakeAnswer, type WakeRequest, wakeAnswer } from './requests.ts';
@@ -117,7 +117,7 @@ export class MeshWaker implements Waker {
       if (answer.is === 'failed') throw failed(id, answer.why, answer.failure);
       if (answer.is === 'refused') search.why = `${entries.nameOf(node)} has not woken it: ${answer.why}`;
       else {
-        search.why = `${entries.nameOf(answer.node)} holds it. If that node hangs or is cut off, its lease ends within ${duration(leaseMs)}`;
+        search.why = `${entries.nameOf(answer.node)} holds it. If that node hangs or is cut off, its lease ends within ${duration(recordLeaseMs)}`;
         if (!kinds.wakesAt(answer.node, kind)) return undefined;
         next = answer.node;
       }

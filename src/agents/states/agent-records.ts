@@ -18,6 +18,7 @@ import {
   orphanTopic,
   recordSchema,
   recordsSchema,
+  sizeOf,
   takenSchema,
 } from './commands.ts';
 import { RecordHold } from './held-record.ts';
@@ -72,6 +73,14 @@ export class AgentRecords implements Records {
       throw error;
     }
     return { outcome: 'taken', record };
+  }
+
+  /** Returns false while the validators are in format 5. Waits for a quorum until the timeout. */
+  async areKept(options: OrderingOptions): Promise<boolean> {
+    const { client } = this.#tools;
+    return (
+      client.isKnownUpgraded || client.retry((within) => client.isUpgraded(within), { ...options, isPatient: true })
+    );
   }
 
   /** Like `take`, but leaves the saves to the caller. */
@@ -219,7 +228,7 @@ function holdingOf(answer: Answer, record: RecordHold, session: RecordSession): 
     IDENTITY_IN_USE: () => 'A later process with the key of this node holds agents. Give each process its own key.',
   });
   const { token, losses, saves, input } = taken as NonNullable<typeof taken>;
-  Object.assign(record, { token, losses }).replace(saves);
+  Object.assign(record, { token, losses }).replace(saves, Math.max(0, ...saves.map(sizeOf)));
   return { outcome: 'taken', record, saves, input };
 }
 

@@ -8,7 +8,7 @@ import { filterBytes } from './id-filter.ts';
 import { isFenced, lineageSchema, type SaveName } from './lineage.ts';
 
 /** Time until the records of an unresponsive node are free. Locks and workflows use the same. Milliseconds. */
-export const leaseMs = 10_000;
+export const recordLeaseMs = 10_000;
 /** The largest input, in encoded bytes. It fits into one answer with the most conflicting saves. */
 export const maxRecordInputBytes = 16_384;
 

@@ -7,8 +7,8 @@ import type { AgentId, Value } from '../../base/value.ts';
 import { accepted, understood } from '../../protocols/coordination/client/answers.ts';
 import type { LossReason } from '../../protocols/coordination/client/lease.ts';
 import type { RetryOptions } from '../../protocols/coordination/client/ordering.ts';
-import { type ArchivedSave, leaseMs, sizeOf } from './commands.ts';
-import { fencedAfter, includes, type SaveName } from './lineage.ts';
+import { recordLeaseMs } from './commands.ts';
+import { fencedAfter, includes, maxStateBytes, type SaveName } from './lineage.ts';
 import type { RecordSession, RecordTools, SessionMember } from './record-session.ts';
 import type { HeldRecord } from './records.ts';
 import { SaveTurns } from './save-turns.ts';
@@ -68,10 +68,11 @@ export class RecordHold implements HeldRecord, SessionMember {
     return this.#turns.last;
   }
 
-  /** Makes the next save replace these too. */
-  replace(saves: readonly Pick<ArchivedSave, 'savedAt' | 'lineage' | 'state'>[], bytes = 0): void {
-    this.#parents = [...this.#parents, ...saves.map(({ savedAt, lineage }) => ({ savedAt, lineage }))];
-    this.#bytes = Math.max(this.#bytes, bytes, ...saves.map(sizeOf));
+  /** Makes the next save replace these too. It may have as many `bytes` at the quota. */
+  replace(saves: readonly SaveName[], bytes = 0): void {
+    const others = this.#parents.filter((parent) => !saves.some((save) => includes(save, parent)));
+    this.#parents = [...others, ...saves.map(({ savedAt, lineage }) => ({ savedAt, lineage }))];
+    this.#bytes = Math.max(this.#bytes, bytes);
   }
 
   /** Returns whether the state of the holder accounts for this save. */
@@ -122,7 +123,7 @@ export class RecordHold implements HeldRecord, SessionMember {
     const name = fencedAfter(this.#parents, msToStamp(clock.wallNow()));
     // Even if it fails, it may be stored. So the next one must be later.
     this.#parents = [name];
-    const need = state.length > this.#bytes ? 'new' : 'open';
+    const need = state.length > Math.max(this.#bytes, maxStateBytes) ? 'new' : 'open';
     const command = { kind: 'states.write', id, token, save: { ...name, state }, need };
     const answer = await client.repeat(command, { ...patiently(signal), need }).catch((error: unknown) => {
       if (isQuorateError(error, 'STOPPED')) this.#session.end('stopped');
@@ -172,6 +173,6 @@ export class RecordHold implements HeldRecord, SessionMember {
 const patiently = (signal: AbortSignal): RetryOptions => ({
   signal,
   isPatient: true,
-  timeoutMs: leaseMs,
+  timeoutMs: recordLeaseMs,
   withinMs: 2 ** 31 - 1,
 });

@@ -7,7 +7,7 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowCommandContext, RowContext, RowDeadline } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import { holderTopic, leaseMs, orphanTopic, type Turn } from './commands.ts';
+import { holderTopic, orphanTopic, recordLeaseMs, type Turn } from './commands.ts';
 
 /** The most agents that one call sweeps, or lists. */
 const portion = 200;
@@ -62,7 +62,7 @@ export function enter(turn: Turn, context: RowCommandContext): Session | undefin
 }
 
 export function lease(session: Session, context: RowContext): Session {
-  const renewed = { ...session, until: context.time + leaseMs };
+  const renewed = { ...session, until: context.time + recordLeaseMs };
   const { node, number, turn, until } = renewed;
   if (session.until > 0) context.unschedule(leaseOf(session));
   context.rows.put(sessions, [node], [number, turn, until], asHolder(node));

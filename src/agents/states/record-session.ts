@@ -6,7 +6,7 @@ import { isExpected } from '../../protocols/coordination/client/client.ts';
 import { KeptLease, type LossReason, leaseFromNow } from '../../protocols/coordination/client/lease.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
-import { attendedSchema, holderTopic, leaseMs, type Turn, withdrawnSchema } from './commands.ts';
+import { attendedSchema, holderTopic, recordLeaseMs, type Turn, withdrawnSchema } from './commands.ts';
 
 export type RecordTools = Pick<CoordinationTools, 'self' | 'epoch' | 'client' | 'clock' | 'onError'>;
 
@@ -34,8 +34,8 @@ export class RecordSession {
     this.turn = turn;
     this.#lease = new KeptLease({
       tools,
-      leaseMs,
-      lease: leaseFromNow(tools.clock, leaseMs),
+      leaseMs: recordLeaseMs,
+      lease: leaseFromNow(tools.clock, recordLeaseMs),
       what: 'the records of the agents of this node',
       renew: (options) => this.#renew(options),
       onLost: (reason) => this.end(reason),

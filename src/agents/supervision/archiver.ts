@@ -8,7 +8,8 @@ import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Archive } from '../states/archive.ts';
-import { isSameSave, maxStateBytes, type Saved, supersede } from '../states/lineage.ts';
+import { isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/lineage.ts';
+import type { Records } from '../states/records.ts';
 import type { SavedStates } from '../states/saved-states.ts';
 import { freshSpec, nextRun, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
@@ -17,6 +18,7 @@ export interface ArchiverParts {
   readonly clock: Clock;
   readonly specs: WrittenSpecs;
   readonly states: SavedStates;
+  readonly records: Pick<Records, 'delete'>;
   readonly lookAt: (id: AgentId) => void;
   readonly onError: (error: unknown, where: string) => void;
 }
@@ -95,25 +97,38 @@ export class Archiver {
   /** Deletes the state of an agent that has ended. Returns false if it had none. Throws `NO_QUORUM` and `CONFLICT`. */
   async erase(id: AgentId): Promise<boolean> {
     await this.#archive.follow();
-    const archived = await this.#archive.read(id);
-    if (archived === undefined && this.#archive.mayHave(id)) throw noQuorum(id, 'Try again when they are back.');
-    const { spec: former, rivals = [] } = this.#specs.newest(id) ?? {};
-    if (former !== undefined && former.ending === undefined) {
-      throw new QuorateError('CONFLICT', `Agent '${id}' was started again before its state was deleted.`, { id });
+    let archived = await this.#readEnded(id);
+    // A run that has not heard of its end may still hold the record.
+    const isRecorded = this.#specs.newest(id)?.spec.isRecorded === true || archived?.some(isFenced) === true;
+    const hadState = archived?.some(({ state }) => state !== undefined) === true;
+    if (isRecorded) {
+      await this.#parts.records.delete(id);
+      archived = await this.#readEnded(id);
     }
+    const { spec: former, rivals = [] } = this.#specs.newest(id) ?? {};
     const all = [
       ...(archived ?? []).map((save) => ({ ...this.#parts.states.savedOf(save), kind: save.kind })),
       ...rivals.map((rival) => rival.spec),
       ...(former === undefined ? [] : [former]),
     ];
     const kind = all.findLast(({ state, stored }) => state !== undefined || stored !== undefined)?.kind;
-    if (kind === undefined) return false;
+    if (kind === undefined) return hadState;
     const spec = former ?? freshSpec(undefined, { kind, ending: 'stopped' }, this.#specs.now());
     const deletion = this.#specs.nextSave(id, spec, all.reduce<Saved>(supersede, spec), undefined);
     this.#specs.write(id, spec, deletion);
     const isDone = archived === undefined || (await this.#file(id, { ...spec, ...deletion }));
     if (!isDone) throw noQuorum(id, 'It is deleted there as soon as they are back.');
     return true;
+  }
+
+  async #readEnded(id: AgentId): ReturnType<Archive['read']> {
+    const archived = await this.#archive.read(id);
+    const spec = this.#specs.newest(id)?.spec;
+    if (archived === undefined && (spec?.isRecorded === true || this.#archive.mayHave(id)))
+      throw noQuorum(id, 'Try again when they are back.');
+    if (spec !== undefined && spec.ending === undefined)
+      throw new QuorateError('CONFLICT', `Agent '${id}' was started again before its state was deleted.`, { id });
+    return archived;
   }
 
   /** Lets an agent whose state is out of reach go on from the one in the archive, or from none. */

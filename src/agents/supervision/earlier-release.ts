@@ -54,8 +54,9 @@ export class Fences {
     this.#archive = archive;
   }
 
-  note({ kind, stored, storedInput }: Spec): void {
-    if ((stored ?? storedInput) !== undefined && this.#specs.hosts.of(kind).length > 0) this.#stored.add(kind);
+  note({ kind, stored, storedInput, isRecorded }: Spec): void {
+    if ((isRecorded || (stored ?? storedInput) !== undefined) && this.#specs.hosts.of(kind).length > 0)
+      this.#stored.add(kind);
   }
 
   /** Returns whether the node may get no agents of the kind. */

@@ -19,18 +19,17 @@ import {
   savedOf,
   supersede,
 } from '../states/lineage.ts';
-import type { AgentName, SavedStates } from '../states/saved-states.ts';
+import type { AgentName } from '../states/saved-states.ts';
 import type { Archiver } from './archiver.ts';
 import type { HostedKind } from './kind-options.ts';
-import type { Run } from './run.ts';
+import { pauseAfter, type Run } from './run.ts';
+import { RunRecords, type RunRecordsParts } from './run-records.ts';
 import { nextRun, originOf, type Spec, saveClaim } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface RunStatesParts {
+export interface RunStatesParts extends RunRecordsParts {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly specs: WrittenSpecs;
-  readonly states: SavedStates;
   readonly archiver: Archiver;
   readonly kinds: ReadonlyMap<string, HostedKind>;
   readonly runOf: (id: AgentId) => Run | undefined;
@@ -41,8 +40,6 @@ export interface RunStatesParts {
 
 type Merge = NonNullable<HostedKind['terms']['merge']>;
 
-/** The pause between two searches for a state. Milliseconds. */
-const searchPauseMs = 1_000;
 const noArchive =
   'it may have a saved state with the validators, and too few of them answer. It starts by itself when they are back.';
 const noState =
@@ -53,49 +50,68 @@ const noInput =
 export class RunStates {
   readonly #parts: RunStatesParts;
   readonly #specs: WrittenSpecs;
+  readonly #records: RunRecords;
   /** The merges that must read or store a state. They never reject. */
   readonly #merging = new Map<AgentId, Promise<void>>();
 
   constructor(parts: RunStatesParts) {
     this.#parts = parts;
     this.#specs = parts.specs;
+    this.#records = new RunRecords(parts);
   }
 
   /** Returns the input and the state of a run, and sets `run.saved`. Until they are found, it tells `onWait` why not. */
   async open(run: Run, first: Spec, signal: AbortSignal, onWait: (why: string) => void): Promise<[Value, Value]> {
     this.#parts.states.archive.forget(run.id);
+    let recorded: readonly Saved[] | undefined;
+    const search = async (isAgain: boolean) => {
+      if (this.#records.isWanted(run)) recorded ??= await this.#records.take(run, signal);
+      return this.#search(run, first, isAgain, recorded);
+    };
     for (let searches = 0; ; searches++) {
-      const searching = this.#search(run, first, searches > 0).catch((error: unknown) => {
+      const searching = search(searches > 0).catch((error: unknown) => {
         if (isQuorateError(error, 'STOPPED')) throw error;
         return messageOf(error);
       });
       const found = await untilAborted(searching, signal);
       if (typeof found === 'object') return found;
       if (found !== undefined) onWait(found);
-      if (found !== undefined || searches > 0) await pause(this.#parts.clock, searchPauseMs, signal);
+      if (found !== undefined || searches > 0) await pause(this.#parts.clock, pauseAfter(searches), signal);
     }
   }
 
   /** Returns the reason if something is out of reach, and undefined if the state has changed meanwhile. */
-  async #search(run: Run, first: Spec, isAgain: boolean): Promise<[Value, Value] | string | undefined> {
+  async #search(
+    run: Run,
+    first: Spec,
+    isAgain: boolean,
+    recorded: readonly Saved[] | undefined,
+  ): Promise<[Value, Value] | string | undefined> {
     const { states, archiver } = this.#parts;
     const { id } = run;
     const current = (): Spec => this.#specs.newest(id)?.spec ?? first;
     await states.archive.follow();
-    const isUnknown = (): boolean => current().savedAt === 0 && states.archive.mayHave(id);
-    // The archive may be ahead of an ended agent's spec, and of one whose host died during a save.
-    if (isAgain || !first.hasWorked || (current().stored?.bytes ?? 0) > maxStateBytes || isUnknown()) {
+    const isUnknown = (): boolean => current().isRecorded || (current().savedAt === 0 && states.archive.mayHave(id));
+    if (recorded !== undefined) {
+      if (!this.#reconcileNow(run, recorded)) return undefined;
+      // The archive may be ahead of an ended agent's spec, and of one whose host died during a save.
+    } else if (isAgain || !first.hasWorked || (current().stored?.bytes ?? 0) > maxStateBytes || isUnknown()) {
       const isAnswered = await archiver.consult(id);
       if (!this.#reconcileNow(run)) return undefined;
       if (!isAnswered && (isUnknown() || (current().savedAt === 0 && states.archive.isReachable))) return noArchive;
     }
     await this.#merging.get(id);
     const saved = savedOf(current());
+    if (recorded?.some((other) => !includes(saved, other))) return undefined;
     const state = await this.#valueOf(run, saved.state, saved.stored);
     const input = await this.#valueOf(run, first.input, first.storedInput);
     if (!isSameSave(saved, current())) return undefined;
     if (state === undefined || input === undefined) return state === undefined ? noState : noInput;
     run.saved = savedOf(current());
+    run.record?.replace([run.saved], sizeOf(run.saved));
+    // The kind is eventual now, and the spec has caught up with the record.
+    if (run.record === undefined && current().isRecorded && current().term === run.term)
+      this.#specs.write(id, current(), { isRecorded: false });
     return [input.value, state.value];
   }
 
@@ -107,23 +123,27 @@ export class RunStates {
   }
 
   /** Returns false if the run has been replaced. */
-  #reconcileNow({ id, term }: Run): boolean {
+  #reconcileNow({ id, term }: Run, recorded: readonly Saved[] = []): boolean {
     const { spec, rivals = [] } = this.#specs.newest(id) ?? {};
     if (spec?.term !== term || spec.host !== this.#parts.self) return false;
-    this.reconcile(
-      id,
-      spec,
-      rivals.map((rival) => rival.spec),
-    );
+    this.reconcile(id, spec, [...recorded, ...rivals.map((rival) => rival.spec)]);
     return true;
   }
 
   /** As `AgentContext.save`. */
   async save(run: Run, state: Value): Promise<void> {
     const bytes = this.#encode(run, run.saved, state);
+    if (this.#records.isWanted(run)) return run.saves.save(bytes, (latest) => this.#saveFenced(run, latest));
     if (run.saves.last === undefined && this.#specs.hasRoomFor(bytes.length))
       this.#saveInline(run, state, bytes.length);
     else await run.saves.save(bytes, (latest) => this.#saveEncoded(run, latest));
+    await this.#parts.settled({ gathers: true });
+  }
+
+  async #saveFenced(run: Run, bytes: Uint8Array): Promise<void> {
+    if (run.record === undefined) this.#specOf(run);
+    if (await this.#records.save(run, bytes)) return;
+    await this.#saveEncoded(run, bytes);
     await this.#parts.settled({ gathers: true });
   }
 
@@ -164,6 +184,7 @@ export class RunStates {
   #encode({ id }: AgentName, parent: Saved | undefined, state: Value): Uint8Array {
     const bytes = encodeLarge(`The state of agent '${id}'`, state);
     if (bytes.length <= maxStateBytes || parent?.stored !== undefined || this.#specs.mayStore) return bytes;
+    if (this.#specs.newest(id)?.spec.isRecorded === true) return bytes;
     const text = `The state of agent '${id}' takes ${bytes.length} bytes, and ${maxStateBytes} is the limit while nodes of an earlier release are in the mesh. Upgrade them; 'quorate members' shows their versions.`;
     throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent: id, bytes: bytes.length, limit: maxStateBytes });
   }
@@ -174,6 +195,11 @@ export class RunStates {
    */
   reconcile(id: AgentId, written: Spec, rivals: readonly Saved[]): boolean {
     const run = this.#parts.runOf(id);
+    // The run's own fenced saves are no reason to restart it.
+    for (const other of rivals) {
+      if (run?.saved !== undefined && run.record?.includes(other) === true && !includes(run.saved, other))
+        run.saved = supersede(...ranked(run.saved, other));
+    }
     const spec = { ...written, origin: originOf(written, rivals) };
     const current = run?.saved ?? spec;
     let saved = current;
@@ -187,7 +213,9 @@ export class RunStates {
     const run = this.#parts.runOf(id);
     const mustRestart = run?.saved !== undefined && !isSameSave(saved, run.saved);
     this.#specs.write(id, spec, { ...savedOf(saved), ...(mustRestart && { term: nextRun(spec.term) }) });
-    if (run?.saved !== undefined && !mustRestart) run.saved = saved;
+    if (run?.saved === undefined || mustRestart) return;
+    run.saved = saved;
+    run.record?.replace([saved]);
   }
 
   /** Returns the state with which the agent continues, given one that `own` does not include. */
@@ -195,7 +223,8 @@ export class RunStates {
     const merge = this.#parts.kinds.get(spec.kind)?.terms.merge;
     if (includes(other, own)) return supersede(other, own);
     // The run that this one stands in for resolves the conflict. Otherwise both might merge the same states.
-    if (spec.aside !== undefined && isSavedAbove(other, saveClaim(spec))) return own;
+    const isStandIn = spec.aside !== undefined && this.#parts.runOf(id)?.record === undefined;
+    if (isStandIn && isSavedAbove(other, saveClaim(spec))) return own;
     const [winner, loser] = ranked(own, other);
     const kept = supersede(winner, loser);
     if (merge === undefined || (loser.state === undefined && loser.stored === undefined)) return kept;

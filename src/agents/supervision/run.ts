@@ -11,6 +11,7 @@ import type { Hosting } from '../../protocols/registry/local-registry.ts';
 import type { LostEvent, Registration, Registry } from '../../protocols/registry/registry.ts';
 import type { Agents, RunContext } from '../agents.ts';
 import type { RunFactory } from '../context.ts';
+import type { RecordHold } from '../states/held-record.ts';
 import type { Saved } from '../states/lineage.ts';
 import { SaveTurns } from '../states/save-turns.ts';
 import type { KindTerms } from './kind-options.ts';
@@ -45,8 +46,11 @@ export interface RunPort {
   readonly startChild: Agents['start'];
 }
 
-/** The pause between two requests for a grant. Milliseconds. */
-const grantPauseMs = 1_000;
+/** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
+export const grantEnded: Error = new Error('Its grant has ended.');
+
+/** The first pauses are short: the validators hear of a killed holder at about the same time as this node. Milliseconds. */
+export const pauseAfter = (tries: number): number => Math.min(1_000, 25 * 1.5 ** tries);
 
 export class Run {
   readonly id: AgentId;
@@ -59,16 +63,19 @@ export class Run {
   readonly left: Promise<void>;
   /** When another registration took the id (`clock.now`). */
   lostAt: number | undefined;
-  /** The state that the agent started from or saved last; undefined until its factory is called. */
+  /** The state that the agent started from or saved last in its spec; undefined until its factory is called. */
   saved: Saved | undefined;
-  readonly saves = new SaveTurns();
+  readonly saves: SaveTurns = new SaveTurns();
+  /** The token of its grant, if it is strong. */
+  token: number | undefined;
+  #record: RecordHold | undefined;
+  #hasEnded = false;
   /** When the agent became callable (`clock.now`). */
   #calledSince: number | undefined;
   readonly #left = Promise.withResolvers<void>();
   readonly #over = new AbortController();
   #handler: AgentHandler | undefined;
   #registration: Registration | undefined;
-  #token: number | undefined;
   #isMade = false;
   #ending: Promise<void> | undefined;
 
@@ -108,14 +115,14 @@ export class Run {
   /** Registers the agent. An exclusive one retries while an earlier grant lasts or the validators are unreachable. */
   async #register(hosting: Hosting): Promise<Registration> {
     const { clock, registry } = this.#tools;
-    for (;;) {
+    for (let tries = 0; ; tries++) {
       try {
         return await registry.host(this.id, hosting);
       } catch (error) {
         const mayPass = isRetryable(error) || isQuorateError(error, 'ALREADY_REGISTERED');
         if (!hosting.isStrong || !mayPass || this.#isMade || this.#over.signal.aborted) throw error;
         this.#port.delayed(error);
-        await pause(clock, grantPauseMs, this.#over.signal);
+        await pause(clock, pauseAfter(tries), this.#over.signal);
       }
     }
   }
@@ -127,6 +134,22 @@ export class Run {
   async end(reason: Error): Promise<void> {
     this.#ending ??= this.#end(reason);
     await this.#ending;
+  }
+
+  /** Undefined unless its saves are fenced. */
+  get record(): RecordHold | undefined {
+    return this.#record;
+  }
+
+  /** Holds the record until the run has ended, and ends the run if the record is lost. */
+  keep(record: RecordHold): void {
+    this.#record = record;
+    const onLost = (): void => {
+      if (this.#ending === undefined) this.#port.ended(grantEnded);
+    };
+    if (this.#hasEnded) void record.release();
+    else if (record.signal.aborted) onLost();
+    else record.signal.addEventListener('abort', onLost, { once: true });
   }
 
   /** How long it has been callable. Milliseconds. */
@@ -147,7 +170,7 @@ export class Run {
   }
 
   async #make(token: number | undefined): Promise<AgentHandler> {
-    this.#token = token;
+    this.token = token;
     this.#isMade = true;
     // Only now, because the state can change while this run waits for its grant.
     const [input, state] = await this.#port.open(this.#over.signal);
@@ -178,7 +201,7 @@ export class Run {
   #context(input: Value, state: Value): RunContext {
     const { kind } = this.#spec;
     const { ended, startChild } = this.#port;
-    const token = this.#token;
+    const { token } = this;
     return {
       id: this.id,
       kind,
@@ -206,6 +229,8 @@ export class Run {
     await waitFor(this.#dispose(this.#handler));
     // A save counts even if the agent has not awaited it.
     await this.saves.last;
+    this.#hasEnded = true;
+    void this.#record?.release();
   }
 
   async #dispose(handler: AgentHandler | undefined): Promise<void> {

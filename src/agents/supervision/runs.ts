@@ -13,12 +13,12 @@ import { includes } from '../states/lineage.ts';
 import type { HostedKind } from './kind-options.ts';
 import type { KnownAgent, KnownAgents } from './known-agents.ts';
 import type { Placed } from './placer.ts';
-import { Run, type RunTools } from './run.ts';
+import { grantEnded, Run, type RunTools } from './run.ts';
 import { RunStates, type RunStatesParts } from './run-states.ts';
 import { claimStamp, isFirstRunThere, maxFailureBytes, nextRun, over, type Spec } from './spec.ts';
 import type { WrittenSpecs } from './written-specs.ts';
 
-export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'archiver'> {
+export interface RunsParts extends RunTools, Pick<RunStatesParts, 'states' | 'archiver' | 'records'> {
   readonly self: NodeId;
   readonly specs: WrittenSpecs;
   /** The kinds that this node hosts, by name. */
@@ -52,8 +52,6 @@ const firstRestMs = 100;
 const longestRestMs = 30_000;
 /** How long a node that shuts down waits for a takeover, in addition to `startTimeoutMs`. Milliseconds. */
 const takeOverMs = 10_000;
-/** Not a failure of the agent: a link to the validators that breaks often must not use up `maxFailures`. */
-const grantEnded = new Error('Its grant has ended.');
 const finishesAtOnce =
   "it kept finishing immediately after it started. With restart: 'permanent', done() starts it again; use 'transient'";
 
@@ -188,7 +186,7 @@ export class Runs {
 
   #onDelayed(run: Run, reason: unknown): void {
     const error = isQuorateError(reason, 'ALREADY_REGISTERED')
-      ? 'its id is still taken. It starts by itself when the holder releases the id, or about half a minute after the holder has crashed.'
+      ? 'its id is still taken. It starts by itself when the holder releases the id, or about half a minute after the holder was last heard of.'
       : textOf(reason).replace(/^QuorateError: /, '');
     this.#onWait(run, error, false);
   }

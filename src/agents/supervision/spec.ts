@@ -30,6 +30,8 @@ export interface Spec extends Saved {
   readonly storedInput?: ValueReference | undefined;
   /** Equal to `savedAt` once the agent has ended and the validators keep its state. */
   readonly archivedAt: number;
+  /** A strong run has taken the agent's record. So the validators may have later states, and no run starts without asking. */
+  readonly isRecorded: boolean;
   /** Takes the place of `born` in the claims of saves, if the state comes from before this node knew the agent. */
   readonly origin?: number | undefined;
   /** Timestamp of the agent's first start. */
@@ -110,6 +112,7 @@ export function freshSpec(former: Spec | undefined, wanted: WantedSpec, now: num
     stored: former?.kind === wanted.kind ? former.stored : undefined,
     savedAt: former?.savedAt ?? 0,
     archivedAt: 0,
+    isRecorded: former?.kind === wanted.kind && former.isRecorded,
     origin: former?.origin,
     isWaiting: false,
     lineage: former?.lineage,
@@ -157,6 +160,7 @@ const schema = v.object({
   lineage: v.optional(lineageSchema),
   stored: v.optional(v.object({ state: reference, savedAt: stamp, lineage: v.optional(lineageSchema) })),
   archivedAt: v.optional(stamp, 0),
+  isRecorded: v.optional(v.boolean(), false),
   origin: v.optional(stamp),
   isWaiting: v.optional(v.boolean(), false),
   born: v.optional(stamp, 0),
@@ -212,7 +216,7 @@ export function specEntry({ stored, storedInput, ...spec }: Spec): Value {
   const { savedAt, lineage, zone = '' } = spec;
   const entry = {
     ...spec,
-    ...((stored ?? storedInput) && { zone: storedZone + zone }),
+    ...((stored ?? storedInput ?? spec.isRecorded) && { zone: storedZone + zone }),
     ...(storedInput && { input: { 'quorate.stored': encodeReference(storedInput) } }),
     ...(stored && {
       savedAt: 0,

@@ -105,7 +105,7 @@ export async function makeTeam<Reply>(
   } catch (error) {
     await dissolve();
     if (!isQuorateError(error, 'ALREADY_REGISTERED')) throw error;
-    const text = `Another node has a team '${name}' already. Choose another name, or call that one: mesh.call('${id}', …, { method: 'ask' }). If that node has crashed, try again in about half a minute.`;
+    const text = `Another node has a team '${name}' already. Choose another name, or call that one: mesh.call('${id}', …, { method: 'ask' }). If that node hangs or is cut off, try again in about half a minute.`;
     throw new QuorateError('ALREADY_EXISTS', text, { id }, { cause: error });
   }
   return { id, ask, askAll, members: () => members.all(), [Symbol.asyncDispose]: dissolve };

@@ -33,7 +33,7 @@ export interface RegisterOptions {
    * How the id is claimed. Default `eventual`.
    * - `eventual`: registers immediately. If two nodes claim the same id, the earlier claim eventually wins.
    * - `strong`: the validators grant the id to one node at a time, even if some nodes are malicious. This needs a
-   *   quorum. If the node stops responding, the grant expires with its lease (30 s).
+   *   quorum. If the node stops responding, the grant expires with its lease (30 s). If its process exits, it ends at once.
    */
   readonly consistency?: 'eventual' | 'strong';
   /** Only for `consistency: 'strong'`. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { AgentRecords } from '../../../src/agents/states/agent-records.ts';
-import { leaseMs } from '../../../src/agents/states/commands.ts';
+import { recordLeaseMs } from '../../../src/agents/states/commands.ts';
 import { IdFilter } from '../../../src/agents/states/id-filter.ts';
 import { descend, type Saved, supersede } from '../../../src/agents/states/lineage.ts';
 import type { HeldRecord, TakeOptions } from '../../../src/agents/states/records.ts';
@@ -69,7 +69,7 @@ it('a save waits for a quorum as long as the lease lasts, and the agent then is 
   await saving;
   a.cutOff();
   const refused = expect(record.save(2)).rejects.toMatchObject(lost('lease-ended'));
-  await pass(leaseMs);
+  await pass(recordLeaseMs);
   await refused;
   expect(await Array.fromAsync(b.records.orphans('chat'))).toEqual([{ id: 'chat/a', losses: 1 }]);
   expect((await b.take('chat/a', { onlyIfOrphan: true })).open()).toEqual([undefined, 1]);
@@ -122,7 +122,7 @@ it.each(['an event', 'a renewal', 'a save'])('the holder of a deleted record lea
   await record.save(1);
   if (how !== 'an event') shared.deafen(a.tools.self);
   expect([await b.records.delete('chat/a'), await b.records.delete('chat/a')]).toEqual([true, false]);
-  if (how === 'a renewal') await pass(leaseMs / 2);
+  if (how === 'a renewal') await pass(recordLeaseMs / 2);
   if (how === 'a save') await expect(record.save(2)).rejects.toMatchObject(lost('withdrawn'));
   expect([record.signal.reason, other.isHeld]).toMatchObject([lost('withdrawn'), true]);
   expect((await a.take('chat/a')).open()).toEqual([undefined, undefined]);
@@ -136,12 +136,12 @@ it('lists, counts and deletes by kind and prefix; a sleeper is small, and a dele
     await record.release();
   };
   await sleep('chat/first');
-  await pass(leaseMs);
+  await pass(recordLeaseMs);
   const filter = (await ask({ kind: 'states.filter', version: 0 })) as { version: number; bytes: Uint8Array };
   const before = shared.machine.storedBytes;
   const ids = Array.from({ length: 250 }, (_, index) => `chat/u${1_000 + index}`);
   for (const id of ids) await sleep(id);
-  await pass(leaseMs);
+  await pass(recordLeaseMs);
   expect((shared.machine.storedBytes - before) / ids.length).toBeLessThan(50);
   expect(await ask({ kind: 'states.filter', version: filter.version })).toEqual({ version: filter.version });
   const known = new IdFilter();
@@ -220,7 +220,7 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
           known.state = undefined;
         },
         exit: self.exit,
-        wait: () => pass(leaseMs / 2),
+        wait: () => pass(recordLeaseMs / 2),
         late: async () => shared.runLate(),
       };
       if (act === 'take' || act === 'save' || act === 'release') shared.fail(self.tools.self, ...faults);

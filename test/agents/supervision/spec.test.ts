@@ -41,6 +41,7 @@ const inline: fc.Arbitrary<Spec> = fc.record({
     savedAt: stamp,
     archivedAt: stamp,
     origin: maybe(stamp),
+    isRecorded: fc.boolean(),
     isWaiting: fc.boolean(),
     lineage: maybe(
       fc.record({
@@ -73,7 +74,7 @@ it('a copy by a release that knows no references claims no save that it lacks, a
         zone,
         stored ? 0 : savedAt,
       ]);
-      expect(copy['zone'] === zone).toBe(stored === undefined && storedInput === undefined);
+      expect(copy['zone'] === zone).toBe(stored === undefined && storedInput === undefined && !written.isRecorded);
     }),
   );
 });

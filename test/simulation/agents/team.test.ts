@@ -85,7 +85,7 @@ describe('a team', () => {
     await until(mesh, async () => (await next()) !== undefined);
   });
 
-  it('advises to wait while a crashed node still has its name', async () => {
+  it('advises to wait while a node that hangs still has its name', async () => {
     await using mesh = await office();
     const [a, b] = mesh.nodes as [Mesh, Mesh];
     const roles = { reviewer: { kind: 'reviewer' } };
@@ -93,7 +93,7 @@ describe('a team', () => {
     await until(mesh, () => b.registry.lookup(id) !== undefined);
     const seen = () =>
       b.agents.list().find((agent) => agent.id === id && agent.state !== 'ended' && agent.state !== 'failed');
-    mesh.crash(a);
+    mesh.pause(a);
     await expect(b.agents.team('contracts', { roles })).rejects.toThrow('try again');
     await until(mesh, () => seen() === undefined);
     const made = b.agents.team('contracts', { roles });

@@ -210,7 +210,7 @@ export class CoordinationMachine implements Application {
   #lose(value: Value, client: NodeId): Answer {
     if (!v.is(lostSchema, value)) return invalid({ kind: 'lost' });
     if (!this.#sequencer.validators.includes(client)) return refused('NOT_PERMITTED');
-    this.#memory.lose(value.node, value.epoch);
+    this.#memory.lose(value.node, value.epoch, client);
     this.#rows.lose(value.node, value.epoch);
     return done();
   }

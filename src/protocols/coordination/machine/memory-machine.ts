@@ -79,9 +79,9 @@ export class MemoryMachine {
     return answer;
   }
 
-  lose(node: NodeId, epoch: number): void {
+  lose(node: NodeId, epoch: number, client: NodeId): void {
     for (const reducer of this.#reducers.values()) {
-      reducer.lost?.(node, epoch, this.#context(reducer, false));
+      reducer.lost?.(node, epoch, { client, ...this.#context(reducer, false) });
       this.#grew(reducer, growthOf(0));
     }
   }

@@ -30,7 +30,7 @@ export interface Reducer<Command extends { kind: string } = never, Query extends
   query(query: Query): Answer;
   expire?(key: string, context: Context): void;
   /** Called when a validator reports that the process `node` started in `epoch` has ended, as have earlier ones. */
-  lost?(node: NodeId, epoch: number, context: Context): void;
+  lost?(node: NodeId, epoch: number, context: CommandContext): void;
   /** Returns a final result for a certificate, or undefined while it may change. Without it, nothing is certified. */
   settled?(query: Query): Value | undefined;
   /** Returns true if the state holds no data of users. Default: it equals the founding state. */

@@ -9,6 +9,7 @@
 import * as v from 'valibot';
 import { type ErrorData, QuorateError, stopped } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
+import { pause } from '../../../../base/runtime/clock.ts';
 import type { AgentId } from '../../../../base/value.ts';
 import type { Certificate } from '../../certificates/certificate.ts';
 import { understood } from '../../client/answers.ts';
@@ -79,7 +80,7 @@ export class NameClaims {
   #nonce: string;
   #attempts = 0;
   #session: Session | undefined;
-  #stopped = false;
+  readonly #stopping = new AbortController();
 
   constructor(tools: CoordinationTools) {
     this.#tools = tools;
@@ -134,7 +135,7 @@ export class NameClaims {
 
   /** Releases all names if the validators are reachable. Otherwise the lease frees them. */
   async stop(): Promise<void> {
-    this.#stopped = true;
+    this.#stopping.abort();
     const session = this.#session;
     this.#lose('stopped');
     if (session !== undefined) await this.#close(session.number);
@@ -151,7 +152,10 @@ export class NameClaims {
   ): Promise<HeldName> {
     this.#requireRunning();
     const session = await this.#openSession(options);
-    const answer = await this.#tools.client.submit({ kind: 'names.claim', session, ...wanted }, options);
+    const answer = await this.#tools.client.submit(
+      { kind: 'names.claim', session, ...wanted, ...this.#epoch() },
+      options,
+    );
     this.#requireRunning();
     this.#checkLease();
     if (session === this.#session?.number && !answer.ok && answer.code === 'NOT_FOUND') this.#lose('unknown');
@@ -181,8 +185,30 @@ export class NameClaims {
         onLost: (reason) => this.#lose(reason),
       });
       this.#session = { number: session, lease: kept };
+      if (!tools.client.isKnownUpgraded) void this.#tellEpoch(session, [20, 80, 300, 600]);
     }
     return session;
+  }
+
+  /** With it, the validators free the names when this process exits. Format 5 does not take it. */
+  #epoch(): { readonly epoch?: number } {
+    return this.#tools.client.isKnownUpgraded ? { epoch: this.#tools.epoch } : {};
+  }
+
+  /** A new group is upgraded in its first moments, so it is asked again after these pauses. Each renewal asks too. */
+  async #tellEpoch(session: number, waitsMs: number[]): Promise<void> {
+    const { client, clock, epoch, onError } = this.#tools;
+    const signal = this.#stopping.signal;
+    try {
+      while (!(await client.isUpgraded({ signal }))) {
+        const waitMs = waitsMs.shift();
+        if (waitMs === undefined) return;
+        await pause(clock, waitMs, signal);
+      }
+      if (session === this.#session?.number) await client.submit({ kind: 'names.renew', session, epoch }, { signal });
+    } catch (error) {
+      if (!signal.aborted && !isExpected(error)) onError(error, 'renewing the names of this node');
+    }
   }
 
   #checkLease(): void {
@@ -200,7 +226,7 @@ export class NameClaims {
   }
 
   #requireRunning(): void {
-    if (this.#stopped) throw stopped();
+    if (this.#stopping.signal.aborted) throw stopped();
   }
 
   async #renew(session: number, options: OrderingOptions): Promise<LossReason | undefined> {
@@ -209,7 +235,8 @@ export class NameClaims {
       await this.#close(session);
       return undefined;
     }
-    const answer = await this.#tools.client.submit({ kind: 'names.renew', session }, options);
+    const answer = await this.#tools.client.submit({ kind: 'names.renew', session, ...this.#epoch() }, options);
+    if (!this.#tools.client.isKnownUpgraded) void this.#tellEpoch(session, []);
     if (!answer.ok) return 'unknown';
     if (answer.value !== this.#held.size && this.#open.size === 0) void this.#reconcile(session);
     return undefined;

@@ -3,6 +3,7 @@
  *
  * A node opens a session, which has the lease, and claims names under it (as in Chubby: Burrows, OSDI 2006,
  * section 2.8). A process that restarts with the same key opens a new session, which ends the previous one.
+ * A session that has told its epoch also ends when enough validators report that its process has exited.
  *
  * Locks have leases too (`grants/`), but names cannot be merged with them: these commands are in stored logs, and
  * registry records carry proofs of `names.grant`.
@@ -24,6 +25,8 @@ const maxSessions = 10_000;
 const maxPage = 256;
 
 const session = whole();
+/** That of the client's process. Only in format 6. */
+const epoch = v.optional(whole());
 
 const nameCommand = v.variant('kind', [
   v.strictObject({
@@ -31,12 +34,16 @@ const nameCommand = v.variant('kind', [
     nonce: v.pipe(v.string(), v.maxLength(64)),
     leaseMs: whole(minLeaseMs, maxLeaseMs),
   }),
-  v.strictObject({ kind: v.literal('names.renew'), session }),
+  v.strictObject({ kind: v.literal('names.renew'), session, epoch }),
   /** `attempt` increases with every claim of the session. A resent claim keeps its number. */
-  v.strictObject({ kind: v.literal('names.claim'), session, id, attempt: whole() }),
+  v.strictObject({ kind: v.literal('names.claim'), session, id, attempt: whole(), epoch }),
   v.strictObject({ kind: v.literal('names.release'), session, id, token: whole() }),
   v.strictObject({ kind: v.literal('names.close'), session }),
 ]);
+const formerCommand = v.pipe(
+  nameCommand,
+  v.check((command) => !('epoch' in command)),
+);
 const nameQuery = v.variant('kind', [
   v.strictObject({ kind: v.literal('names.owner'), id }),
   /** The names of a session, in the order of the ids. */
@@ -53,6 +60,8 @@ const nameSnapshot = v.array(
     until: whole(),
     /** Id, token, agreed time, attempt. */
     names: v.array(v.strictTuple([id, whole(), whole(), whole()])),
+    epoch,
+    reporters: v.optional(v.array(knownNode)),
   }),
 );
 
@@ -69,6 +78,9 @@ interface Session {
   readonly leaseMs: number;
   until: number;
   readonly names: Set<string>;
+  epoch?: number | undefined;
+  /** The validators that have reported the exit of its process since its last renewal. */
+  reporters?: readonly NodeId[] | undefined;
 }
 
 interface Grant {
@@ -82,6 +94,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   readonly name = 'names';
   readonly maxStateBytes = 8 << 20;
   readonly commands = nameCommand;
+  readonly commandsInFormat5 = formerCommand;
   readonly queries = nameQuery;
   readonly #sessions = new Map<number, Session>();
   readonly #ofNode = new Map<NodeId, Session>();
@@ -91,6 +104,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     if (command.kind === 'names.open') return this.#open(command, context);
     const session = this.#sessions.get(command.session);
     if (session?.node !== context.client) return refused('NOT_FOUND', { session: command.session });
+    if ('epoch' in command && command.epoch !== undefined) session.epoch = command.epoch;
     switch (command.kind) {
       case 'names.renew':
         this.#renew(session, context);
@@ -117,6 +131,15 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
     if (session !== undefined) this.#end(session, context);
   }
 
+  /** One report is not enough where a validator may be malicious, unless it is about the reporter's own node. */
+  lost(node: NodeId, epoch: number, context: CommandContext): void {
+    const session = this.#ofNode.get(node);
+    if (session?.epoch === undefined || session.epoch > epoch) return;
+    const { client, validators } = context;
+    session.reporters = validators.filter((one) => one === client || session.reporters?.includes(one));
+    if (client === node || 3 * session.reporters.length >= validators.length) this.#end(session, context);
+  }
+
   settled(query: NameQuery): Value | undefined {
     if (query.kind !== 'names.grant') return undefined;
     const grant = this.#grants.get(query.id);
@@ -127,7 +150,9 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
   snapshot(): Value {
     return [...this.#sessions.values()]
       .sort((a, b) => a.number - b.number)
-      .map(({ number, node, nonce, leaseMs, until, names }) => ({
+      .map(({ number, node, nonce, leaseMs, until, names, epoch, reporters }) => ({
+        ...(epoch !== undefined && { epoch }),
+        ...(reporters !== undefined && { reporters }),
         session: number,
         node,
         nonce,
@@ -177,6 +202,7 @@ export class NamesReducer implements Reducer<NameCommand, NameQuery> {
 
   #renew(session: Session, context: Context): void {
     session.until = context.time + session.leaseMs;
+    session.reporters = undefined;
     context.schedule(String(session.number), session.until);
   }
 

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { ArchiveReducer } from '../../../../../src/agents/states/reducer.ts';
 import { decodePayload, encodePayload } from '../../../../../src/base/encoding/payload.ts';
 import { CoordinationMachine } from '../../../../../src/protocols/coordination/machine/machine.ts';
 import { maxNamesPerNode, NamesReducer } from '../../../../../src/protocols/coordination/primitives/names/reducer.ts';
@@ -7,7 +8,7 @@ import { maxNamesPerNode, NamesReducer } from '../../../../../src/protocols/coor
 class Subject {
   machine = new CoordinationMachine([new NamesReducer()]);
   run(client: string, time: number, command: unknown): readonly unknown[] {
-    const context = { seq: 1, time, client: client as never, validators: [] };
+    const context = { seq: 1, time, client: client as never, validators: ['v1', 'v2', 'v3', 'v4'] as never };
     const answer = decodePayload(this.machine.apply(encodePayload(command, 65_536), context));
     return (answer.ok ? answer.value : []) as readonly unknown[];
   }
@@ -32,6 +33,22 @@ describe('sessions', () => {
     expect(next).toBeGreaterThan(old);
     expect(m.ask({ kind: 'names.owner', id: 'x' })).toEqual([undefined]);
     expect(m.run('n', 1, claim(old, 'x'))).toMatchObject(['NOT_FOUND', {}]);
+  });
+
+  test('ends when more validators report the exit of its process than may be malicious', () => {
+    const m = new Subject();
+    expect(m.run('n', 0, { ...claim(m.open('n', 0), 'x'), epoch: 5 })[0]).toBe('INVALID_ARGUMENT'); // In format 5.
+    m.machine = new CoordinationMachine([new NamesReducer(), new ArchiveReducer()]);
+    m.run('n', 0, { ...claim(m.open('n', 0), 'x'), epoch: 5 });
+    m.run('earlier', 0, claim(m.open('earlier', 0), 'y'));
+    const isHeldAfter = (validator: string, node: string, epoch: number, id: string): boolean => {
+      m.run(validator, 1, { kind: 'lost', node, epoch });
+      m.machine.restore(m.machine.snapshot());
+      return m.ask({ kind: 'names.owner', id })[0] !== undefined;
+    };
+    expect(['v1', 'v2'].map((validator) => isHeldAfter(validator, 'earlier', 5, 'y'))).toEqual([true, true]);
+    expect(['v1', 'v2'].map((validator) => isHeldAfter(validator, 'n', 4, 'x'))).toEqual([true, true]);
+    expect(['v1', 'v1', 'v2'].map((validator) => isHeldAfter(validator, 'n', 5, 'x'))).toEqual([true, true, false]);
   });
 
   test('nobody acts under the session of another node', () => {

@@ -1,0 +1,180 @@
+import { expect, it } from 'vitest';
+import { seededRng } from '../../../src/base/runtime/clock.ts';
+import type { AgentContext, AgentKindOptions, Mesh } from '../../../src/index.ts';
+import { type SimulatedMesh, simulateMesh } from '../../../src/testing.ts';
+import { seeds } from '../seeds.ts';
+
+interface Instance {
+  readonly id: string;
+  readonly node: Mesh;
+  readonly signal: AbortSignal;
+  /** Resolves with whether the save was acknowledged. */
+  add(line: string): Promise<boolean>;
+}
+
+/** Diaries, with a checker: every run must begin with all lines that any run has had acknowledged. */
+async function diaries(nodes: number, seed: number, options: AgentKindOptions<string[]> = { consistency: 'strong' }) {
+  const mesh = (await simulateMesh({ nodes, seed })) as SimulatedMesh;
+  const acknowledged = new Map<string, string[]>();
+  const instances: Instance[] = [];
+  const lost: string[] = [];
+  const define = (node: Mesh, given = options) =>
+    node.agents.define(
+      'diary',
+      ({ id, state: lines = [], save, signal }: AgentContext<string[]>) => {
+        const known = acknowledged.get(id) ?? [];
+        acknowledged.set(id, known);
+        lost.push(...known.filter((line) => !lines.includes(line)));
+        const add = async (line: string) => {
+          lines.push(line);
+          const isSaved = await save(lines).then(
+            () => true,
+            () => false,
+          );
+          if (isSaved) known.push(line);
+          return isSaved;
+        };
+        instances.push({ id, node, signal, add });
+        return { add, read: () => lines };
+      },
+      given,
+    );
+  const kinds = mesh.nodes.map((node) => define(node));
+  await mesh.advance(2_000);
+  const start = async (id = 'ada') => {
+    await (mesh.nodes[0] as Mesh).agents.start('diary', { id });
+    return instances.at(-1) as Instance;
+  };
+  const read = (node: Mesh, id = 'ada') => node.call<string[]>(id, null, { method: 'read', timeoutMs: 120_000 });
+  const beside = ({ node }: Instance) => mesh.nodes.find((other) => other !== node) as Mesh;
+  return { mesh, acknowledged, instances, lost, define, kinds, start, read, beside };
+}
+
+it('an instance that is cut off acknowledges no save', async () => {
+  const { mesh, start, read, beside, instances } = await diaries(4, 1);
+  await using _ = mesh;
+  const first = await start();
+  await first.add('before');
+  mesh.partition([first.node]);
+  const saves = [];
+  for (let count = 0; count < 13; count++) {
+    saves.push(first.add(`cut off ${count}`));
+    await mesh.advance(1_000);
+  }
+  expect([await Promise.all(saves), first.signal.aborted]).toEqual([Array(13).fill(false), true]);
+  await mesh.advance(25_000);
+  expect(await instances.at(-1)?.add('after')).toBe(true);
+  mesh.heal();
+  await mesh.advance(10_000);
+  expect(await read(beside(first))).toEqual(['before', 'after']);
+});
+
+it('an instance that was paused does not save beside its successor', async () => {
+  const { mesh, start, read, beside, instances } = await diaries(4, 1);
+  await using _ = mesh;
+  const first = await start();
+  await first.add('before');
+  mesh.pause(first.node);
+  await mesh.advance(40_000);
+  expect(await instances.at(-1)?.add('successor')).toBe(true);
+  const late = first.add('late');
+  mesh.resume(first.node);
+  expect(await late).toBe(false);
+  await mesh.advance(10_000);
+  expect(await read(beside(first))).toEqual(['before', 'successor']);
+});
+
+it('the agents and names of a killed process are free within two seconds', async () => {
+  const { mesh, start, read, beside } = await diaries(4, 1);
+  await using _ = mesh;
+  const first = await start();
+  const large = 'x'.repeat(100_000);
+  await first.add(large);
+  await first.node.registry.register('billing', () => 1, {}, { consistency: 'strong' });
+  const killedAt = mesh.now;
+  mesh.crash(first.node);
+  await mesh.advance(500);
+  expect(await read(beside(first))).toEqual([large]);
+  await beside(first).registry.register('billing', () => 2, {}, { consistency: 'strong' });
+  expect(mesh.now - killedAt).toBeLessThan(2_000);
+});
+
+it('a kind keeps its states when a deploy changes its consistency, there and back', async () => {
+  const { mesh, start, read, instances, define, kinds, lost } = await diaries(4, 1, {});
+  await using _ = mesh;
+  await (await start()).add('first');
+  for (const consistency of ['strong', 'eventual', 'strong'] as const) {
+    for (const [index, node] of mesh.nodes.entries()) {
+      await kinds[index]?.[Symbol.asyncDispose]();
+      kinds[index] = define(node, { consistency });
+      await mesh.advance(2_000);
+      expect(await instances.at(-1)?.add(`${consistency} ${instances.length} ${index}`)).toBe(true);
+    }
+  }
+  expect([(await read(mesh.nodes[0] as Mesh)).length, lost]).toEqual([13, []]);
+});
+
+it('an eventual instance on the larger side does not displace the saves of a strong one', async () => {
+  const merge = (one: string[] | undefined, other: string[]) => [...new Set([...(one ?? []), ...other])];
+  const mesh = await simulateMesh({ nodes: 3, seed: 1, validators: 1 });
+  await using _ = mesh;
+  const [validator, b, c] = mesh.nodes;
+  const diary = ({ state: lines = [], save }: AgentContext<string[]>) => ({
+    add: (line: string) => {
+      lines.push(line);
+      return save(lines);
+    },
+    read: () => lines,
+  });
+  const kind = b.agents.define('diary', diary, { merge });
+  const ada = await b.agents.start<ReturnType<typeof diary>>('diary', { id: 'ada' });
+  await ada.add('shared');
+  validator.agents.define('diary', diary, { consistency: 'strong', merge });
+  await mesh.advance(2_000);
+  mesh.partition([validator], [b, c]);
+  await mesh.advance(20_000);
+  await validator.ref<ReturnType<typeof diary>>('ada').add('strong');
+  await ada.add('eventual');
+  mesh.heal();
+  await mesh.advance(40_000);
+  expect(await ada.read()).toEqual(['shared', 'strong', 'eventual']);
+  await kind[Symbol.asyncDispose]();
+  expect(await ada.read()).toEqual(['shared', 'strong', 'eventual']);
+});
+
+it.each(seeds(4))('seed %i: no acknowledged save is lost in kills, pauses, partitions and moves', async (seed) => {
+  const { mesh, start, read, instances, define, acknowledged, lost } = await diaries(4, seed);
+  await using _ = mesh;
+  const rng = seededRng(seed);
+  const ids = ['ada', 'bob', 'eve'];
+  for (const id of ids) await start(id);
+  let lines = 0;
+  // Instances that have been replaced go on saving too.
+  const work = async (ms: number) => {
+    for (const until = mesh.now + ms; mesh.now < until; await mesh.advance(rng.below(1_500))) {
+      const instance = instances[Math.max(0, instances.length - 1 - rng.below(6))];
+      void instance?.add(`line ${++lines} `.padEnd(rng.below(30) === 0 ? 20_000 : 0, '.'));
+    }
+  };
+  for (let round = 0; round < 6; round++) {
+    const [victim, other] = [rng.below(4), rng.below(4)].map((index) => mesh.nodes[index]) as [Mesh, Mesh];
+    const faultMs = [500, 8_000, 35_000][rng.below(3)] as number;
+    const fault = (seed + round) % 4;
+    for (const instance of instances.slice(-3)) void instance.add(`line ${++lines}`);
+    await mesh.advance(rng.below(10));
+    if (fault === 0) mesh.crash(victim);
+    else if (fault === 1) mesh.pause(victim);
+    else if (fault === 2) mesh.partition([...new Set([victim, other])]);
+    else await victim.agents.move(ids[round % 3] as string).catch(() => undefined);
+    await work(faultMs);
+    if (fault === 0) define(await mesh.restart(victim));
+    else if (fault === 1) mesh.resume(victim);
+    else mesh.heal();
+    await work(5_000);
+  }
+  await mesh.advance(35_000);
+  for (const id of ids)
+    expect(await read(mesh.nodes[0] as Mesh, id)).toEqual(expect.arrayContaining(acknowledged.get(id) ?? []));
+  expect(lost).toEqual([]);
+  expect([[...acknowledged.values()].flat().length > 20, instances.length > ids.length]).toEqual([true, true]);
+});
