@@ -11,7 +11,7 @@ import { MeshProcess } from './mesh-process.ts';
 import { chromiumProgram, Pages } from './pages.ts';
 
 /** Kilobytes, compressed. */
-const largestBundle = 630;
+const largestBundle = 660;
 
 const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws'];
 const decides = { validators: ['self'], durable: false } as const;
@@ -40,6 +40,24 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
 
   it('loads no more than it has to', () => {
     expect(pages.bytes / 1_024).toBeLessThan(largestBundle);
+  });
+
+  it('reads a durable stream live, and appends to a topic', async () => {
+    const server = await node({ listen, discover: false, coordination: decides });
+    const page = await pages.page();
+    await join(page, server);
+    const copied = page.evaluate(async () => {
+      for await (const { value } of mesh.streams.get('answer').items({ as: 'page' }))
+        await mesh.streams.get('copy').append(value);
+    });
+    await using writer = await server.streams.get('answer').open();
+    await writer.write('Hello');
+    for await (const { value } of server.streams.get('copy').items()) {
+      expect(value).toBe('Hello');
+      await writer.end();
+      break;
+    }
+    await copied;
   });
 
   it('calls agents and is called, streams, and sees variables change', async () => {

@@ -13,7 +13,7 @@ export const maxStreamParts = 200;
 export const maxBatchItems = 1_000;
 export const maxStreamErrorBytes = 4_096;
 /** The most unanswered commands that a command can name. */
-export const maxAwaited = 64;
+const maxAwaited = 64;
 /** The streams of a process are interrupted when it has sent no command for this long. */
 export const writerLeaseMs = 30_000;
 export const maxGraceMs = 86_400_000;

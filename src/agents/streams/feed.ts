@@ -19,7 +19,7 @@ import type { Cursor } from './cursor.ts';
 export const maxSubscribed = 256;
 /** A lost event shows at the next one. So only silent streams are polled, less often the longer they are silent. */
 const firstPollMs = 2_000;
-export const longestPollMs = 32_000;
+const longestPollMs = 32_000;
 const maxQueries = 2;
 const maxWantsBytes = 60_000;
 const retryMs = 250;

@@ -3,7 +3,6 @@ import * as v from 'valibot';
 import { checkCall, checked, custom, oneOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import { closable } from '../../base/runtime/closable.ts';
-import { firstOf } from '../../base/runtime/waiting.ts';
 import { isNonRetryable } from '../../base/thrown.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
 import { orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
@@ -70,7 +69,8 @@ export class StreamHandle<T> implements Stream<T> {
   async open(options?: OpenStreamOptions): Promise<Writer<T>> {
     const { token, graceMs, signal } = checkCall('open', openArguments, options);
     const { writing, name, terms, owner } = this.#parts;
-    const over = signal === undefined ? owner?.signal : firstOf(signal, owner?.signal);
+    // Always a new signal: many writers may share the given one, and Node.js 22 warns of many listeners.
+    const over = AbortSignal.any([signal, owner?.signal].filter((one) => one !== undefined));
     const opening = writing.open<T>({ name, graceMs, ...terms, ...(token !== undefined && { token }) }, over);
     owner?.keepAwake(Promise.allSettled([opening.then(({ left }) => left)]));
     return opening;

@@ -35,8 +35,9 @@ export class Sender {
   readonly #tools: CoordinationTools;
   readonly #defer: (run: () => void) => void;
   readonly #lines = new Map<string, Line>();
-  readonly #awaited = new Set<number>();
-  readonly #stopping = new AbortController();
+  /** The commands on their way. Each has a signal, because Node.js 22 warns of one with many listeners. */
+  readonly #awaited = new Map<number, AbortController>();
+  #hasStopped = false;
   #number = 0;
 
   /** `defer` runs a function once the parts that are being written have come. */
@@ -68,7 +69,8 @@ export class Sender {
   }
 
   stop(): void {
-    this.#stopping.abort(stopped());
+    this.#hasStopped = true;
+    for (const sending of this.#awaited.values()) sending.abort(stopped());
   }
 
   #flushSoon(line: Line): void {
@@ -99,13 +101,15 @@ export class Sender {
   }
 
   async #order(verb: Verb, parts: readonly Part<Verb>[], withinMs: number): Promise<Outcome[]> {
+    if (this.#hasStopped) throw stopped();
     const { client, epoch } = this.#tools;
     const number = ++this.#number;
-    const command = { kind: `streams.${verb}`, epoch, number, awaited: [...this.#awaited], parts };
+    const command = { kind: `streams.${verb}`, epoch, number, awaited: [...this.#awaited.keys()], parts };
     const need = verb === 'write' ? 'open' : 'new';
-    this.#awaited.add(number);
+    const sending = new AbortController();
+    this.#awaited.set(number, sending);
     try {
-      const answer = await client.repeat(command, { withinMs, isPatient: true, need, signal: this.#stopping.signal });
+      const answer = await client.repeat(command, { withinMs, isPatient: true, need, signal: sending.signal });
       return understood(outcomes, accepted(answer));
     } finally {
       this.#awaited.delete(number);

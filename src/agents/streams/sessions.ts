@@ -30,7 +30,7 @@ export const sessionKeepMs = 3_600_000;
 const maxInterrupted = 50;
 const maxLostEpochs = 16;
 
-export const sessionPrefix = 'p';
+const sessionPrefix = 'p';
 const keyOf = ([node, epoch]: Process): string => `${sessionPrefix}${epoch} ${node}`;
 const payerOf = ([node]: Process) => ({ node, name: '' });
 

@@ -1,7 +1,7 @@
 /** What streams cost, counted in commands, queries and subscriptions, and what bounds their memory. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { maxSubscribed } from '../../../src/agents/streams/feed.ts';
-import { maxQueueBytes } from '../../../src/agents/streams/item-queue.ts';
+import { ItemQueue, maxQueueBytes, maxQueuesBytes } from '../../../src/agents/streams/item-queue.ts';
 import { createMesh, type Mesh } from '../../../src/index.ts';
 import { CommandClient } from '../../../src/protocols/coordination/client/client.ts';
 import { simulateMesh } from '../../../src/testing.ts';
@@ -84,4 +84,13 @@ test('a writer that never waits is refused beyond a limit, and pipeFrom waits in
   await writer.end();
   await stream.pipeFrom(Array(count).fill(item));
   expect(await stream.info()).toMatchObject({ state: 'ended', items: 1 });
+});
+
+test('the queues of a node share a limit', () => {
+  const backlog = { bytes: maxQueuesBytes };
+  const sender = { add: () => undefined } as never;
+  const queueOf = (name: string) =>
+    new ItemQueue({ sender, backlog, verb: 'append', part: { name }, onEmpty: vi.fn() });
+  queueOf('a').push(1);
+  expect(() => queueOf('b').push(1)).toThrow(expect.objectContaining({ code: 'LIMIT_EXCEEDED' }));
 });

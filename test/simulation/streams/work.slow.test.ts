@@ -133,6 +133,30 @@ test.each([
   },
 );
 
+test('an agent that sleeps stays awake while it writes, and its streams outlast its sleep', slow, async () => {
+  const { mesh, page, workers } = await start();
+  await using _ = mesh;
+  const { model } = scripted(mesh);
+  const signals: AbortSignal[] = [];
+  for (const node of workers) {
+    const factory = ({ streams, signal }: AgentContext) => {
+      signals.push(signal);
+      return { ask: (name: string) => void streams.get(name).pipeFrom(model(node)) };
+    };
+    node.agents.define('chat', factory, { idleMs: 1_000 });
+  }
+  await mesh.advance(2_000);
+  await page.streams.get('chat/other').append('of no agent');
+  await page.call('chat/ada', '1', { method: 'ask', ...patient });
+  expect(await watch(page, 'chat/ada/1', () => undefined)).toEqual(['first 1', 'second 1']);
+  await mesh.advance(10_000);
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
+  expect(await page.streams.get('chat/ada/1').info()).toMatchObject({ state: 'ended' });
+  await page.agents.deleteAll('chat');
+  expect(await page.streams.get('chat/ada/1').info()).toBeUndefined();
+  expect(await page.streams.get('chat/other').info()).toBeDefined();
+});
+
 test('a hybrid node writes and reads, and its reader catches up after a cut', slow, async () => {
   const nodes = [{ logger: quiet }, { logger: quiet, mode: 'hybrid', zone: 'shop' }] as const;
   await using mesh = await simulateMesh({ nodes, validators: 1, seed: 1 });
