@@ -84,3 +84,42 @@ it('a node of the release that joins later starts no agent whose state it cannot
   await present.stop();
   await expect(notesOf(old, 'a').length(undefined, { timeoutMs: 1_000 })).rejects.toThrow('was not ready');
 });
+
+function hostTallies(mesh: Mesh, options: { readonly idleMs?: number }): Mesh {
+  const tally = ({ state = 0, save }: AgentContext<number>) => ({
+    async add() {
+      const sum = ++state;
+      await save(sum);
+      return sum;
+    },
+  });
+  mesh.agents.define('tally', tally, options);
+  return mesh;
+}
+
+const addTally = ({ agents }: Mesh) => agents.get<{ add(): number }>('tally', 'x').add();
+const isAwake = ({ registry }: Mesh) => registry.lookup('tally/x') !== undefined;
+
+it('an agent of the release goes on under a host with idleMs, while the validator is of the release', async () => {
+  const validator = await released({});
+  const old = hostTallies(await released({ bootstrap: [addressOf(validator)] }), {});
+  expect(await addTally(old)).toBe(1);
+  const present = hostTallies(await node({ bootstrap: [addressOf(validator)] }), { idleMs: 20 });
+  await expect.poll(() => old.agents.plan('tally')[0]?.fitting).toBe(2);
+  expect(await addTally(present)).toBe(2);
+  await old.stop();
+  expect([await addTally(present), await addTally(validator)]).toEqual([3, 4]);
+  expect(await present.call('tally/y', null, { method: 'add' })).toBe(1);
+});
+
+it('a caller of the release reaches an agent that has slept, which sleeps again when it has left', async () => {
+  const present = hostTallies(await node({}), { idleMs: 20 });
+  expect(await addTally(present)).toBe(1);
+  await expect.poll(() => isAwake(present)).toBe(false);
+  const old = await released({ bootstrap: [addressOf(present)] });
+  await meet(present, old);
+  expect([await addTally(old), await addTally(present), await addTally(old)]).toEqual([2, 3, 4]);
+  await old.stop();
+  await expect.poll(() => isAwake(present)).toBe(false);
+  expect(await addTally(present)).toBe(5);
+});

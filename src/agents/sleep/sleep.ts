@@ -8,7 +8,7 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { duration } from '../../base/reporting/duration.ts';
-import { every } from '../../base/runtime/clock.ts';
+import { every, pause } from '../../base/runtime/clock.ts';
 import { Deadline, firstOf, untilAborted, within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
@@ -47,6 +47,10 @@ type Make = (context: PlainContext) => ReturnType<HostedKind['factory']>;
 const defaultTimeoutMs = 60_000;
 /** The interval at which a host looks for awake agents that the supervisor wants to run. Milliseconds. */
 const checkMs = 500;
+const shortestLingerMs = 20;
+const longestLingerMs = 1_000;
+/** Round trips for gossip to arrive, and for a sender that it has just missed to open a channel. */
+const lingerTrips = 6;
 /** More wakes than a node has room for. Each peer has its own limit of calls. */
 const maxRequests = 65_536;
 
@@ -161,6 +165,15 @@ export class Sleep {
   async drain(mustEnd: boolean): Promise<void> {
     this.#isDraining = true;
     await Promise.all([...this.#hosted.keys()].map((kind) => this.#leave(kind, mustEnd)));
+    if (mustEnd && this.#hosted.size > 0) await this.#linger();
+  }
+
+  /** Other nodes send here until their registries catch up. A refusal is safe to repeat, and a closed connection is not. */
+  async #linger(): Promise<void> {
+    const { clock, entries, membership } = this.#parts;
+    const others = entries.nodes().filter((node) => node !== this.#self);
+    const rttMs = Math.max(...others.map((node) => membership.get(node)?.rttMs ?? 0));
+    if (others.length > 0) await pause(clock, Math.min(longestLingerMs, shortestLingerMs + lingerTrips * rttMs));
   }
 
   close(): void {
