@@ -17,6 +17,9 @@ import { firstClaim } from './requests.ts';
 
 /** The pause before a registration is tried again. Milliseconds. */
 const againMs = 50;
+/** Shared, because the stack of an error costs more than the rest of falling asleep. */
+const fallsAsleep = new QuorateError('STOPPED', 'The agent falls asleep.');
+const endsHere = new QuorateError('STOPPED', 'The agent ends on this node.');
 
 export interface AwakeRunParts {
   readonly clock: Clock;
@@ -158,8 +161,7 @@ export class AwakeRun {
       if (ending.why === 'failed') await within(clock, stopTimeoutMs, held);
     }
     const isUnfinished = ending.why === 'leaving' && (this.#registration === undefined || isWorking(id));
-    const text = `Agent '${id}' ${ending.why === 'idle' ? 'falls asleep' : 'ends on this node'}.`;
-    this.#over.abort(new QuorateError('STOPPED', text, { agent: id }));
+    this.#over.abort(ending.why === 'idle' ? fallsAsleep : endsHere);
     await this.#starting;
     if (isDisposable(this.#handler)) await within(clock, stopTimeoutMs, this.#dispose(this.#handler));
     await this.#registration?.unregister().catch((error: unknown) => onError(error, `the end of agent ${id}`));

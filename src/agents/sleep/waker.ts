@@ -163,6 +163,8 @@ export class MeshWaker implements Waker {
     const kind = kindOfId(id);
     if (this.#parts.kinds.hosts.of(kind).length === 0)
       return `no live node hosts the kind '${kind}'. Call agents.define('${kind}', …) in a process of this mesh`;
+    if (this.#parts.status().quorum === 0)
+      return "the validators keep an agent that sleeps, and this node knows none. See 'quorate doctor'";
     if (!hasQuorum(this.#parts.status()))
       return "an agent wakes only with a quorum of validators, and too few are reachable. See 'quorate doctor'";
     return withoutStop(printable(why));
