@@ -114,7 +114,13 @@ export class MeshAgents implements Agents {
       hasRoom: (wanted) => this.#placer.hasRoom(wanted),
       startChild: (parent) => (kind, options) => this.#start(kind, options, { parent }),
     });
-    const supervised = new SupervisedAgents({ ...parts, supervisor: this.#supervisor, placer: this.#placer, fences });
+    const supervised = new SupervisedAgents({
+      ...parts,
+      supervisor: this.#supervisor,
+      placer: this.#placer,
+      fences,
+      mayWake: (id) => this.#sleep.kinds.mayWake(id),
+    });
     this.#supervised = supervised;
     this.#sleep = new Sleep({
       ...parts,

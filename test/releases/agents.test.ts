@@ -101,7 +101,7 @@ const addTally = ({ agents }: Mesh) => agents.get<{ add(): number }>('tally', 'x
 const isAwake = ({ registry }: Mesh) => registry.lookup('tally/x') !== undefined;
 
 it('an agent of the release goes on under a host with idleMs, while the validator is of the release', async () => {
-  const validator = await released({ coordination: { validators: ['self'] } });
+  const validator = await released({ coordination: { validators: ['self'], durable: false } });
   const old = hostTallies(await released({ bootstrap: [addressOf(validator)] }), {});
   expect(await addTally(old)).toBe(1);
   const present = hostTallies(await node({ bootstrap: [addressOf(validator)] }), { idleMs: 20 });
@@ -113,7 +113,7 @@ it('an agent of the release goes on under a host with idleMs, while the validato
 });
 
 it('a caller of the release reaches an agent that has slept, which sleeps again when it has left', async () => {
-  const present = hostTallies(await node({ coordination: { validators: ['self'] } }), { idleMs: 20 });
+  const present = hostTallies(await node({ coordination: { validators: ['self'], durable: false } }), { idleMs: 20 });
   expect(await addTally(present)).toBe(1);
   await expect.poll(() => isAwake(present)).toBe(false);
   const old = await released({ bootstrap: [addressOf(present)] });

@@ -68,6 +68,11 @@ export class AwakeRun {
     return this.#ending === undefined && this.#registration !== undefined && this.#record.isHeld;
   }
 
+  /** Whether it is ending, and still takes up room. */
+  get isLeaving(): boolean {
+    return this.#ending !== undefined && this.#registration?.active === true;
+  }
+
   get hasOpened(): boolean {
     return this.#registration !== undefined;
   }

@@ -233,13 +233,15 @@ export class Host {
       : undefined;
   }
 
-  /** Puts the agents to sleep that have been idle longest. */
+  /** Puts the agents to sleep that have been idle longest. Those that are ending already count among them. */
   #makeRoom(count: number, isMeant: (id: AgentId) => boolean = () => true): void {
     const now = this.#parts.clock.now();
     if (now < this.#searchedAt + searchMs) return;
     this.#searchedAt = now;
+    const leaving = new Set(this.ids().filter((id) => this.runOf(id)?.isLeaving === true && isMeant(id)));
+    if (leaving.size >= count) return;
     const idle = [...this.#parts.hosted.values()].flatMap((kind) => [...kind.idle.idle()]);
-    const oldest = idle.filter(([{ id }]) => isMeant(id)).sort(([, a], [, b]) => a - b);
-    for (const [activity] of oldest.slice(0, Math.ceil(count))) activity.sleep();
+    const oldest = idle.filter(([{ id }]) => isMeant(id) && !leaving.has(id)).sort(([, a], [, b]) => a - b);
+    for (const [activity] of oldest.slice(0, Math.ceil(count - leaving.size))) activity.sleep();
   }
 }

@@ -14,6 +14,7 @@ import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentStatus, Agents, StartOptions, StuckAgents } from '../agents.ts';
+import { firstClaim } from '../sleep/requests.ts';
 import type { Fences } from './earlier-release.ts';
 import type { Placer } from './placer.ts';
 import type { Spec } from './spec.ts';
@@ -24,6 +25,8 @@ export interface SupervisedAgentsParts extends Pick<SupervisorParts, 'clock' | '
   readonly supervisor: Supervisor;
   readonly placer: Placer;
   readonly fences: Fences;
+  /** Whether a message to this id wakes its agent. */
+  readonly mayWake: (id: AgentId) => boolean;
 }
 
 export type Wanted = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
@@ -162,6 +165,8 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     for (let misses = 0; ; misses++) {
       const waits = misses > 0 || !this.#mayStart(id);
       if (waits) await this.#untilStartable(id, (rest() ?? {}) as Patience);
+      // This node may have learnt of the kind only now.
+      if (this.#parts.mayWake(id)) return send(copy, rest());
       this.#want(kind, id, {});
       try {
         return await (waits ? send(copy, rest()) : send(message, options));
@@ -237,7 +242,10 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
   /** Writes a spec for the agent, unless it is running. Returns the previous spec. Throws `ALREADY_REGISTERED`. */
   #want(kind: string, id: AgentId, wanted: Wanted): Spec | undefined {
     const former = this.#supervisor.specs.newest(id)?.spec;
-    const isOther = former === undefined ? this.#parts.registry.lookup(id) !== undefined : former.kind !== kind;
+    const record = this.#parts.registry.lookup(id);
+    // One that has woken gives way to a spec.
+    const hasWoken = record?.kind === kind && record.claimedAt <= firstClaim;
+    const isOther = former === undefined ? record !== undefined && !hasWoken : former.kind !== kind;
     if (isOther && former?.ending === undefined) throw otherAgent(id, kind);
     if (former === undefined || former.ending !== undefined) {
       // Only this node has its own round-trip times.

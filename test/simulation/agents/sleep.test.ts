@@ -229,6 +229,8 @@ it.each(['eventual', 'strong'] as const)('idleMs is rolled out to a kind that is
   await deploy(2, { idleMs: 1_000 });
   await mesh.advance(5_000);
   expect(awake()).toEqual([]);
+  const listed = await Array.fromAsync(caller.agents.all('chat'));
+  expect(listed.map(({ key }) => key)).toEqual(['ada', 'bob', 'quiet', 'stopped']);
   await addTo('asleep', 'ada', 'stopped', 'new', 'newer');
   await mesh.advance(5_000);
   await addTo('awake', 'bob');
@@ -258,4 +260,29 @@ it.each(['all', 'zone'] as const)('a hybrid node that replicates %s wakes an age
   }
   expect(await get().lines()).toEqual(['a', 'b', 'c']);
   await expect(ship.call('nobody/ada', null)).rejects.toMatchObject({ data: { reason: 'no-such-agent' } });
+});
+
+it('a node that has just started calls an agent that is awake, and leaves it as it is', async () => {
+  await using scene = await chats(forLong, { nodes: 4, latency: 20 });
+  const { mesh, get, hosts, kinds, wakes } = scene;
+  await kinds[0]?.[Symbol.asyncDispose]();
+  await get().add('a');
+  await hosts[0].stop();
+  await get('ada', await mesh.restart(hosts[0])).add('b');
+  await mesh.advance(2_000);
+  expect([await get().lines(), wakes]).toEqual([['a', 'b'], ['chat/ada']]);
+});
+
+it('agents that take long to fall asleep do not make a full node end more of them', async () => {
+  await using scene = await chats(undefined, { nodes: [{}, { registry: { maxAgentsPerNode: 40 } }] });
+  const { mesh, caller, hosts } = scene;
+  const slow = () => ({ ping: () => 1, [Symbol.asyncDispose]: () => mesh.advance(3_000) });
+  hosts[0].agents.define('slow', slow, forLong);
+  await mesh.advance(100);
+  for (let key = 0; key < 40; key++) {
+    await caller.call(`slow/${key}`, null, { method: 'ping' });
+    await mesh.advance(50);
+  }
+  await mesh.advance(4_000);
+  expect(caller.registry.count()).toBe(34);
 });
