@@ -207,11 +207,14 @@ export class MeshAgents implements Agents {
     checkStart(id, undefined);
     const wasRunning = await this.stop(id, options);
     await this.#supervised.untilEnded(id, options);
-    const hadState = await untilAborted(this.#supervisor.archiver.erase(id), options.signal);
-    const hadRecord = this.#sleep.kinds.mayWake(id) && (await this.#sleep.delete(id, options));
+    // First, or an alarm could wake the agent anew.
     const had = await Promise.all(this.#parts.features.belongings.map((owned) => owned.delete(id, options)));
+    const { specs, archiver } = this.#supervisor;
+    const sleeps = this.#sleep.kinds.mayWake(id);
+    if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(archiver.erase(id), options.signal));
+    if (sleeps) had.push(await this.#sleep.delete(id, options));
     await this.#parts.settled();
-    return wasRunning || hadState || hadRecord || had.includes(true);
+    return wasRunning || had.includes(true);
   }
 
   async *all(kind: string, options: KeyRange & { readonly after?: string } = {}): AsyncGenerator<KeyedAgent, void> {
@@ -241,13 +244,13 @@ export class MeshAgents implements Agents {
     const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, patience);
     let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
     await stopAwake();
+    await Promise.all(features.belongings.map((owned) => owned.deleteAll(prefix, patience)));
     count += await records.deleteAll(kind, { prefix, signal });
     await stopAwake();
     // Those that have never had a record.
     for await (const saved of this.#states.archive.list(prefix, signal)) {
       if (isMeant(saved) && (await deleteOne(saved))) count += 1;
     }
-    await Promise.all(features.belongings.map((owned) => owned.deleteAll(prefix, patience)));
     return count;
   }
 
