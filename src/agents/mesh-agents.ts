@@ -49,6 +49,7 @@ import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
 import { kindOfId } from './sleep/kinds.ts';
+import { isClaimOfWake } from './sleep/requests.ts';
 import { Sleep, type SleepParts } from './sleep/sleep.ts';
 import { Archive, type ArchiveParts } from './states/archive.ts';
 import { SavedStates, type SavedStatesParts } from './states/saved-states.ts';
@@ -119,6 +120,7 @@ export class MeshAgents implements Agents {
       supervisor: this.#supervisor,
       placer: this.#placer,
       fences,
+      isClaimOfWake,
       mayWake: (id) => this.#sleep.kinds.mayWake(id),
     });
     this.#supervised = supervised;

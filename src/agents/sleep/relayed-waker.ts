@@ -12,7 +12,7 @@ import type { LocalMessaging } from '../../protocols/messaging/local.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import { kindOfId } from './kinds.ts';
-import { findAnswer, findMs, firstClaim, hostId, kindAnswer } from './requests.ts';
+import { findAnswer, findMs, hostId, isClaimOfWake, kindAnswer } from './requests.ts';
 
 export interface RelayedWakerParts {
   readonly clock: Clock;
@@ -44,7 +44,7 @@ export class RelayedWaker implements Waker {
 
   spotOf(id: AgentId): Spot | undefined {
     const record = this.#parts.registry.lookup(id);
-    return record && { node: record.node, claim: record.claimedAt <= firstClaim ? record.claimedAt : undefined };
+    return record && { node: record.node, claim: isClaimOfWake(record.claimedAt) ? record.claimedAt : undefined };
   }
 
   learn(id: AgentId): Promise<void> | undefined {

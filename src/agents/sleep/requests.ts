@@ -10,6 +10,8 @@ export const hostId = 'quorate\thost';
 
 /** The earliest claim to an id wins in the registry, so each holder claims earlier than the one before it. */
 export const firstClaim = 2 ** 45;
+/** Other claims are timestamps, which are far higher. */
+export const isClaimOfWake = (claimedAt: number): boolean => claimedAt <= firstClaim;
 /** How long a node looks for an agent before it answers the node that has asked. Milliseconds. */
 export const findMs = 1_000;
 

@@ -14,7 +14,6 @@ import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentStatus, Agents, StartOptions, StuckAgents } from '../agents.ts';
-import { firstClaim } from '../sleep/requests.ts';
 import type { Fences } from './earlier-release.ts';
 import type { Placer } from './placer.ts';
 import type { Spec } from './spec.ts';
@@ -27,6 +26,7 @@ export interface SupervisedAgentsParts extends Pick<SupervisorParts, 'clock' | '
   readonly fences: Fences;
   /** Whether a message to this id wakes its agent. */
   readonly mayWake: (id: AgentId) => boolean;
+  readonly isClaimOfWake: (claimedAt: number) => boolean;
 }
 
 export type Wanted = Pick<Partial<Spec>, 'input' | 'parent' | 'host' | 'isPinned'>;
@@ -244,7 +244,7 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     const former = this.#supervisor.specs.newest(id)?.spec;
     const record = this.#parts.registry.lookup(id);
     // One that has woken gives way to a spec.
-    const hasWoken = record?.kind === kind && record.claimedAt <= firstClaim;
+    const hasWoken = record?.kind === kind && this.#parts.isClaimOfWake(record.claimedAt);
     const isOther = former === undefined ? record !== undefined && !hasWoken : former.kind !== kind;
     if (isOther && former?.ending === undefined) throw otherAgent(id, kind);
     if (former === undefined || former.ending !== undefined) {
