@@ -123,3 +123,36 @@ it('a caller of the release reaches an agent that has slept, which sleeps again 
   await expect.poll(() => isAwake(present)).toBe(false);
   expect(await addTally(present)).toBe(5);
 });
+
+it('a strong agent keeps its state through an upgrade, and is fenced from its first save afterwards', async () => {
+  const host = (mesh: Mesh): Mesh => {
+    const counter = ({ state = 0, save }: AgentContext<number>) => ({
+      add: () => save(++state).then(() => state),
+    });
+    mesh.agents.define('counter', counter, { consistency: 'strong' });
+    return mesh;
+  };
+  const validator = await node({ dataDir: await directory(), coordination: { validators: ['self'] } });
+  const old = host(await released({ bootstrap: [addressOf(validator)] }));
+  const present = await node({ bootstrap: [addressOf(validator)] });
+  await meet(old, present);
+  const ada = await present.agents.start<{ add(): number }>('counter', { id: 'ada' });
+  const archived = async () => (await Array.fromAsync(present.agents.saved())).map(({ id }) => id);
+  expect(await ada.add()).toBe(1);
+  host(present);
+  for (const [index, { id }] of [present, old, present].entries()) {
+    await present.agents.move('ada', { to: id });
+    expect(await ada.add()).toBe(index + 2);
+  }
+  expect(await archived()).toEqual([]);
+  await old.stop();
+  await expect.poll(() => present.agents.plan('counter')[0]?.fitting).toBe(1);
+  expect([await ada.add(), await archived()]).toEqual([5, ['ada']]);
+  // The spec has an earlier state now, which a node of the release must not start from.
+  const late = host(await released({ bootstrap: [addressOf(validator)] }));
+  await expect.poll(() => late.agents.plan('counter')[0]?.refusals.map(({ node }) => node)).toContain(late.id);
+  host(validator);
+  await expect.poll(() => present.agents.plan('counter')[0]?.fitting).toBe(2);
+  await present.stop();
+  expect(await late.call('ada', null, { method: 'add' })).toBe(6);
+});

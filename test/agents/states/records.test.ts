@@ -10,6 +10,7 @@ import { deletionMs } from '../../../src/agents/states/saves.ts';
 import { encodeValue } from '../../../src/base/encoding/codec.ts';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import { type Fault, SharedOrder, settle } from '../../protocols/coordination/local-tools.ts';
+import { runs } from '../../simulation/seeds.ts';
 
 function scene() {
   const shared = new SharedOrder([new ArchiveReducer()]);
@@ -243,5 +244,5 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
     for (const [id, { state }] of model) expect((await reader.take(id)).open()[1]).toBe(state);
     expect(await reader.records.count('chat')).toBe((await Array.fromAsync(reader.records.list('chat'))).length);
   });
-  await fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: runs(200) });
 });
