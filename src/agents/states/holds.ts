@@ -36,8 +36,10 @@ const sessions = table<[node: NodeId], readonly [number: number, turn: Turn, unt
 /** Sessions that are being swept. */
 const ended = table<[session: number], readonly [node: NodeId, isClosed: boolean]>('states.ended');
 const holds = table<[id: string], readonly [string, NodeId, number, number, number | undefined, number]>('states.hold');
-/** The last take of each id in a session. It outlives its hold if a copy of that take must be refused. */
-export const attempts = table<[session: number, id: string], number>('states.attempt');
+/** The last take of each id in a session. It outlives its hold if a copy of that or an earlier take must be refused. */
+export const attempts = table<[session: number, id: string], readonly [attempt: number, isKept: boolean]>(
+  'states.attempt',
+);
 /** The tokens of deleted records, until their holder has released them. */
 const withdrawn = table<[session: number, id: string], number>('states.withdrawn');
 const orphans = table<[kind: string, id: string], number>('states.orphan');

@@ -177,10 +177,10 @@ function inSession(command: CommandOf<'attend' | 'take' | 'release'>, context: R
     return done({ session: number, withdrawn: withdrawnFrom(rows, number) });
   }
   const { id, attempt, isUnfinished, isDoubtful } = command;
-  const last = rows.get(attempts, [number, id]) ?? 0;
+  const [last, isKept] = rows.get(attempts, [number, id]) ?? [0, false];
   if (last > attempt) return done(number);
   letGo(session, id, isUnfinished, context);
-  if (isDoubtful) rows.put(attempts, [number, id], attempt, asHolder(session.node));
+  if (isDoubtful || isKept) rows.put(attempts, [number, id], [attempt, true], asHolder(session.node));
   else rows.delete(attempts, [number, id]);
   return done(number);
 }
@@ -190,7 +190,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Session, co
   const { rows } = context;
   let hold = validHoldOf(rows, id);
   if (hold !== undefined && hold.session !== session) return refused('CONFLICT', { id, node: hold.node });
-  const last = rows.get(attempts, [session, id]) ?? 0;
+  const [last, isKept] = rows.get(attempts, [session, id]) ?? [0, false];
   // The holder has given this attempt up, or the record was deleted.
   if (attempt < last || (attempt === last && hold === undefined)) return refused('NOT_FOUND', { id });
   const before = savesOf(rows, id);
@@ -203,7 +203,7 @@ function take(command: CommandOf<'take'>, { node, number: session }: Session, co
     hold = { kind, node, session, token, losses: counted, since: context.time };
     putHold(id, hold, context);
     if (losses !== undefined) forgetOrphan(kind, id, context);
-    rows.put(attempts, [session, id], attempt, { node, name: kind });
+    rows.put(attempts, [session, id], [attempt, isKept], { node, name: kind });
   }
   const saves = published(before.filter((save) => save.kind === kind));
   return done({ session, token: hold.token, losses: hold.losses ?? 0, input: rows.get(inputs, [id]), saves });

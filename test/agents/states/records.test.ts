@@ -106,13 +106,14 @@ it('a stop releases all records, and leaves only unfinished ones as orphans', as
   expect((await b.take('chat/a')).open()).toEqual([undefined, 1]);
 });
 
-it('a copy of a take that arrives after the release holds nothing', async () => {
+it('a copy of a take that arrives after this and a later release holds nothing', async () => {
   const { shared, a, b, pass } = scene();
   await a.take('chat/other');
   shared.fail(a.tools.self, 'later');
   const taking = a.take('chat/a');
   await pass(200);
   await (await taking).release();
+  await (await a.take('chat/a')).release();
   shared.runLate();
   expect((await b.records.take('chat/a', 'chat')).outcome).toBe('taken');
 });
@@ -229,7 +230,7 @@ it('each take finds the last acknowledged save or a later one, whatever is lost,
         () => undefined,
         (error) => error,
       );
-      await pass(400);
+      await pass(1_000); // Time for three retries.
       shared.heal(self.tools.self);
       const error = await acting;
       if (error !== undefined && !['GRANT_LOST', 'NO_QUORUM'].includes(error.code)) throw error;
