@@ -17,6 +17,7 @@ export type {
   StartedAgent,
   StartOptions,
 } from './agents/agents.ts';
+export type { AgentAlarms, AlarmOptions, AlarmStatus, AlarmTiming } from './agents/alarms/alarms.ts';
 export type { Kept, Outbox, OutboxOptions, Undelivered } from './agents/outbox/outbox.ts';
 export type { PlacementRules, PlacementStrategy } from './agents/placement/placement.ts';
 export type {

@@ -9,6 +9,7 @@ import type { AgentId, Value } from '../base/value.ts';
 import type { AgentMetadata } from '../crdt/registry/record.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
 import type { AgentRef } from '../protocols/messaging/ref.ts';
+import type { AgentAlarms } from './alarms/alarms.ts';
 import type { Placement, PlacementRules, Rebalancing } from './placement/placement.ts';
 import type { AgentStreams } from './streams/streams.ts';
 import type { Team, TeamOptions } from './teams/team.ts';
@@ -20,6 +21,8 @@ export interface AgentContext<State = Value, Input = Value> extends RunContext<S
    * A rejection is logged.
    */
   keepAwake(work: PromiseLike<unknown>): void;
+  /** Calls of the agent's own methods at later times. They outlast its process, and wake it. */
+  readonly alarms: AgentAlarms;
   /** The agent's durable streams. It stays awake while it has one open. */
   readonly streams: AgentStreams;
 }

@@ -12,6 +12,8 @@ export type PlainContext = RunContext & Pick<AgentContext, 'keepAwake'>;
 
 /** Something that belongs to an agent, and is deleted with it. */
 export interface Belongings {
+  /** True if they can wake the agent. They are then also deleted before it stops. */
+  readonly canWake?: boolean;
   /** Returns whether the agent had any. It runs after the agent has stopped. */
   delete(id: AgentId, options: OrderingOptions): Promise<boolean>;
   /** The same for all agents whose ids begin with `prefix`, which begins with `KIND/`. */

@@ -44,7 +44,7 @@ import {
   startArguments,
   stopArguments,
 } from './arguments.ts';
-import type { AgentFeatures, PlainContext } from './context.ts';
+import type { AgentFeatures, Belongings, PlainContext } from './context.ts';
 import type { Placement, Rebalancing } from './placement/placement.ts';
 import { rebalance } from './placement/rebalance.ts';
 import { byId } from './placement/residents.ts';
@@ -79,6 +79,7 @@ type SavedOptions = NonNullable<Parameters<Agents['saved']>[0]>;
 
 /** Errors of a single move that do not fail a rebalancing. */
 const passing: ReadonlySet<string> = new Set(['NOT_FOUND', 'CONFLICT', 'NO_MATCH']);
+const canWake = (owned: Belongings): boolean => owned.canWake === true;
 const batchSize = 256;
 const letters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
@@ -207,10 +208,12 @@ export class MeshAgents implements Agents {
   async delete(id: AgentId, options: Patience = {}): Promise<boolean> {
     checkCall('delete', stopArguments, options, { id });
     checkStart(id, undefined);
+    const { belongings } = this.#parts.features;
+    const had = await Promise.all(belongings.filter(canWake).map((owned) => owned.delete(id, options)));
     const wasRunning = await this.stop(id, options);
     await this.#supervised.untilEnded(id, options);
     // First, or an alarm could wake the agent anew.
-    const had = await Promise.all(this.#parts.features.belongings.map((owned) => owned.delete(id, options)));
+    had.push(...(await Promise.all(belongings.map((owned) => owned.delete(id, options)))));
     const { specs, archiver } = this.#supervisor;
     const sleeps = this.#sleep.kinds.mayWake(id);
     if (!sleeps || specs.newest(id) !== undefined) had.push(await untilAborted(archiver.erase(id), options.signal));
@@ -244,6 +247,7 @@ export class MeshAgents implements Agents {
     const stopAwake = () =>
       inBatches(registry.query({ kind }).filter(isMeant), ({ id }) => this.#sleep.stopIfRegistered(id, patience));
     const deleteOne = ({ id }: { readonly id: AgentId }) => this.delete(id, patience);
+    await Promise.all(features.belongings.filter(canWake).map((owned) => owned.deleteAll(prefix, patience)));
     let count = await inBatches(this.#supervised.list().filter(isMeant), deleteOne);
     await stopAwake();
     await Promise.all(features.belongings.map((owned) => owned.deleteAll(prefix, patience)));

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { AgentContext, AgentFactory, AgentKindOptions, AgentStatus, Agents } from '../agents/agents.ts';
 import type { AgentHandler } from '../protocols/messaging/messaging.ts';
+import { alarmCases } from './agents-alarms.ts';
 import { sleepCases } from './agents-sleep.ts';
 import {
   type AgentNode,
@@ -64,6 +65,7 @@ const becomes = (node: AgentsNode, id: string, state: AgentStatus['state']): Pro
 
 export const agentsConformance = suite<Subject>({
   ...sleepCases,
+  ...alarmCases,
 
   'a started agent can be called, and receives its id, kind and input': async (subject) => {
     const [one, two, other] = three(subject);

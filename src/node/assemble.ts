@@ -3,6 +3,7 @@
  * Only the `Platform` differs between a single process, a cluster member and a simulation.
  */
 
+import { MeshAlarms } from '../agents/alarms/mesh-alarms.ts';
 import { LeftOutboxes } from '../agents/outbox/left-outboxes.ts';
 import { MeshOutbox, type OutboxParts } from '../agents/outbox/mesh-outbox.ts';
 import { SharedReceipts } from '../agents/outbox/shared-receipts.ts';
@@ -175,6 +176,7 @@ export async function assemble<Custom>(
           messaging,
           membership,
           infrastructure,
+          alarms: new MeshAlarms(coordination.tools),
           streams,
           entries: stores.entries,
           registry: agents,

@@ -1,9 +1,10 @@
 /**
  * Makes the calls that schedules owe to agents. Each is a task, which gives it a lease, retries and an outcome. A node
- * works on their queue only while that has open tasks, so a mesh without such calls sends nothing.
+ * works on a queue of them only while that has open tasks, so a mesh without such calls sends nothing.
  */
 import * as v from 'valibot';
-import { isQuorateError } from '../../base/errors.ts';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../base/reporting/log.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import { OwnContext } from '../../base/runtime/own-context.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
@@ -13,7 +14,7 @@ import type { Coordination } from '../../protocols/coordination/coordination.ts'
 import { queuesPage, taskStates } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import type { Task } from '../../protocols/coordination/primitives/tasks/tasks.ts';
 import type { Messaging } from '../../protocols/messaging/messaging.ts';
-import { accepted, callsQueue } from './commands.ts';
+import { accepted, alarmsQueue } from './commands.ts';
 
 const callSchema = v.object({
   agent: v.string(),
@@ -21,16 +22,21 @@ const callSchema = v.object({
   timeoutMs: v.optional(v.number()),
   message: v.optional(v.unknown()),
 });
-/** The input of a task in `callsQueue`. */
+/** The input of a task in `callsQueue` or `alarmsQueue`. */
 export type Call = v.InferOutput<typeof callSchema>;
 
 export interface CallerParts {
   readonly tools: CoordinationTools;
   readonly coordination: Pick<Coordination, 'tasks'>;
   readonly messaging: Pick<Messaging, 'call'>;
+  readonly logger: Pick<Logger, 'warn' | 'info'>;
 }
 
-const concurrency = 100;
+/** Each worker begins with a command, so there are few at first. Their number doubles whenever all are busy. */
+const firstWorkers = 16;
+const maxWorkers = 4_096;
+/** From this attempt on, an alarm whose handler throws is given up. */
+const lastThrow = 5;
 /** How often a node that makes calls checks whether any are left, and how soon it repeats a check that failed. */
 const checkMs = 60_000;
 const againMs = 2_000;
@@ -38,7 +44,11 @@ const endedStates: ReadonlySet<string> = new Set(['done', 'failed', 'cancelled']
 
 export class AgentCaller {
   readonly #parts: CallerParts;
+  readonly #queue: string;
   readonly #alarm: Alarm;
+  /** The calls in progress, by the keys of their tasks. */
+  readonly #calls = new Map<string, AbortController>();
+  #workers = 0;
   /** Calls must not belong to the trace of whoever happened to wake the worker. */
   readonly #context = new OwnContext();
   #working: AbortController | undefined;
@@ -46,8 +56,9 @@ export class AgentCaller {
   #news = 0;
   #isStopped = false;
 
-  constructor(parts: CallerParts) {
+  constructor(parts: CallerParts, queue: string) {
     this.#parts = parts;
+    this.#queue = queue;
     this.#alarm = new Alarm(parts.tools.clock, () => void this.check());
   }
 
@@ -72,6 +83,11 @@ export class AgentCaller {
     }
   }
 
+  /** Gives up a call now. Its lease would tell only after seconds, in which the call could wake a deleted agent. */
+  withdraw(key: string): void {
+    this.#calls.get(key)?.abort();
+  }
+
   /** Takes no more calls. Those in progress go on like other tasks. */
   stop(): void {
     this.#isStopped = true;
@@ -90,34 +106,50 @@ export class AgentCaller {
 
   async #hasOpenCalls(): Promise<boolean> {
     const { client } = this.#parts.tools;
-    const query = { kind: 'tasks.queues', after: callsQueue.slice(0, -1) };
+    const query = { kind: 'tasks.queues', after: this.#queue.slice(0, -1) };
     const { queues } = understood(queuesPage, accepted(await client.query(query)));
-    const counts = queues.find(([name]) => name === callsQueue)?.[1] ?? [];
+    const counts = queues.find(([name]) => name === this.#queue)?.[1] ?? [];
     return taskStates.some((state, index) => !endedStates.has(state) && (counts[index] ?? 0) > 0);
   }
 
   async #work(): Promise<void> {
     const { coordination, tools } = this.#parts;
-    const working = new AbortController();
+    const concurrency = this.#working === undefined ? firstWorkers : this.#workers;
+    this.#workers = this.#working === undefined ? concurrency : 2 * concurrency;
+    const working = this.#working ?? new AbortController();
     this.#working = working;
     try {
-      await coordination.tasks(callsQueue).work((task) => this.#call(task), { concurrency, signal: working.signal });
+      await coordination.tasks(this.#queue).work((task) => this.#call(task), { concurrency, signal: working.signal });
     } catch (error) {
       if (!isExpected(error)) tools.onError(error, 'making scheduled calls');
       this.#checkIn(againMs);
     }
-    if (this.#working === working) this.#working = undefined;
+    if (this.#working === working) this.#rest();
   }
 
   async #call(task: Task): Promise<undefined> {
     const { agent, method, timeoutMs, message } = v.parse(callSchema, task.input);
     const given = { ...(method !== undefined && { method }), ...(timeoutMs !== undefined && { timeoutMs }) };
+    // The handler of an alarm may throw only because its agent moves, so it runs again. A key would repeat its answer.
+    const isAlarm = this.#queue === alarmsQueue;
+    const withdrawn = new AbortController();
+    const signal = AbortSignal.any([task.signal, withdrawn.signal]);
+    this.#calls.set(task.key, withdrawn);
+    const isBusy = this.#calls.size >= this.#workers && this.#workers < maxWorkers;
+    if (isBusy && this.#working !== undefined) void this.#context.run(this.#work, this);
     try {
-      await this.#parts.messaging.call(agent, message, { ...given, idempotencyKey: task.key, signal: task.signal });
+      await this.#parts.messaging.call(agent, message, {
+        ...given,
+        ...(!isAlarm && { idempotencyKey: task.key }),
+        signal,
+      });
     } catch (error) {
-      // The agent has had its call. Another attempt with the same key would get the same answer.
-      if (!isQuorateError(error, 'HANDLER_FAILED')) throw error;
+      if (!isQuorateError(error, 'HANDLER_FAILED') || (isAlarm && task.failures + 1 < lastThrow)) throw error;
+      if (isAlarm)
+        this.#parts.logger.warn(`An alarm of '${agent}' is given up. ${messageOf(error)}`, { agent, method });
       await task.fail(error, { retry: false });
+    } finally {
+      if (this.#calls.get(task.key) === withdrawn) this.#calls.delete(task.key);
     }
     return undefined;
   }

@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { defineRefusals } from '../../protocols/coordination/client/refusals.ts';
 import { name as anyName, bytes, integer, storedValue, whole } from '../../protocols/coordination/machine/shapes.ts';
 import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
+import { isAlarm, maxAlarmSchedule } from './alarm-names.ts';
 
 /** In characters. The id of a tick's work adds at most 42, and must fit the name of a run or task. */
 export const maxScheduleName = 200;
@@ -16,9 +17,17 @@ export const maxTime = 253_402_300_799_999;
 
 /** The queue whose tasks are calls of agents. */
 export const callsQueue = 'quorate/schedules';
+/** The same for alarms. It keeps no task that is done. */
+export const alarmsQueue = 'quorate/alarms';
+/** The longest delay of an alarm: a hundred years. */
+export const maxDelayMs = 36_525 * 86_400_000;
 
-const name = v.pipe(v.string(), v.minLength(1), v.maxLength(maxScheduleName));
-const prefix = v.pipe(v.string(), v.maxLength(maxScheduleName));
+export const isShortEnough = (text: string): boolean =>
+  text.length <= (isAlarm(text) ? maxAlarmSchedule : maxScheduleName);
+const prefix = v.pipe(v.string(), v.check(isShortEnough));
+const name = v.pipe(prefix, v.minLength(1));
+/** An instance of a strong agent. The command is refused if a later one holds the agent's record. */
+const holder = v.optional(v.strictTuple([anyName, whole()]));
 const time = whole(0, maxTime);
 
 /** The reducer stores a cron expression and its zone, and never reads them. */
@@ -80,11 +89,19 @@ const problem = {
 const asRead = { name, version: whole(1) };
 
 export const scheduleCommands = v.variant('kind', [
-  v.strictObject({ kind: v.literal('schedules.set'), name, definition, input: storedValue }),
+  v.strictObject({
+    kind: v.literal('schedules.set'),
+    name,
+    definition,
+    input: storedValue,
+    /** Replaces the timing by one tick, this long after the agreed time. */
+    delayMs: v.optional(whole(0, maxDelayMs)),
+    holder,
+  }),
   v.strictObject({ kind: v.literal('schedules.pause'), name }),
   v.strictObject({ kind: v.literal('schedules.resume'), name }),
   v.strictObject({ kind: v.literal('schedules.trigger'), name }),
-  v.strictObject({ kind: v.literal('schedules.delete'), name }),
+  v.strictObject({ kind: v.literal('schedules.delete'), name, holder }),
   /** Deletes some of them. Answered with `deletedPart`. */
   v.strictObject({ kind: v.literal('schedules.deleteAll'), prefix }),
   /** Advances a schedule that is due, and starts its work. `plan` answers the `span` of a `Due`. */
@@ -150,7 +167,10 @@ export const schedulesPage = v.object({ schedules: v.array(shown), next: v.optio
 export const dueTopic = 'schedules/due';
 /** Says that a call was added to `callsQueue`. */
 export const callsTopic = 'schedules/calls';
+/** With true, the same for `alarmsQueue`. With the key of a task, says that its call was withdrawn. */
+export const alarmsTopic = 'schedules/alarms';
 
 export const { accepted, refused } = defineRefusals({
   reasons: { 'wrong-ticks': 'its ticks are not in the time that is due' },
+  handled: ['replaced'],
 });

@@ -13,7 +13,7 @@ import type { ScheduleDefinition, ScheduleStatus } from './schedules.ts';
 
 const yearMs = 366 * 86_400_000;
 /** A smaller number was probably meant as a delay, or as seconds. It is in 2001. */
-const leastAt = 1e12;
+export const leastAt = 1e12;
 const atText = 'must be a date, or milliseconds since 1970 (not a delay)';
 const cronText = `must be a cron expression of at most ${maxCronLength} characters, such as '0 8 * * 1-5'`;
 
@@ -120,13 +120,13 @@ async function problemOfCron(timing: Timing, now: number): Promise<Problems> {
 
 /** Returns what the validators store. Rejects with `INVALID_ARGUMENT`, or with an error of encoding the input. */
 export async function storedForm(
-  name: string,
+  subject: string,
   options: ScheduleDefinition,
   now: number,
 ): Promise<{ readonly definition: Definition; readonly input: Uint8Array }> {
   const given = checkCall('a schedule', fields, options as object);
   const refuse = (problems: Problems): void => {
-    if (Object.keys(problems).length > 0) throw invalid(`The schedule '${name}' cannot be set`, problems);
+    if (Object.keys(problems).length > 0) throw invalid(`${subject} cannot be set`, problems);
   };
   refuse(conflictsIn(given));
   const { missed, graceMs, overlap = missed === 'all' ? 'queue' : 'skip', agent, method, timeoutMs } = given;

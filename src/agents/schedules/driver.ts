@@ -4,24 +4,35 @@
  * more. Two that act together do no harm, since a command names the version that it was computed for.
  */
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
-import type { Logger } from '../../base/reporting/log.ts';
 import { understood } from '../../protocols/coordination/client/answers.ts';
 import { isExpected } from '../../protocols/coordination/client/client.ts';
 import type { OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import { eventLoopYielder } from '../../protocols/coordination/primitives/tasks/worker-pool.ts';
+import { isAlarm } from './alarm-names.ts';
 import { planOf } from './calendar.ts';
 import { AgentCaller, type CallerParts } from './calls.ts';
-import { accepted, callsTopic, type Due, dueSchedules, dueTopic, maxProblemLength } from './commands.ts';
+import {
+  accepted,
+  alarmsQueue,
+  alarmsTopic,
+  callsQueue,
+  callsTopic,
+  type Due,
+  dueSchedules,
+  dueTopic,
+  maxProblemLength,
+} from './commands.ts';
 
 export interface DriverParts extends CallerParts {
   readonly status: () => Pick<OrderingStatus, 'validators' | 'present'>;
-  readonly logger: Pick<Logger, 'warn' | 'info'>;
 }
 
 export class ScheduleDriver {
   readonly #parts: DriverParts;
   /** Set while this node is a validator. */
-  #duty: { readonly caller: AgentCaller; readonly unsubscribe: readonly (() => void)[] } | undefined;
+  #duty:
+    | { readonly caller: AgentCaller; readonly ringer: AgentCaller; readonly unsubscribe: readonly (() => void)[] }
+    | undefined;
   #isFiring = false;
   #isDue = false;
   #isStopped = false;
@@ -38,14 +49,19 @@ export class ScheduleDriver {
       return;
     }
     if (this.#duty !== undefined) return;
-    const caller = new AgentCaller(this.#parts);
+    const caller = new AgentCaller(this.#parts, callsQueue);
+    const ringer = new AgentCaller(this.#parts, alarmsQueue);
     const unsubscribe = [
       // A reminder makes up for a gap.
       tools.client.subscribe(dueTopic, { onEvent: (round) => this.#onDue(Number(round)), onGap: () => undefined }),
       // A subscription to validators begins with a gap, so this also finds the calls that were open before.
       tools.client.subscribe(callsTopic, { onEvent: () => caller.wake(), onGap: () => void caller.check() }),
+      tools.client.subscribe(alarmsTopic, {
+        onEvent: (key) => (typeof key === 'string' ? ringer.withdraw(key) : ringer.wake()),
+        onGap: () => void ringer.check(),
+      }),
     ];
-    this.#duty = { caller, unsubscribe };
+    this.#duty = { caller, ringer, unsubscribe };
   }
 
   stop(): void {
@@ -55,6 +71,7 @@ export class ScheduleDriver {
 
   #end(): void {
     this.#duty?.caller.stop();
+    this.#duty?.ringer.stop();
     for (const unsubscribe of this.#duty?.unsubscribe ?? []) unsubscribe();
     this.#duty = undefined;
   }
@@ -93,7 +110,7 @@ export class ScheduleDriver {
       const hasFired = accepted(await tools.client.submit({ kind: 'schedules.fire', name, version, plan }));
       if (hasFired && isStalled) logger.info(`The schedule '${name}' goes on.`, { schedule: name });
       // In case the event about the call was lost.
-      if (isCall && plan?.ticks.length !== 0) this.#duty?.caller.wake();
+      if (isCall && plan?.ticks.length !== 0) this.#duty?.[isAlarm(name) ? 'ringer' : 'caller'].wake();
     } catch (error) {
       if (isExpected(error) || isQuorateError(error, 'WRONG_VERSION')) throw error;
       const code = error instanceof QuorateError ? error.code : 'INVALID_ARGUMENT';

@@ -1,7 +1,9 @@
 /** What becomes of ticks: they are missed, skipped, queued or started. It only compares times that a node computed. */
 import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
 import type { RowCommandContext } from '../../protocols/coordination/machine/row-reducer.ts';
-import { callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
+import { noteCall } from './alarm-calls.ts';
+import { isAlarm } from './alarm-names.ts';
+import { alarmsTopic, callsTopic, maxBacklog, type Plan, refused, type Span } from './commands.ts';
 import { idOf, inputs, openWork, type PastTick, type Schedule, type Work } from './store.ts';
 import { cancelCommand, placeOf, startCommand } from './targets.ts';
 
@@ -97,12 +99,13 @@ export function start(
   what: 'started' | 'triggered',
 ): Answer {
   const { target } = schedule.definition;
-  const work: Work = [at, context.nextToken(), placeOf(target)];
+  const work: Work = [at, context.nextToken(), placeOf(schedule.name, target)];
   const id = idOf(schedule, work);
   const input = context.rows.get(inputs, [schedule.name]) as Uint8Array;
-  const answer = context.forward(startCommand(target, id, input), schedule.owner);
+  const answer = context.forward(startCommand(target, work[2], id, input), schedule.owner);
   if (!answer.ok) return answer;
-  if (target.kind === 'agent') context.emit(callsTopic, true);
+  if (isAlarm(schedule.name)) noteCall(context, schedule, work[1], id);
+  if (target.kind === 'agent') context.emit(isAlarm(schedule.name) ? alarmsTopic : callsTopic, true);
   schedule.open = [...schedule.open, work].slice(-maxOpen);
   schedule.counts.started += 1;
   remember(schedule, [what, work, context.time]);

@@ -1,16 +1,18 @@
 /** `mesh.schedules`: sets, reads and steers schedules. `driver.ts` fires them. */
 import * as v from 'valibot';
-import { checkCall, checked } from '../../base/checks/arguments.ts';
+import { checkCall, checked, invalid } from '../../base/checks/arguments.ts';
 import type { Value } from '../../base/value.ts';
 import { isReleased, understood } from '../../protocols/coordination/client/answers.ts';
 import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import { alarmsPrefix, isAlarm } from './alarm-names.ts';
 import { calendarOf } from './calendar.ts';
 import {
   accepted,
   deletedPart,
   foundSchedule,
+  isShortEnough,
   maxScheduleName,
   type Shown,
   type ShownTick,
@@ -29,7 +31,7 @@ import type {
 
 const textFrom = (least: number) => {
   const problem = `must be text of ${least} to ${maxScheduleName} characters`;
-  const fits = (text: string): boolean => text.length >= least && text.length <= maxScheduleName && text.isWellFormed();
+  const fits = (text: string): boolean => text.length >= least && isShortEnough(text) && text.isWellFormed();
   return v.pipe(v.string(problem), v.check(fits, problem));
 };
 const nameArguments = v.object({ name: textFrom(1), ...orderingOptions });
@@ -58,8 +60,10 @@ export class MeshSchedules implements Schedules {
   async set(name: string, definition: ScheduleDefinition, options?: OrderingOptions): ReturnType<Schedules['set']> {
     checkCall('set', nameArguments, options, { name });
     checked(definitionArgument, { definition });
+    const subject = `The schedule '${name}'`;
+    if (isAlarm(name)) throw invalid(`${subject} cannot be set`, { name: `must not start with '${alarmsPrefix}'` });
     const { client, clock } = this.#tools;
-    const stored = await storedForm(name, definition, clock.wallNow());
+    const stored = await storedForm(subject, definition, clock.wallNow());
     return understood(setAnswer, accepted(await client.repeat({ kind: 'schedules.set', name, ...stored }, options)));
   }
 

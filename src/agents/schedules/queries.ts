@@ -2,6 +2,7 @@
 import { encodeValue } from '../../base/encoding/codec.ts';
 import type { Value } from '../../base/value.ts';
 import type { RowReader, Table } from '../../protocols/coordination/machine/rows.ts';
+import { behindAlarms, isAlarm } from './alarm-names.ts';
 import type { Due, ScheduleQuery, Shown, ShownTick } from './commands.ts';
 import { due, idOf, inputs, type PastTick, type Schedule, schedules, spanOf, stalled } from './store.ts';
 import { stateOfWork } from './targets.ts';
@@ -24,14 +25,18 @@ export function answerTo(query: ScheduleQuery, rows: RowReader): Value {
   return { schedules: items, next: isFull ? items.at(-1)?.name : undefined };
 }
 
+/** Leaps over the alarms, unless the prefix asks for them or they are stalled. */
 export function* namesIn(
   rows: RowReader,
   table: Table<[name: string], unknown>,
   prefix: string,
   after?: string,
+  from = prefix,
 ): Generator<string, undefined> {
-  for (const [[name]] of rows.range(table, [], { from: [prefix], after: after === undefined ? undefined : [after] })) {
+  for (const [[name]] of rows.range(table, [], { from: [from], after: after === undefined ? undefined : [after] })) {
     if (!name.startsWith(prefix)) return;
+    if (isAlarm(name) && !isAlarm(prefix) && table !== stalled)
+      return yield* namesIn(rows, table, prefix, undefined, behindAlarms);
     yield name;
   }
 }

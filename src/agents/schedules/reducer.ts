@@ -18,8 +18,12 @@ import type {
   RowReducer,
 } from '../../protocols/coordination/machine/row-reducer.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
+import { holderToken } from '../states/holds.ts';
+import { checkCall, withdrawAll, withdrawWaiting } from './alarm-calls.ts';
+import { isAlarm } from './alarm-names.ts';
 import {
   type CommandOf,
+  maxTime,
   refused,
   type ScheduleCommand,
   type ScheduleQuery,
@@ -70,6 +74,7 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
   expire({ key }: RowDeadline, context: RowContext): void {
     const schedule = typeof key === 'string' ? context.rows.get(schedules, [key]) : undefined;
     if (schedule !== undefined) save(context, schedule);
+    else if (typeof key === 'number' && key !== reminderKey) checkCall(context, key);
     announce(context, key === reminderKey ? 'reminder' : 'change');
   }
 }
@@ -77,11 +82,15 @@ export class SchedulesReducer implements RowReducer<ScheduleCommand, ScheduleQue
 function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
   if (command.kind === 'schedules.deleteAll') return deleteAll(context, command.prefix);
   const { name } = command;
+  const [agent, token = 0] = ('holder' in command && command.holder) || [];
+  if (agent !== undefined && (holderToken(context.rows, agent) ?? 0) > token)
+    return refused('GRANT_LOST', { reason: 'replaced' });
   const schedule = context.rows.get(schedules, [name]);
-  if (command.kind === 'schedules.set') return set(context, schedule, command);
+  if (command.kind === 'schedules.set') return set(context, schedule, withDelay(command, context.time));
   if (command.kind === 'schedules.delete') {
     if (schedule !== undefined) remove(context, schedule);
-    return done(schedule !== undefined);
+    const wasPending = isAlarm(name) && withdrawWaiting(context, name);
+    return done(schedule !== undefined || wasPending);
   }
   if ('version' in command)
     return schedule?.version === command.version ? onDue(context, schedule, command) : done(false);
@@ -95,6 +104,12 @@ function perform(context: RowCommandContext, command: ScheduleCommand): Answer {
 
 const isSame = (a: unknown, b: unknown): boolean => Buffer.compare(encodeValue(a), encodeValue(b)) === 0;
 
+function withDelay(command: CommandOf<'set'>, time: number): CommandOf<'set'> {
+  const { definition, delayMs } = command;
+  if (delayMs === undefined) return command;
+  return { ...command, definition: { ...definition, timing: { at: Math.min(time + delayMs, maxTime) } } };
+}
+
 function set(context: RowCommandContext, known: Schedule | undefined, command: CommandOf<'set'>): Answer {
   const { rows, time, client } = context;
   const { name, definition, input } = command;
@@ -103,7 +118,9 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   }
   const schedule = known ?? newSchedule(context, command);
   const isRetimed = !isSame(schedule.definition.timing, definition.timing);
-  if (isRetimed) retireTiming(schedule, time);
+  // An alarm is replaced whole: no tick of its former timing starts, and its intervals count from now.
+  if (isRetimed && isAlarm(name)) Object.assign(schedule, { createdAt: time, cursor: time, recent: [] });
+  else if (isRetimed) retireTiming(schedule, time);
   Object.assign(schedule, { definition, owner: client, changedAt: time });
   if (schedule.problem !== undefined) schedule.problem = { ...schedule.problem, retryAt: time };
   if (known === undefined || isRetimed) restart(schedule);
@@ -163,8 +180,11 @@ function onDue(context: RowCommandContext, schedule: Schedule, command: CommandO
   return answer;
 }
 
-function deleteAll(context: RowContext, prefix: string): Answer {
+function deleteAll(context: RowCommandContext, prefix: string): Answer {
   const names = [...namesIn(context.rows, schedules, prefix).take(maxDeleted)];
   for (const name of names) remove(context, context.rows.get(schedules, [name]) as Schedule);
-  return done({ deleted: names.length, isLast: names.length < maxDeleted });
+  return done({
+    deleted: names.length,
+    isLast: names.length < maxDeleted && (!isAlarm(prefix) || withdrawAll(context, prefix)),
+  });
 }

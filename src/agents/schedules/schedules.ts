@@ -3,7 +3,7 @@ import type { AgentId, Value } from '../../base/value.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 
 /** One of the members of a union, without the fields of the others. */
-type OneOf<Union, Keys extends PropertyKey = Union extends unknown ? keyof Union : never> = Union extends unknown
+export type OneOf<Union, Keys extends PropertyKey = Union extends unknown ? keyof Union : never> = Union extends unknown
   ? Union & { readonly [Key in Exclude<Keys, keyof Union>]?: undefined }
   : never;
 
@@ -117,7 +117,7 @@ export interface ScheduleDetails extends ScheduleStatus {
 }
 
 export interface ListSchedulesOptions extends OrderingOptions {
-  /** Only names that start with this. */
+  /** Only names that start with this. The alarms of agents are listed only under `quorate/alarms/`, or if stalled. */
   readonly prefix?: string | undefined;
   /** Starts behind this name. */
   readonly after?: string | undefined;

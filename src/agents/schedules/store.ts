@@ -2,7 +2,8 @@
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
 import { type Payer, type RowReader, table } from '../../protocols/coordination/machine/rows.ts';
-import { type Definition, dueTopic, type Span, type Timing } from './commands.ts';
+import { alarmsPrefix, isAlarm } from './alarm-names.ts';
+import { type Definition, dueTopic, maxScheduleName, type Span, type Timing } from './commands.ts';
 import { type Place, stateOfWork } from './targets.ts';
 import { tickId } from './tick-id.ts';
 
@@ -52,15 +53,17 @@ export const stalled = table<[name: string]>('schedules.stalled');
 /** Exists while schedules are due: the deadline of the next reminder, and how many went unheeded. */
 const reminders = table<[], readonly [at: number, round: number]>('schedules.reminder');
 
-/** The key of the reminder's deadline. Those of schedules are names. */
+/** The key of the reminder's deadline. Those of schedules are names, and those of the calls of alarms are tokens. */
 export const reminderKey = 0;
 const remindMs = 1_000;
 
 /** One account for each node: an account for each schedule would cost more than the schedule. */
-export const payerOf = ({ owner }: Schedule): Payer => ({ node: owner, name: 'schedules' });
+export const payerOf = ({ owner }: Pick<Schedule, 'owner'>): Payer => ({ node: owner, name: 'schedules' });
 const nobody: Payer = { node: '' as NodeId, name: '' };
 
-export const idOf = ({ name }: Schedule, [at, token]: Work): string => tickId(name, at, token);
+/** The name of an alarm may be too long for an id. The token keeps that unique. */
+export const idOf = ({ name }: Schedule, [at, token]: Work): string =>
+  tickId(isAlarm(name) ? name.slice(alarmsPrefix.length).slice(0, maxScheduleName).toWellFormed() : name, at, token);
 
 export const openWork = (rows: RowReader, schedule: Schedule): Work[] =>
   schedule.open.filter((work) => stateOfWork(rows, work[2], idOf(schedule, work)).state === 'open');
@@ -94,6 +97,11 @@ export function save(context: RowContext, schedule: Schedule): void {
   const { rows, time } = context;
   const { name } = schedule;
   const payer = payerOf(schedule);
+  // An alarm that will not ring again leaves no row.
+  if (isAlarm(name) && schedule.next === undefined && schedule.queued.length === 0) {
+    remove(context, schedule);
+    return;
+  }
   unplace(context, schedule);
   schedule.version = context.nextToken();
   const at = wakeTime(context, schedule);

@@ -7,23 +7,25 @@ import type { Sent } from '../../protocols/coordination/client/ordering.ts';
 import type { RowReader } from '../../protocols/coordination/machine/rows.ts';
 import { TasksReducer } from '../../protocols/coordination/primitives/tasks/reducer.ts';
 import { JournalReducer } from '../workflows/journal/reducer.ts';
-import { callsQueue, type ShownTick, type Target } from './commands.ts';
+import { isAlarm } from './alarm-names.ts';
+import { alarmsQueue, callsQueue, type ShownTick, type Target } from './commands.ts';
 
 /** The queue of a task, or undefined for a run. */
 export type Place = string | undefined;
 
 const ofCalls = { group: undefined, priority: 0, backoffMs: 1_000 };
 
-export function placeOf(target: Target): Place {
+export function placeOf(schedule: string, target: Target): Place {
   if (target.kind === 'workflow') return undefined;
-  return target.kind === 'queue' ? target.name : callsQueue;
+  if (target.kind === 'queue') return target.name;
+  return isAlarm(schedule) ? alarmsQueue : callsQueue;
 }
 
-export function startCommand(target: Target, id: string, input: Uint8Array): Sent {
+export function startCommand(target: Target, queue: Place, id: string, input: Uint8Array): Sent {
   if (target.kind === 'workflow') return { kind: 'journal.start', id, workflow: target.name, input, generated: true };
   const { group, priority, backoffMs } = target.kind === 'queue' ? target : ofCalls;
   const task = { key: id, input, group, priority, after: [], notBefore: 0, attempts: target.attempts, backoffMs };
-  return { kind: 'tasks.add', queue: placeOf(target), tasks: [task] };
+  return { kind: 'tasks.add', queue, tasks: [task], ...(queue === alarmsQueue && { keep: { doneMs: 0 } }) };
 }
 
 export const cancelCommand = (queue: Place, id: string): Sent =>
@@ -36,6 +38,11 @@ const tasks = new TasksReducer();
 const work = v.object({ state: v.string(), error: v.fallback(v.optional(v.string()), undefined) });
 const run = v.object({ head: work });
 const ends = ['done', 'failed', 'cancelled'] as const;
+
+export function stateOfTask(rows: RowReader, queue: string, key: string): string | undefined {
+  const answer = tasks.query({ kind: 'tasks.get', queue, key }, rows);
+  return answer.ok ? v.parse(v.optional(work), answer.value)?.state : undefined;
+}
 
 export function stateOfWork(rows: RowReader, queue: Place, id: string): Pick<ShownTick, 'state' | 'error'> {
   const answer =

@@ -1,5 +1,6 @@
 /** Builds the supervised agents on the shared entries, the registry and the members' announced capacities. */
 
+import type { MeshAlarms } from '../../agents/alarms/mesh-alarms.ts';
 import { MeshAgents, type MeshAgentsParts } from '../../agents/mesh-agents.ts';
 import type { MeshStreams } from '../../agents/streams/mesh-streams.ts';
 import type { Resumption } from '../../agents/supervision/resumption.ts';
@@ -20,6 +21,7 @@ export interface AgentsParts
   readonly messaging: LocalMessaging;
   readonly membership: Membership & { readonly missing?: number };
   readonly infrastructure: Infrastructure;
+  readonly alarms: MeshAlarms;
   readonly streams: MeshStreams;
   readonly settled: (options?: { readonly gathers?: boolean }) => Promise<void>;
   readonly former: () => readonly FormerFeed[];
@@ -44,8 +46,8 @@ export function agentsOver<Custom>(
     hold: (agent) => messaging.hold(agent),
     messaging,
     features: {
-      membersOf: (context) => ({ streams: parts.streams.of(context) }),
-      belongings: [parts.streams.belongings],
+      membersOf: (context) => ({ alarms: parts.alarms.of(context), streams: parts.streams.of(context) }),
+      belongings: [parts.alarms.belongings, parts.streams.belongings],
     },
     onFailed: (failed) => events.emit('agentFailed', failed),
   });

@@ -1,0 +1,55 @@
+/** Calls that an agent arranges for itself. They outlast its sleep and its process, and wake it. */
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { OneOf, ScheduleTiming } from '../schedules/schedules.ts';
+
+/** When an alarm rings: once with `delayMs` or `at`, and again and again with `everyMs` or `cron`. */
+export type AlarmTiming = OneOf<
+  | { readonly delayMs: number }
+  | {
+      /** A date, or milliseconds since 1970. If it is in the past, the alarm rings at once. */
+      readonly at: Date | number;
+    }
+  | {
+      /** At least 1,000. */
+      readonly everyMs: number;
+    }
+  | {
+      /** As for a schedule. So is `timeZone`. */
+      readonly cron: string;
+      readonly timeZone?: string | undefined;
+    }
+>;
+
+export type AlarmOptions = AlarmTiming & {
+  /** The method to call. Default: the name of the alarm. */
+  readonly method?: string | undefined;
+  /** The message of the call. */
+  readonly input?: unknown;
+  /** How long the call may take, with its wait in the mailbox. Default 900,000: a quarter of an hour. */
+  readonly timeoutMs?: number | undefined;
+};
+
+/** An alarm that has yet to ring. One that was set with `delayMs` has `at`. */
+export type AlarmStatus = ScheduleTiming & {
+  readonly name: string;
+  readonly method: string;
+  /** When it rings next, in milliseconds since 1970. */
+  readonly next: number | undefined;
+};
+
+/** The alarms of one agent. The validators keep them, so all methods reject like other calls to those. */
+export interface AgentAlarms {
+  /**
+   * Sets an alarm, or replaces the one of this name (1 to 100 characters). Once this resolves, the method is called at
+   * least once: again if its process dies, and up to five times in all if it throws. Setting the same `everyMs` or
+   * `cron` again changes nothing. Rejects with `INVALID_ARGUMENT`, and with `NOT_REGISTERED` once `signal` has aborted.
+   *
+   * @example
+   * await alarms.set('remind', { delayMs: 60_000, input: note });
+   */
+  set(name: string, alarm: AlarmOptions, options?: OrderingOptions): Promise<void>;
+  /** Resolves with false if there was no such alarm. A call that is under way goes on. */
+  delete(name: string, options?: OrderingOptions): Promise<boolean>;
+  /** Resolves with the alarms that have yet to ring, by name. */
+  list(options?: OrderingOptions): Promise<AlarmStatus[]>;
+}

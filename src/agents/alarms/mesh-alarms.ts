@@ -1,0 +1,122 @@
+/** The `alarms` of agents. Each is a schedule that calls its agent. */
+import * as v from 'valibot';
+import { checkCall, checked, invalid, wholeFrom } from '../../base/checks/arguments.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { AgentId } from '../../base/value.ts';
+import { understood } from '../../protocols/coordination/client/answers.ts';
+import { orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
+import type { CoordinationTools } from '../../protocols/coordination/client/tools.ts';
+import type { RunContext } from '../agents.ts';
+import type { Belongings } from '../context.ts';
+import { alarmsOf, alarmsUnder, maxAlarmName } from '../schedules/alarm-names.ts';
+import { accepted, maxDelayMs } from '../schedules/commands.ts';
+import { leastAt, storedForm } from '../schedules/definition.ts';
+import { MeshSchedules } from '../schedules/mesh-schedules.ts';
+import type { ScheduleDefinition } from '../schedules/schedules.ts';
+import type { AgentAlarms, AlarmOptions, AlarmStatus } from './alarms.ts';
+
+type Owner = Pick<RunContext, 'id' | 'signal' | 'token'>;
+
+const defaultTimeoutMs = 900_000;
+
+const nameText = `must be text of 1 to ${maxAlarmName} characters`;
+const fits = (name: string): boolean => name.length > 0 && name.length <= maxAlarmName && name.isWellFormed();
+const nameArguments = v.object({ name: v.pipe(v.string(nameText), v.check(fits, nameText)), ...orderingOptions });
+const alarmArgument = v.object({ alarm: v.looseObject({}, 'must be an object such as { delayMs: 60_000 }') });
+/** `storedForm` checks these. */
+const later = v.optional(v.unknown());
+const fields = v.object({
+  delayMs: v.optional(
+    v.pipe(v.number('must be a number of milliseconds'), v.transform(Math.ceil), wholeFrom(0, maxDelayMs)),
+  ),
+  ...{ at: later, everyMs: later, cron: later, timeZone: later, method: later, input: later, timeoutMs: later },
+});
+const timings = ['delayMs', 'at', 'everyMs', 'cron'] as const;
+
+export class MeshAlarms {
+  readonly #tools: CoordinationTools;
+  readonly #schedules: MeshSchedules;
+
+  constructor(tools: CoordinationTools) {
+    this.#tools = tools;
+    this.#schedules = new MeshSchedules(tools);
+  }
+
+  of(owner: Owner): AgentAlarms {
+    return {
+      set: (name, alarm, options) => this.#set(owner, name, alarm, options),
+      delete: (name, options) => this.#delete(owner, name, options),
+      list: (options) => this.#list(owner, options),
+    };
+  }
+
+  readonly belongings: Belongings = {
+    canWake: true,
+    delete: (id, options) => this.#deleteAll(alarmsOf(id), options),
+    deleteAll: async (prefix, options) => void (await this.#deleteAll(alarmsUnder(prefix), options)),
+  };
+
+  async #set(owner: Owner, name: string, alarm: AlarmOptions, options: OrderingOptions | undefined): Promise<void> {
+    checkCall('set', nameArguments, options, { name });
+    checked(alarmArgument, { alarm });
+    const given = checkCall('an alarm', fields, alarm as object);
+    const subject = `The alarm '${name}'`;
+    const [one, two] = timings.filter((timing) => given[timing] !== undefined);
+    if (one === undefined)
+      throw invalid(`${subject} cannot be set`, { delayMs: 'or at or everyMs or cron must be given' });
+    if (two !== undefined) throw invalid(`${subject} cannot be set`, { [two]: `cannot be combined with ${one}` });
+    const { delayMs, method = name, timeoutMs = defaultTimeoutMs, ...rest } = given;
+    const definition = {
+      ...rest,
+      // The validators put the real time in its place, so that this machine's clock does not matter.
+      ...(delayMs !== undefined && { at: leastAt }),
+      ...{ agent: owner.id, method, timeoutMs },
+      // A handler that sets its alarm again is still running then.
+      overlap: one === 'delayMs' || one === 'at' ? 'allow' : 'skip',
+    } as ScheduleDefinition;
+    const stored = await storedForm(subject, definition, this.#tools.clock.wallNow());
+    await this.#send(owner, name, { kind: 'schedules.set', ...stored, delayMs }, options);
+  }
+
+  async #delete(owner: Owner, name: string, options: OrderingOptions | undefined): Promise<boolean> {
+    checkCall('delete', nameArguments, options, { name });
+    return understood(v.boolean(), await this.#send(owner, name, { kind: 'schedules.delete' }, options));
+  }
+
+  async #send<Command extends { readonly kind: string }>(
+    owner: Owner,
+    name: string,
+    command: Command,
+    options: OrderingOptions | undefined,
+  ) {
+    const { id, signal, token } = owner;
+    if (signal.aborted) throw hasEnded(id);
+    const sent = { ...command, name: alarmsOf(id) + name, holder: token === undefined ? undefined : [id, token] };
+    const answer = await this.#tools.client.repeat(sent, options);
+    if (!answer.ok && answer.code === 'GRANT_LOST') throw hasEnded(id);
+    return accepted(answer);
+  }
+
+  async #list({ id }: Owner, options: OrderingOptions | undefined): Promise<AlarmStatus[]> {
+    checkCall('list', v.object(orderingOptions), options);
+    const prefix = alarmsOf(id);
+    return Array.fromAsync(this.#schedules.list({ ...options, prefix }), ({ name, definition, next: [next] }) => {
+      const { cron, timeZone, everyMs, at, method } = definition;
+      const timing = cron !== undefined ? { cron, timeZone } : everyMs === undefined ? { at } : { everyMs };
+      return { name: name.slice(prefix.length), method, next, ...timing } as AlarmStatus;
+    });
+  }
+
+  async #deleteAll(prefix: string, options: OrderingOptions): Promise<boolean> {
+    // Format 5 has no alarms.
+    return (await this.#tools.client.isUpgraded(options)) && (await this.#schedules.deleteAll(prefix, options)) > 0;
+  }
+}
+
+const hasEnded = (agent: AgentId): QuorateError =>
+  new QuorateError(
+    'NOT_REGISTERED',
+    `This instance of '${agent}' has ended, so it cannot change the agent's alarms. Set them in a handler or in the factory, before signal aborts.`,
+    { agent },
+  );

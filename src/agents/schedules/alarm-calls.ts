@@ -1,0 +1,87 @@
+/**
+ * The calls that alarms have started, by the alarm's name. A call outlasts an alarm that rang once or was replaced, and
+ * must still be found when its agent is deleted. Each row goes soon after its task.
+ */
+import type { RowCommandContext, RowContext } from '../../protocols/coordination/machine/row-reducer.ts';
+import { table } from '../../protocols/coordination/machine/rows.ts';
+import { alarmsQueue, alarmsTopic } from './commands.ts';
+import { patienceAfter, payerOf, type Schedule } from './store.ts';
+import { stateOfTask } from './targets.ts';
+
+interface AlarmCall extends Pick<Schedule, 'name' | 'owner'> {
+  /** The key of its task. */
+  readonly id: string;
+  readonly startedAt: number;
+  /** The time of its deadline, whose key is the token. */
+  readonly checkAt: number;
+}
+
+const calls = table<[token: number], AlarmCall>('schedules.call');
+const byName = table<[name: string, token: number]>('schedules.callOf');
+
+const dayMs = 86_400_000;
+/** The most calls that one command withdraws. */
+const maxWithdrawn = 25;
+
+export function noteCall(context: RowContext, { name, owner }: Schedule, token: number, id: string): void {
+  context.rows.put(byName, [name, token], true, payerOf({ owner }));
+  checkIn(context, token, { name, owner, id, startedAt: context.time }, 2_000);
+}
+
+function checkIn(context: RowContext, token: number, call: Omit<AlarmCall, 'checkAt'>, ms: number): void {
+  const checkAt = context.time + ms;
+  context.rows.put(calls, [token], { ...call, checkAt }, payerOf(call));
+  context.schedule({ at: checkAt, key: token, kind: 'timer' }, payerOf(call));
+}
+
+/** Handles the deadline of a call. One that has failed stays with its task, since that can be retried. */
+export function checkCall(context: RowContext, token: number): void {
+  const call = context.rows.get(calls, [token]);
+  if (call === undefined) return;
+  const state = stateOfTask(context.rows, alarmsQueue, call.id);
+  if (state === undefined || state === 'done' || state === 'cancelled') forget(context, token, call);
+  else
+    checkIn(
+      context,
+      token,
+      call,
+      state === 'failed' ? dayMs : patienceAfter(context.time - call.startedAt, 5_000, dayMs),
+    );
+}
+
+function forget({ rows }: RowContext, token: number, { name }: AlarmCall): void {
+  rows.delete(calls, [token]);
+  rows.delete(byName, [name, token]);
+}
+
+/** Withdraws some calls of the alarms whose names start with `prefix`. Returns false if there may be more. */
+export function withdrawAll(context: RowCommandContext, prefix: string): boolean {
+  const tokens: number[] = [];
+  for (const [[name, token]] of context.rows.range(byName, [], { from: [prefix] })) {
+    if (!name.startsWith(prefix) || tokens.push(token) === maxWithdrawn) break;
+  }
+  for (const token of tokens) withdraw(context, token);
+  return tokens.length < maxWithdrawn;
+}
+
+/** Withdraws the latest calls of one alarm, unless they are under way: a handler may delete its own alarm. */
+export function withdrawWaiting(context: RowCommandContext, name: string): boolean {
+  const { rows } = context;
+  const latest = [...rows.range(byName, [name], { reverse: true }).take(maxWithdrawn)].map(([[, token]]) => token);
+  const waiting = latest.filter((token) => {
+    const state = stateOfTask(rows, alarmsQueue, (rows.get(calls, [token]) as AlarmCall).id);
+    return state === 'waiting' || state === 'ready';
+  });
+  for (const token of waiting) withdraw(context, token);
+  return waiting.length > 0;
+}
+
+function withdraw(context: RowCommandContext, token: number): void {
+  const call = context.rows.get(calls, [token]) as AlarmCall;
+  const task = { queue: alarmsQueue, key: call.id };
+  if (stateOfTask(context.rows, alarmsQueue, call.id) === 'running') context.emit(alarmsTopic, call.id);
+  // Neither command is ever refused.
+  for (const kind of ['tasks.cancel', 'tasks.delete']) context.forward({ kind, ...task }, call.owner);
+  context.unschedule({ at: call.checkAt, key: token, kind: 'timer' });
+  forget(context, token, call);
+}
