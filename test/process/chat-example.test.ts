@@ -1,0 +1,79 @@
+/** examples/chat in a real browser, with real processes. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { expect, it, onTestFinished } from 'vitest';
+import { model } from '../../examples/chat/model.ts';
+import { buildForBrowsers } from '../../scripts/build.ts';
+import { execArgv } from '../programs.ts';
+import { chromiumProgram, startBrowser } from './pages.ts';
+
+async function serve(folder: string): Promise<string> {
+  const server = spawn(process.execPath, [...execArgv, join(import.meta.dirname, '../../examples/chat/serve.ts')], {
+    env: { ...process.env, PORT: '0', QUORATE_STATE_DIR: folder },
+    stdio: ['ignore', 'pipe', 'inherit'],
+    detached: true,
+  });
+  const closed = once(server, 'close');
+  onTestFinished(async () => {
+    if (server.exitCode === null) process.kill(-(server.pid as number), 'SIGKILL'); // With its three processes.
+    await closed;
+  });
+  for await (const line of createInterface(server.stdout)) return line.replace('Open ', '');
+  throw new Error('The example ended without an address.');
+}
+
+it.skipIf(chromiumProgram === undefined)('goes on with a chat when the answering process is killed', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-chat-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
+  const [first, second] = ['Who keeps the <b>light</b>? <img src=x> 🕯️', 'And then?'];
+  const [url, browser, , ...answers] = await Promise.all([
+    serve(join(folder, 'state')),
+    startBrowser(),
+    buildForBrowsers(join(folder, 'library')),
+    Array.fromAsync(model([], first)).then((words) => words.join('')),
+    Array.fromAsync(model([{ question: first }], second)).then((words) => words.join('')),
+  ]);
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  page.setDefaultTimeout(120_000);
+  const errors: Error[] = [];
+  page.on('pageerror', (error) => errors.push(error));
+  // The library of these sources, where the example would serve the last build.
+  await page.route('**/quorate/*', (route) =>
+    route.fulfill({ path: join(folder, 'library', basename(route.request().url())) }),
+  );
+  const ask = async (question: string): Promise<void> => {
+    await page.getByLabel('Your question').fill(question);
+    await page.getByText('Send').click();
+    await page.locator('.answer[aria-busy=true]', { hasText: 'You ask' }).waitFor();
+  };
+  const conversation = async (): Promise<string[]> => {
+    await page.locator('#send:enabled').waitFor();
+    return page.locator('.question, .answer').allTextContents();
+  };
+  const answering = page.locator('.answering .kill');
+
+  await page.goto(url);
+  await page.locator('#send:enabled').waitFor();
+  const command = (await answering.textContent()) as string;
+  await ask(first);
+  process.kill(Number(command.replace('kill -9 ', '')), 'SIGKILL');
+  await page.getByText('began this answer again').waitFor();
+  await answering.filter({ hasNotText: command }).waitFor();
+  expect(await conversation()).toEqual([first, answers[0]]);
+
+  // With the page's own button, and a reload while the answer is unfinished.
+  const next = (await answering.textContent()) as string;
+  await ask(second);
+  await answering.dispatchEvent('click');
+  await page.getByText(next).waitFor({ state: 'detached' });
+  await page.reload();
+  const whole = [first, answers[0], second, answers[1]];
+  expect(await conversation()).toEqual(whole);
+  expect(await page.locator('#turns :is(b, img)').count()).toBe(0);
+  expect(errors).toEqual([]);
+});
