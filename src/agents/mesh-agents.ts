@@ -137,6 +137,7 @@ export class MeshAgents implements Agents {
     this.keeper = {
       rulesOf: (id) => this.#rulesOf(id),
       keeps: (id) => supervised.keeps(id),
+      replicasOf: (kind) => supervised.replicasOf(kind),
       awaited: (criteria, exclude) => supervised.awaited(criteria, exclude),
       whenBack: (id, patience) => supervised.whenBack(id, patience),
       wake: (id) => supervised.wake(id),

@@ -197,7 +197,7 @@ export async function assemble<Custom>(
     tools: coordination.tools,
     registry: agents,
     messaging,
-    maxMessageBytes: options.calls.maxMessageBytes,
+    maxMessageBytes: messaging.limits.maxMessageBytes,
     entries: stores.entries,
     former: platform.former,
     settled,

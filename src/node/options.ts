@@ -118,7 +118,7 @@ export interface MeshOptions<Custom = Record<string, Value>> {
     readonly concurrency?: number;
     /** Maximum number of calls queued for one agent. Further calls are rejected. Default 1,024. */
     readonly mailboxSize?: number;
-    /** Maximum encoded size of a message or reply, in bytes. Default 4 MiB. */
+    /** Maximum encoded size of a message or reply, in bytes. Default 64 MiB, and 4 MiB with a node of an earlier release. */
     readonly maxMessageBytes?: number;
   } & Earlier['calls'];
   readonly membership?: {
@@ -274,7 +274,10 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly networkKey: string | undefined;
   readonly allow: readonly NodeId[] | undefined;
   readonly metadata: StandardSchemaV1<unknown, Custom> | undefined;
-  readonly calls: Required<Current<NonNullable<MeshOptions['calls']>, 'calls'>>;
+  readonly calls: Required<Omit<Current<NonNullable<MeshOptions['calls']>, 'calls'>, 'maxMessageBytes'>> & {
+    /** Undefined unless it was given, because its default depends on the peer. */
+    readonly maxMessageBytes?: number | undefined;
+  };
   readonly membership: Required<NonNullable<MeshOptions['membership']>>;
   readonly registry: Required<NonNullable<MeshOptions['registry']>>;
   readonly coordination: ResolvedCoordination;
@@ -374,7 +377,7 @@ const calls = v.object({
   retryBudget: v.optional(numberFrom(0, 1), 0.1),
   concurrency: v.optional(wholeFrom(1, 1_000_000), 64),
   mailboxSize: v.optional(wholeFrom(1, 1_000_000), 1_024),
-  maxMessageBytes: v.optional(wholeFrom(1_024, 64 * 1024 * 1024), 4 * 1024 * 1024),
+  maxMessageBytes: v.optional(wholeFrom(1_024, 64 * 1024 * 1024), () => undefined),
 });
 const membership = v.object({
   liars: v.optional(wholeFrom(0, 4), 1),

@@ -190,11 +190,13 @@ export async function drainAndStop(messaging: LocalMessaging, clock: Clock): Pro
 }
 
 export function messagingLimits(calls: ResolvedOptions['calls']): Partial<MessagingLimits> {
+  const { maxMessageBytes } = calls;
   return {
     defaultTimeoutMs: calls.timeoutMs,
     retryRatio: calls.retryBudget,
     concurrency: calls.concurrency,
     mailboxSize: calls.mailboxSize,
-    maxMessageBytes: calls.maxMessageBytes,
+    // A program that sets it has set it for its nodes of an earlier release too.
+    ...(maxMessageBytes !== undefined && { maxMessageBytes, earlierMessageBytes: maxMessageBytes }),
   };
 }

@@ -1,5 +1,5 @@
 /** The errors of a `Network`, shared by the real and the simulated implementation. */
-import { QuorateError } from '../base/errors.ts';
+import { isQuorateError, QuorateError } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 
 export function stopped(): QuorateError {
@@ -54,6 +54,16 @@ interface ChannelName {
 export function channelEnded({ peer, protocol }: ChannelName, how: string, cause?: unknown): QuorateError {
   const message = `The channel ${protocol} with ${peer} ${how}.`;
   return new QuorateError('PEER_UNREACHABLE', message, { peer, protocol }, { cause });
+}
+
+const unspokenStart = 'it does not speak ';
+
+/** Returns the `why` of `unreachable` for a peer that does not know a protocol. */
+export const unspoken = (protocol: string): string => unspokenStart + protocol;
+
+/** Reports whether `open` failed because the peer does not know the protocol. */
+export function isUnspoken(error: unknown): boolean {
+  return isQuorateError(error, 'PEER_UNREACHABLE') && String(error.data['why']).startsWith(unspokenStart);
 }
 
 /** Returns `PAYLOAD_TOO_LARGE`. `length` is undefined for an inbound frame, of which only the start was read. */

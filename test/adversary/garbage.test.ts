@@ -7,7 +7,13 @@ import { controlProtocol } from '../../src/p2p/detector/frames.ts';
 import { groupProtocol } from '../../src/protocols/coordination/group/frames.ts';
 import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
-import { bulkProtocol, callProtocol, encodeRequest, streamProtocol } from '../../src/protocols/messaging/frames.ts';
+import {
+  callProtocol,
+  earlierBulkProtocol,
+  earlierStreamProtocol,
+  encodeRequest,
+  streamProtocol,
+} from '../../src/protocols/messaging/frames.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
 import { pollUntil } from '../mesh/poll.ts';
 import { Attacker } from './attacker.ts';
@@ -62,8 +68,19 @@ const attacks: readonly Attack[] = [
     deep: requestWith(deep),
     valid: requestWith(encodeValue({ a: [1, 'b'] })),
   },
-  { protocol: bulkProtocol, maxFrame: 4_196_352, deep: requestWith(deep), valid: requestWith(encodeValue({ a: [1] })) },
-  { protocol: streamProtocol, maxFrame: 4_196_352, deep: requestWith(deep), valid: requestWith(encodeValue({ a: 1 })) },
+  // Version 2 has the same frames, and a limit that takes too long to exceed in every round.
+  {
+    protocol: earlierBulkProtocol,
+    maxFrame: 4_196_352,
+    deep: requestWith(deep),
+    valid: requestWith(encodeValue({ a: [1] })),
+  },
+  {
+    protocol: earlierStreamProtocol,
+    maxFrame: 4_196_352,
+    deep: requestWith(deep),
+    valid: requestWith(encodeValue({ a: 1 })),
+  },
 ];
 
 describe('garbage', () => {

@@ -50,7 +50,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['total of the incomplete frames over 64 KiB on one connection, if there are several', 'roomBytes'],
     ['length field of a frame', 'maxHeaderBytes', 'FrameParser'],
     ['frame of any protocol', 'maxFrameLength'],
-    ['bytes waiting to be sent on one stream', 'maxQueuedBytes', 'Libp2pChannel'],
+    ['bytes waiting to be sent on one stream, besides one largest frame', 'maxQueuedBytes', 'Libp2pChannel'],
     ['time to flush the last bytes of a closed stream', 'stuckMs'],
     ['time until the peer closes its side, too', 'halfOpenMs'],
     [
@@ -194,6 +194,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
   ],
   'docs/protocol/calls.md': [
     ['message, reply or stream item (`calls.maxMessageBytes`)', 'maxMessageBytes', 'MessagingLimits'],
+    ['the same in version 1, unless that option is set', 'earlierMessageBytes', 'MessagingLimits'],
     ['header of a frame', 'maxHeaderBytes', 'MessagingLimits'],
     ['frame on the call stream', 'bulkThresholdBytes'],
     ['agent id', 'maxAgentIdBytes'],
@@ -213,6 +214,9 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
   ],
   'docs/protocol/streams.md': [
     ['streams of one peer', 'maxInboundStreamsPerPeer'],
+    ['of those, on network streams of their own, per version', 'maxStreamChannels'],
+    ['streams to all peers', 'maxOutgoingStreams'],
+    ['frames that wait to be sent on lanes', 'maxWaitingBytes', 'SharedChannelHooks'],
     ['stream window', 'streamWindowBytes'],
     ['time that a stream may be without credit', 'streamStallMs'],
     ['time that a stream may be without `open`', 'openingMs'],

@@ -28,7 +28,9 @@ describe('options', () => {
       calls: { timeoutMs: 60_000, retryBudget: 0.1, concurrency: 64, mailboxSize: 1_024 },
       membership: { liars: 1 },
     });
-    expect(Object.values(resolved.calls)).not.toContain(undefined);
+    // The default size of a message depends on the release of the peer.
+    const open = Object.entries(resolved.calls).filter(([, value]) => value === undefined);
+    expect(open.map(([name]) => name)).toEqual(['maxMessageBytes']);
   });
 
   it('names every wrong field in one error', () => {

@@ -273,6 +273,11 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     return [...specs.agents.unsettled].find(({ id }) => isAwaited(id))?.id;
   }
 
+  replicasOf(kind: string): AgentId[] {
+    const { declared } = this.#supervisor.specs.agents;
+    return [...declared].flatMap(({ id, current }) => (current?.spec.kind === kind ? [id] : []));
+  }
+
   whenBack(id: AgentId, patience: Patience): Promise<void> {
     const isBack = (): boolean => {
       if (this.#parts.registry.lookup(id) !== undefined) return true;

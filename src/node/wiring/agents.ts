@@ -52,6 +52,7 @@ export function agentsOver<Custom>(
     onFailed: (failed) => events.emit('agentFailed', failed),
   });
   messaging.kept.keeper = agents.keeper;
+  parts.registry.replicasOf = (kind) => agents.keeper.replicasOf(kind);
   return agents;
 }
 

@@ -12,6 +12,8 @@ import type { Channel, Network } from '../network.ts';
 
 /** Is notified of the outcome of a frame. */
 export interface FrameOwner {
+  /** Asked just before the frame is sent. If it returns false, the frame is dropped without another notice. */
+  maySend?(channel: Channel, bytes: number): boolean;
   /** The frame is being passed to the channel. */
   onSent(channel: Channel): void;
   /** The frame never left this node. */
@@ -61,7 +63,7 @@ export async function reach(
 }
 
 /** For connecting and opening together; a peer that takes longer counts as unreachable. Milliseconds. */
-const openTimeoutMs = 10_000;
+export const openTimeoutMs = 10_000;
 const firstPauseMs = 50;
 const lastPauseMs = 2_000;
 
@@ -196,6 +198,7 @@ export class OutboundChannel {
   }
 
   #give(channel: Channel, frame: Uint8Array, owner: FrameOwner | undefined): void {
+    if (owner?.maySend?.(channel, frame.length) === false) return;
     owner?.onSent(channel);
     if (!channel.send(frame) && !channel.closed) this.#waitUntilDrained(channel);
   }

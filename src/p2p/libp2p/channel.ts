@@ -25,7 +25,10 @@ import type { MuxedStream } from './muxed-stream.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
 const highWaterBytes = 1_048_576;
-/** The channel is aborted above this many queued bytes, which happens only if the caller ignores `send`'s result. */
+/**
+ * The channel is aborted above this many queued bytes besides one largest frame, which happens only if the caller
+ * ignores `send`'s result.
+ */
 const maxQueuedBytes = 67_108_864;
 /** Bytes buffered for a receiver that is paused or not listening yet. Above this, the stream itself is paused. */
 const maxInboxBytes = 262_144;
@@ -186,7 +189,7 @@ export class Libp2pChannel implements Channel {
   }
 
   #abortWhenFlooded(): false {
-    if (this.#bytesInFlight() > maxQueuedBytes) {
+    if (this.#bytesInFlight() > maxQueuedBytes + this.#maxFrameBytes) {
       const message = `More than ${maxQueuedBytes} bytes wait to be sent to ${this.peer}. Wait for drained() when send() returns false.`;
       this.abort(new QuorateError('LIMIT_EXCEEDED', message, { peer: this.peer, protocol: this.protocol }));
     }

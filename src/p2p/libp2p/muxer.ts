@@ -20,7 +20,7 @@ import { ProtocolChoice } from './protocol-choice.ts';
 
 const protocol = '/yamux/1.0.0';
 const headerBytes = 12;
-/** Streams each way. An honest peer has 64 streams of agents at most, and about twenty others. */
+/** Streams each way. An honest peer has 64 for agents at most (further ones share one), and about twenty others. */
 const maxStreams = 128;
 /** Streams with a large window: 8 MiB together. */
 const maxLargeWindows = 8;

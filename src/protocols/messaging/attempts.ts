@@ -16,7 +16,8 @@ import type { CallOptions, CastOptions, StreamOptions } from './call-options.ts'
 import type { AttemptEnd, CallPolicy } from './call-policy.ts';
 import { GuardedStream } from './guarded-stream.ts';
 import type { Invocation } from './invocation.ts';
-import { invitesRetry } from './outcome.ts';
+import type { ReplicaCriteria } from './kept-agents.ts';
+import { invitesRetry, isUndelivered } from './outcome.ts';
 import { Outgoing } from './outgoing.ts';
 import { readTicket } from './receipts.ts';
 
@@ -27,6 +28,8 @@ export interface AttemptsHost {
   readonly budget: RetryBudget;
   /** Throws if the mesh has stopped or the message was cancelled. */
   checkOpen(outgoing: Outgoing): void;
+  /** Returns the criteria that the target stands for, if it means any replica of a kind. */
+  replicas(target: AgentId | Criteria): ReplicaCriteria | undefined;
   /** Returns the best matching agent that has not failed. Throws `NO_MATCH`. */
   choose(criteria: Criteria, options: CastOptions | undefined, failed: readonly AgentId[]): AgentId;
   sendCall(outgoing: Outgoing, resolve: (value: never) => void, reject: (error: QuorateError) => void): void;
@@ -64,6 +67,8 @@ class Answerer {
   attempts = 0;
   /** The breaker's error, once the message has been redirected to a fallback. */
   insteadOf: unknown;
+  /** Whether other replicas are left to try. */
+  hasSubstitutes = false;
   readonly #request: Request;
   readonly #host: AttemptsHost;
 
@@ -103,7 +108,7 @@ export class Attempts {
         this.#host.sendCall(outgoing, succeed, reject);
       });
     // The common case saves a promise, which is a large part of what a closed breaker costs.
-    if (retries === 0 && typeof target === 'string') {
+    if (retries === 0 && typeof target === 'string' && this.#host.replicas(target) === undefined) {
       return this.#once(request, target, true, send, new Answerer(request, this.#host));
     }
     return this.#repeat(request, retries, send);
@@ -138,6 +143,7 @@ export class Attempts {
   ): Promise<Result> {
     const { message, beganAt, options, scope } = request;
     const outgoing = new Outgoing(this.#host.self, agent, message, beganAt, request.deadlineFor(agent), options, scope);
+    outgoing.hasSubstitutes = by.hasSubstitutes;
     let end: AttemptEnd | undefined;
     try {
       this.#host.checkOpen(outgoing);
@@ -168,8 +174,10 @@ export class Attempts {
 
   async #repeat<Result>(request: Request, retries: number, send: Send<Result>): Promise<Result> {
     const by = new Answerer(request, this.#host);
-    const { target, options } = request;
+    const { options } = request;
     const host = this.#host;
+    const replicas = host.replicas(request.target);
+    const target = replicas ?? request.target;
     const failed: AgentId[] = [];
     let lastError: unknown;
     let unknown: QuorateError | undefined;
@@ -181,6 +189,7 @@ export class Attempts {
       } catch (error) {
         throw lastError ?? error;
       }
+      by.hasSubstitutes = unknown === undefined && failed.length + 1 < (replicas?.id.length ?? 0);
       try {
         // After an unknown outcome, only the same agent can deduplicate the key. Another agent would run the call
         // again.
@@ -192,8 +201,9 @@ export class Attempts {
         if (isQuorateError(error, 'UNKNOWN_OUTCOME')) unknown = error;
         lastError = isQuorateError(error, 'HANDLER_FAILED') ? error : (unknown ?? error);
         const mayMove = typeof target !== 'string' && unknown === undefined;
-        if (mayMove && fallbacksOf(error)?.length === 0 && failed.length < maxPassedOver) {
-          // Nothing was sent, so this does not count as an attempt.
+        const isMissed = by.hasSubstitutes && isQuorateError(error) && isUndelivered(error);
+        if (mayMove && (isMissed || fallbacksOf(error)?.length === 0) && failed.length < maxPassedOver) {
+          // No handler saw it, so this does not count as an attempt.
           failed.push(agent);
           agent = undefined;
           continue;

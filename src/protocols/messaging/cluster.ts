@@ -7,16 +7,26 @@ import { QuorateError, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { within } from '../../base/runtime/waiting.ts';
 import type { AgentId } from '../../base/value.ts';
-import { type FrameOwner, reach } from '../../p2p/channels/outbound-channel.ts';
+import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import { Allowances } from '../../p2p/limits/allowance.ts';
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { MemberState, Membership } from '../membership/membership.ts';
 import type { StreamOptions } from './call-options.ts';
+import { messageLimitOn, withEarlierVersions } from './earlier-peers.ts';
 import { FrameReader } from './frame-reader.ts';
-import { bulkProtocol, callProtocol, type Frame, type ReplyHead, streamProtocol } from './frames.ts';
+import {
+  bulkProtocol,
+  callProtocol,
+  earlierBulkProtocol,
+  earlierStreamProtocol,
+  type Frame,
+  type ReplyHead,
+  sharedProtocol,
+  streamProtocol,
+} from './frames.ts';
 import { InboundChannel, type InboundHost } from './inbound.ts';
 import { InboundStream } from './inbound-stream.ts';
-import { maxHeaderBytes } from './limits.ts';
+import { maxHeaderBytes, maxStreamChannels } from './limits.ts';
 import { LocalMessaging, type LocalMessagingOptions, type Located, type MessagingStatus } from './local.ts';
 import { castHere, LocalCall } from './local-calls.ts';
 import { LocalStream } from './local-stream.ts';
@@ -26,6 +36,8 @@ import { PeerLink } from './peer-link.ts';
 import { PeerQuotas } from './peer-quotas.ts';
 import { RemoteCall, type RemoteCallHost } from './remote-call.ts';
 import { RemoteStream } from './remote-stream.ts';
+import { laneHeaderBytes, SharedChannel } from './shared-channel.ts';
+import { StreamChannels } from './stream-channels.ts';
 
 /** Tracks the progress of registry replication, so that a caller can read what the handler of its call wrote. */
 export interface RegistryHeads {
@@ -81,6 +93,10 @@ export class ClusterMessaging extends LocalMessaging {
   readonly #inbound = new Set<InboundChannel>();
   readonly #inboundStreams = new Set<InboundStream>();
   readonly #streams = new Set<RemoteStream<unknown>>();
+  /** Counts `#streams` by the peer that each went to first. */
+  readonly #streamsTo: PeerQuotas;
+  readonly #streamChannels = new Map<NodeId, StreamChannels>();
+  readonly #network: Pick<Network, 'open'>;
   readonly #callHost: RemoteCallHost;
   readonly #inboundHost: InboundHost;
   readonly #stopListening: () => void;
@@ -95,6 +111,8 @@ export class ClusterMessaging extends LocalMessaging {
     this.#options = options;
     this.#strays = new Allowances(this.clock, straysPerSecond, this.limits.maxOutgoingCallsPerPeer);
     this.#memory = new PeerQuotas(this.limits.maxInboundBytesPerPeer);
+    this.#streamsTo = new PeerQuotas(this.limits.maxInboundStreamsPerPeer);
+    this.#network = withEarlierVersions(options.network);
     this.#reader = new FrameReader(this.clock, (agent) => this.dispatcher.has(agent));
     this.#callHost = this.#makeCallHost();
     this.#inboundHost = this.#makeInboundHost();
@@ -170,10 +188,8 @@ export class ClusterMessaging extends LocalMessaging {
     outgoing: Outgoing,
     options: StreamOptions,
   ): AsyncIterator<Item> {
-    // Check the peer's limit here. Above it, the peer would reset the channel without giving a reason.
-    let toPeer = 0;
-    for (const { peer } of this.#streams) if (peer === record.node) toPeer += 1;
-    if (this.#streams.size >= this.limits.maxOutgoingStreams || toPeer >= this.limits.maxInboundStreamsPerPeer) {
+    const toPeer = this.#streamsTo.of(record.node);
+    if (this.#streams.size >= this.limits.maxOutgoingStreams || toPeer.left < 1) {
       throw rejected(outgoing.agent, 'stream-limit', { node: record.node });
     }
     const itemTimeoutMs = this.timeoutFor(outgoing.agent, options);
@@ -186,19 +202,38 @@ export class ClusterMessaging extends LocalMessaging {
       memory: this.#memory.of(record.node),
       reader: this.#reader,
       clock: this.clock,
-      open: (peer, signal) => reach({ ...this.#options, peer, protocol: streamProtocol }, signal),
+      open: (peer, signal) => this.#channelsTo(peer).open(outgoing.agent, signal),
       follow: (from, hint) => this.#whereTo(outgoing.agent, from, hint),
       openHere: () =>
         this.dispatcher.has(outgoing.agent)
           ? new LocalStream(this.dispatcher, outgoing, options, itemTimeoutMs)
           : undefined,
       onMalformed: (channel, reason) => this.#onMalformed(channel.peer, channel, reason),
-      onEnded: () => void this.#streams.delete(stream as RemoteStream<unknown>),
+      onEnded: () => {
+        this.#streams.delete(stream as RemoteStream<unknown>);
+        toPeer.free(1);
+      },
       onError: (error) => this.onError(error, `stream to agent ${outgoing.agent}`),
     });
     this.#streams.add(stream as RemoteStream<unknown>);
+    toPeer.take(1);
     void stream.start();
     return stream;
+  }
+
+  #channelsTo(peer: NodeId): StreamChannels {
+    let channels = this.#streamChannels.get(peer);
+    if (channels === undefined) {
+      channels = new StreamChannels({
+        peer,
+        network: this.#network,
+        clock: this.clock,
+        ensureConnected: this.#options.ensureConnected,
+        onMalformed: (from, channel, reason) => this.#onMalformed(from, channel, reason),
+      });
+      this.#streamChannels.set(peer, channels);
+    }
+    return channels;
   }
 
   #link(peer: NodeId): PeerLink {
@@ -206,7 +241,7 @@ export class ClusterMessaging extends LocalMessaging {
     if (link === undefined) {
       link = new PeerLink({
         peer,
-        network: this.#options.network,
+        network: this.#network,
         clock: this.clock,
         limits: this.limits,
         reader: this.#reader,
@@ -237,6 +272,7 @@ export class ClusterMessaging extends LocalMessaging {
       memory: this.#memory,
       reader: this.#reader,
       calls: new PeerQuotas(this.limits.maxInboundCallsPerPeer),
+      streams: new PeerQuotas(this.limits.maxInboundStreamsPerPeer),
       dispatcher: this.dispatcher,
       now: () => this.clock.now(),
       whereIs: (agent) => {
@@ -267,14 +303,23 @@ export class ClusterMessaging extends LocalMessaging {
       });
       this.#inbound.add(inbound);
     };
-    this.#handle(callProtocol, limits.bulkThresholdBytes, 2, onCalls);
-    this.#handle(bulkProtocol, limits.maxMessageBytes, 2, onCalls);
-    this.#handle(streamProtocol, limits.maxMessageBytes, limits.maxInboundStreamsPerPeer, (channel) => {
+    const onStream = (channel: Channel): void => {
       const stream: InboundStream = new InboundStream(this.#inboundHost, channel, this.clock, () => {
         this.#inboundStreams.delete(stream);
       });
       this.#inboundStreams.add(stream);
-    });
+    };
+    this.#handle(callProtocol, limits.bulkThresholdBytes, 2, onCalls);
+    for (const protocol of [bulkProtocol, earlierBulkProtocol])
+      this.#handle(protocol, messageLimitOn(protocol, limits), 2, onCalls);
+    for (const protocol of [streamProtocol, earlierStreamProtocol])
+      this.#handle(protocol, messageLimitOn(protocol, limits), maxStreamChannels, onStream);
+    this.#handle(sharedProtocol, limits.maxMessageBytes + laneHeaderBytes, 2, (channel) =>
+      new SharedChannel(channel.peer, {
+        onLane: (lane) => (this.stopped ? lane.abort(stopped()) : onStream(lane)),
+        onMalformed: (on, reason) => this.#onMalformed(on.peer, on, reason),
+      }).use(channel),
+    );
   }
 
   #handle(protocol: string, maxBytes: number, maxInboundPerPeer: number, onChannel: (channel: Channel) => void): void {
@@ -346,6 +391,7 @@ export class ClusterMessaging extends LocalMessaging {
       this.#links.get(peer)?.abort(reason);
       for (const stream of [...this.#streams]) if (stream.peer === peer) stream.onPeerGone('unreachable', reason);
     }
+    for (const [id, channels] of this.#streamChannels) if (channels.isUnused) this.#streamChannels.delete(id);
     // Check all links: those of nodes that left earlier may still have had calls in flight at the time.
     for (const [id, link] of this.#links) {
       if (link.size === 0 && (id === peer || !this.#isLive(id))) this.#links.delete(id);

@@ -2,7 +2,7 @@
  * The wire format of messaging. All numbers are big-endian. `text` is UTF-8 with a 16-bit length prefix. `value` is one
  * CBOR item (see `PayloadWriter`) that fills the rest of the frame.
  *
- * On `/quorate/call/1` and, for frames above `bulkThresholdBytes`, `/quorate/bulk/1`, opened by the caller:
+ * On `/quorate/call/1` and, for frames above `bulkThresholdBytes`, `/quorate/bulk/2`, opened by the caller:
  *
  * | type | from | fields after the type byte |
  * |---|---|---|
@@ -17,7 +17,8 @@
  * A reply or error that is too large for the request's channel is sent on the replying node's own bulk channel. Ids are
  * scoped to the pair of nodes and the direction of the request.
  *
- * On `/quorate/stream/1` there is one channel per stream. After `open`, both directions work the same way:
+ * Each stream has a channel of `/quorate/stream/2`, or a lane (shared-channel.ts).
+ * After `open`, both directions work the same way:
  *
  * | 16 open | opener | remaining ms u32 (all ones: no limit), credit u32, then as request from its flags on |
  * | 17 item | either | value; costs `itemCost` of the credit its receiver gave |
@@ -43,8 +44,12 @@ import { maxAgentIdBytes, maxHeaderBytes, maxKeyBytes, maxMethodBytes, maxTraceB
 import { wireCodes } from './outcome.ts';
 
 export const callProtocol = '/quorate/call/1';
-export const bulkProtocol = '/quorate/bulk/1';
-export const streamProtocol = '/quorate/stream/1';
+export const bulkProtocol = '/quorate/bulk/2';
+export const streamProtocol = '/quorate/stream/2';
+export const sharedProtocol = '/quorate/lanes/1';
+/** The same frames as in version 2, with lower limits (earlier-peers.ts). */
+export const earlierBulkProtocol = '/quorate/bulk/1';
+export const earlierStreamProtocol = '/quorate/stream/1';
 
 export const frameType = {
   request: 1,

@@ -33,6 +33,8 @@ export interface InboundStreamHost {
   readonly reader: FrameReader;
   /** The memory quota of each peer. It counts the estimated size of decoded messages, not their size on the wire. */
   readonly memory: PeerQuotas;
+  /** Each peer's quota of open streams. */
+  readonly streams: PeerQuotas;
   now(): number;
   /** Returns the node on which an agent runs, if that node is known and is not this one. */
   whereIs(agent: AgentId): NodeId | undefined;
@@ -51,6 +53,8 @@ export class InboundStream {
   #run: StreamRun | undefined;
   /** The memory charged for the opening message. */
   #heldBytes = 0;
+  /** Set while the stream counts against its peer's quota. */
+  #place: Quota | undefined;
   #isOver = false;
 
   constructor(host: InboundStreamHost, channel: Channel, clock: Clock, onClosed: () => void) {
@@ -59,7 +63,7 @@ export class InboundStream {
     this.#onClosed = onClosed;
     this.#memory = host.memory.of(channel.peer);
     const { limits } = host;
-    this.#pump = new ItemPump(channel, clock, limits.streamStallMs, limits.maxMessageBytes);
+    this.#pump = new ItemPump(channel, clock, limits);
     this.#input = new ItemReader(limits.streamWindowBytes, this.#memory, (bytes) =>
       this.#send(encodeCredit(frameType.credit, bytes)),
     );
@@ -153,6 +157,12 @@ export class InboundStream {
       }
       return;
     }
+    const place = this.#host.streams.of(this.channel.peer);
+    if (!place.take(1)) {
+      this.fail(rejected(frame.agent, 'stream-limit', { node: this.#host.self }));
+      return;
+    }
+    this.#place = place;
     if (!dispatcher.takeMemory(this.#memory, frame, this.channel.peer)) {
       this.fail(rejected(frame.agent, 'overloaded', { node: this.#host.self }));
       return;
@@ -178,6 +188,7 @@ export class InboundStream {
   #onClose(): void {
     this.#opening.cancel();
     this.#pump.stop();
+    this.#leavePlace();
     const run = this.#run;
     if (run !== undefined) {
       this.#input.onEnd(unknownOutcome(run.agent, 'connection-lost'));
@@ -196,7 +207,13 @@ export class InboundStream {
     if (!this.channel.closed) this.channel.send(frame);
   }
 
+  #leavePlace(): void {
+    this.#place?.free(1);
+    this.#place = undefined;
+  }
+
   #close(): void {
+    this.#leavePlace();
     this.channel.close().catch((error: unknown) => this.#host.dispatcher.report(error, this.#run?.agent ?? ''));
   }
 

@@ -8,6 +8,7 @@ import type { Value } from '../../base/value.ts';
 import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { via } from './caller.ts';
+import { tooLargeOn } from './earlier-peers.ts';
 import {
   callProtocol,
   drainingFrame,
@@ -69,13 +70,24 @@ export class InboundChannel {
   answer(frame: Uint8Array, invocation: InboundInvocation): void {
     if (this.channel.closed) return;
     const { limits } = this.#host;
-    if (frame.length <= limits.bulkThresholdBytes || this.channel.protocol !== callProtocol) {
+    if (frame.length <= limits.bulkThresholdBytes) {
       this.#send(frame);
+      return;
+    }
+    const maySend = (channel: Channel, bytes: number): boolean => {
+      const { id, agent, method } = invocation;
+      const error = tooLargeOn(channel, bytes, limits);
+      if (error !== undefined) this.#send(encodeError(id, undefined, handlerFailed(agent, method, error)));
+      return error === undefined;
+    };
+    // Large replies must not pile up on a congested channel: it would be aborted, with all its calls.
+    if (this.channel.protocol !== callProtocol && !this.#paused) {
+      if (maySend(this.channel, frame.length)) this.#send(frame);
       return;
     }
     const lost = (): void =>
       this.#send(encodeError(invocation.id, undefined, unknownOutcome(invocation.agent, 'reply-lost')));
-    const owner: FrameOwner = { onSent: () => undefined, onUndelivered: lost };
+    const owner: FrameOwner = { maySend, onSent: () => undefined, onUndelivered: lost };
     if (!this.#host.sendBulk(this.channel.peer, frame, owner)) lost();
   }
 

@@ -7,12 +7,15 @@ import { isQuorateError, type QuorateError } from '../../base/errors.ts';
 import { type Clock, pause } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
+import { kindOfReplicas } from '../registry/tools.ts';
 import type { KindRules } from './limits.ts';
 import { givenUp, isUndelivered, notBack, notDelivered } from './outcome.ts';
 import { linkCancellation, type Outgoing } from './outgoing.ts';
 
 export interface AgentKeeper {
   rulesOf(agent: AgentId): KindRules | undefined;
+  /** Returns the agents that a kind declares with `count`, `perZone` or `onEveryNode`. */
+  replicasOf(kind: string): readonly AgentId[];
   /** Reports whether the mesh keeps the agent running. */
   keeps(agent: AgentId): boolean;
   /**
@@ -37,6 +40,8 @@ export interface KeptAgentsHost {
   readonly checkOpen: (outgoing: Outgoing) => void;
 }
 
+export type ReplicaCriteria = { readonly kind: string; readonly id: readonly AgentId[] };
+
 /** Delay before a message is resent, in milliseconds. */
 export const againMs = 50;
 
@@ -47,6 +52,14 @@ export class KeptAgents {
 
   constructor(host: KeptAgentsHost) {
     this.#host = host;
+  }
+
+  /** Returns the criteria that an id stands for, if it is that of any replica of a kind. */
+  replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
+    const kind = typeof target === 'string' ? kindOfReplicas(target) : undefined;
+    const id = kind === undefined ? undefined : this.keeper?.replicasOf(kind);
+    if (kind === undefined || !id?.length || this.#host.isRegistered(target as AgentId)) return undefined;
+    return { kind, id };
   }
 
   /** Returns a promise that resolves when the agent runs again, or undefined if there is no need to wait. */
@@ -95,7 +108,7 @@ export class KeptAgents {
    * message was not delivered because the agent's node was just lost or has just released the agent.
    */
   orAgain(outgoing: Outgoing, again: () => void, reject: (error: QuorateError) => void): (error: QuorateError) => void {
-    if (this.keeper === undefined) return reject;
+    if (this.keeper === undefined || outgoing.hasSubstitutes) return reject;
     const { clock, checkOpen } = this.#host;
     return (error) => {
       const isLate = clock.now() + againMs >= outgoing.deadlineAt;

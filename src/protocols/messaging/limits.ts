@@ -24,11 +24,16 @@ export interface MessagingLimits {
   readonly mailboxSize: number;
   /** Encoded size of one message, reply or stream item, in bytes. Larger data must be streamed. */
   readonly maxMessageBytes: number;
+  /** The same with a peer of an earlier release. */
+  readonly earlierMessageBytes: number;
   /** Larger frames use a separate channel, so that small calls do not queue behind them. 16 KiB is one TLS record. */
   readonly bulkThresholdBytes: number;
   /** Calls in flight to one peer, at most 65,535. Further ones are `REJECTED` with reason `overloaded`. */
   readonly maxOutgoingCallsPerPeer: number;
-  /** Bytes queued for one peer that is not reading. Further calls are `REJECTED` with reason `overloaded`. */
+  /**
+   * Bytes queued for one peer that is not reading. Further calls are `REJECTED` with reason `overloaded`. Large frames
+   * have a queue of their own, which holds at least two of the largest.
+   */
   readonly maxOutgoingBytesPerPeer: number;
   /** Queued and running calls from one peer. Further ones are rejected, so that no peer can monopolize a node. */
   readonly maxInboundCallsPerPeer: number;
@@ -67,14 +72,15 @@ export const defaultMessagingLimits: MessagingLimits = {
   castTimeoutMs: 60_000,
   concurrency: 64,
   mailboxSize: 1_024,
-  maxMessageBytes: 4 * 1024 * 1024,
+  maxMessageBytes: 64 * 1024 * 1024,
+  earlierMessageBytes: 4 * 1024 * 1024,
   bulkThresholdBytes: 16 * 1024,
   maxOutgoingCallsPerPeer: 8_192,
   maxOutgoingBytesPerPeer: 32 * 1024 * 1024,
   maxInboundCallsPerPeer: 4_096,
   maxInboundBytesPerPeer: 128 * 1024 * 1024,
-  maxInboundStreamsPerPeer: 64,
-  maxOutgoingStreams: 1_024,
+  maxInboundStreamsPerPeer: 8_192,
+  maxOutgoingStreams: 65_536,
   streamWindowBytes: 256 * 1024,
   streamStallMs: 120_000,
   dedupMs: 300_000,
@@ -87,6 +93,8 @@ export const defaultMessagingLimits: MessagingLimits = {
   maxMoves: 2,
 };
 
+/** Streams from one peer that may have a channel of their own. Earlier releases accept no others. */
+export const maxStreamChannels = 64;
 /** The longest allowed timeout, about 24 days. It must fit into a 32-bit field of milliseconds. */
 export const maxTimeoutMs = 0x7fff_ffff;
 /** Maximum lengths, in bytes of UTF-8. */

@@ -25,7 +25,7 @@ import type { CallPolicy } from './call-policy.ts';
 import { clientSpan, serverSpan, tracedStream, withTrace } from './call-spans.ts';
 import { Dispatcher, type MailboxProgress } from './dispatcher.ts';
 import type { Invocation } from './invocation.ts';
-import { KeptAgents } from './kept-agents.ts';
+import { KeptAgents, type ReplicaCriteria } from './kept-agents.ts';
 import { type AgentLimits, defaultMessagingLimits, type MessagingLimits } from './limits.ts';
 import { type Letter, Lines } from './lines.ts';
 import { castHere, LocalCall } from './local-calls.ts';
@@ -310,6 +310,10 @@ export class LocalMessaging implements Messaging {
   readonly #kindOf = (agent: AgentId): string | undefined =>
     this.stopped ? undefined : this.registry.lookup(agent)?.kind;
 
+  #replicas(target: AgentId | Criteria): ReplicaCriteria | undefined {
+    return this.stopped ? undefined : this.kept.replicas(target);
+  }
+
   #callFrom<Reply>(
     scope: Invocation | undefined,
     target: AgentId | Criteria,
@@ -328,7 +332,8 @@ export class LocalMessaging implements Messaging {
     givenOptions: CallOptions | undefined,
     soughtAt?: number,
   ): Promise<Reply> {
-    const isDirect = this.#attempts.policy === undefined && typeof givenTarget === 'string' && isPlain(givenOptions);
+    const isOneAgent = typeof givenTarget === 'string' && this.#replicas(givenTarget) === undefined;
+    const isDirect = this.#attempts.policy === undefined && isOneAgent && isPlain(givenOptions);
     let message = given;
     let target = givenTarget;
     let options = givenOptions;
@@ -436,7 +441,7 @@ export class LocalMessaging implements Messaging {
   ): Promise<Result> {
     const beganAt = this.clock.now();
     const isOfMesh = (options?.resolve?.scope ?? 'cluster') === 'cluster';
-    const sought = isOfMesh && !this.stopped ? this.#seek(target) : undefined;
+    const sought = isOfMesh && !this.stopped ? this.#seek(this.#replicas(target) ?? target) : undefined;
     if (sought === undefined) return send(beganAt);
     const { signal, timeoutMs = this.limits.defaultTimeoutMs } = options ?? {};
     await untilAborted(within(this.clock, timeoutMs, sought), signal).catch((error: unknown) => {
@@ -578,6 +583,7 @@ export class LocalMessaging implements Messaging {
       rng: this.rng,
       budget: this.#budget,
       checkOpen: (outgoing) => this.#checkOpen(outgoing),
+      replicas: (target) => this.#replicas(target),
       choose: (criteria, options, failed) => this.#choose(criteria, options, failed),
       sendCall: (outgoing, resolve, reject) => this.#sendCall(outgoing, resolve, reject),
       sendCast: (outgoing) => this.#sendCast(outgoing),

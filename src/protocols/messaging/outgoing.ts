@@ -17,6 +17,8 @@ export class Outgoing implements TimedHeader {
   readonly callerNode: CallerNode;
   /** True if this node only forwards a message that another node wrote. */
   isForwarded = false;
+  /** True if another replica can take the message, so that it need not wait for an agent that has just been lost. */
+  hasSubstitutes = false;
   /** Set by `Lines`, like `turn`. */
   claim: number | undefined = undefined;
   turn = 0;

@@ -14,7 +14,7 @@ import { type FrameOwner, OutboundChannel } from '../../p2p/channels/outbound-ch
 import type { Channel, Network } from '../../p2p/network.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { bulkProtocol, callProtocol, encodeCancel, type Frame, frameType, type ReplyHead } from './frames.ts';
-import type { MessagingLimits } from './limits.ts';
+import { type MessagingLimits, maxHeaderBytes } from './limits.ts';
 
 /** A call in flight, as the link sees it. */
 export interface LinkedCall extends FrameOwner {
@@ -67,8 +67,9 @@ export class PeerLink {
   constructor(options: PeerLinkOptions) {
     this.peer = options.peer;
     this.#options = options;
-    this.call = this.#outbound(callProtocol);
-    this.bulk = this.#outbound(bulkProtocol);
+    const { maxOutgoingBytesPerPeer, maxMessageBytes } = options.limits;
+    this.call = this.#outbound(callProtocol, maxOutgoingBytesPerPeer);
+    this.bulk = this.#outbound(bulkProtocol, Math.max(maxOutgoingBytesPerPeer, 2 * (maxMessageBytes + maxHeaderBytes)));
   }
 
   /** The number of calls in flight. */
@@ -192,15 +193,15 @@ export class PeerLink {
     return undefined;
   }
 
-  #outbound(protocol: string): OutboundChannel {
-    const { peer, network, clock, limits, reader, ensureConnected } = this.#options;
+  #outbound(protocol: string, maxQueuedBytes: number): OutboundChannel {
+    const { peer, network, clock, reader, ensureConnected } = this.#options;
     return new OutboundChannel({
       peer,
       protocol,
       network,
       clock,
       ensureConnected,
-      maxQueuedBytes: limits.maxOutgoingBytesPerPeer,
+      maxQueuedBytes,
       drops: 'new',
       onFrame: (bytes, channel) => {
         const frame = reader.read(channel, bytes);

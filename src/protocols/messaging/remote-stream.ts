@@ -5,6 +5,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
+import { tooLargeOn } from './earlier-peers.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { encodeCredit, encodeFailed, encodeOpen, endFrame, frameType } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
@@ -99,13 +100,15 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
         return;
       }
       this.#channel = channel;
+      const tooLarge = tooLargeOn(channel, frame.length, limits);
+      if (tooLarge !== undefined) throw tooLarge;
       channel.listen({
         onFrame: (bytes) => this.#onFrame(channel, bytes),
         onClose: (error) => this.#onClose(channel, error),
       });
       channel.send(frame);
     } catch (error) {
-      const own = isQuorateError(error, 'PAYLOAD_TOO_LARGE') || isQuorateError(error, 'UNSUPPORTED_VALUE');
+      const own = isQuorateError(error) && ['PAYLOAD_TOO_LARGE', 'UNSUPPORTED_VALUE', 'REJECTED'].includes(error.code);
       const failure = own ? error : notDelivered(outgoing.agent, 'unreachable', this.#peer, error);
       this.#fail(failure, failure);
     }
@@ -191,7 +194,7 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
       return;
     }
     const { clock, limits, input } = this.#options;
-    this.#pump = new ItemPump(channel, clock, limits.streamStallMs, limits.maxMessageBytes);
+    this.#pump = new ItemPump(channel, clock, limits);
     if (!this.#pump.onCredit(credit)) {
       this.#malformed(channel, 'too much credit');
       return;

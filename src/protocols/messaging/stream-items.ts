@@ -4,7 +4,9 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
+import { tooLargeOn } from './earlier-peers.ts';
 import { encodeItem, type Frame, itemCost } from './frames.ts';
+import type { MessagingLimits } from './limits.ts';
 import type { Quota } from './peer-quotas.ts';
 import { ReceiveWindow, SendCredit } from './stream-flow.ts';
 
@@ -152,18 +154,16 @@ export type PumpEnd =
 export class ItemPump {
   readonly #channel: Channel;
   readonly #clock: Clock;
-  readonly #stallMs: number;
-  readonly #maxBytes: number;
+  readonly #limits: MessagingLimits;
   readonly #credit = new SendCredit();
   #wake: (() => void) | undefined;
   #stopped = false;
   #iterator: AsyncIterator<unknown> | undefined;
 
-  constructor(channel: Channel, clock: Clock, stallMs: number, maxBytes: number) {
+  constructor(channel: Channel, clock: Clock, limits: MessagingLimits) {
     this.#channel = channel;
     this.#clock = clock;
-    this.#stallMs = stallMs;
-    this.#maxBytes = maxBytes;
+    this.#limits = limits;
   }
 
   /** Adds credit. Returns false if the peer grants more than the protocol allows. */
@@ -202,7 +202,9 @@ export class ItemPump {
       if (result.done === true) return { kind: 'done' };
       let frame: Uint8Array;
       try {
-        frame = encodeItem(result.value, this.#maxBytes);
+        frame = encodeItem(result.value, this.#limits.maxMessageBytes);
+        const tooLarge = tooLargeOn(this.#channel, frame.length, this.#limits);
+        if (tooLarge !== undefined) throw tooLarge;
       } catch (error) {
         await iterator.return?.();
         return { kind: 'threw', error };
@@ -219,7 +221,7 @@ export class ItemPump {
     while (!this.#credit.open && !this.#stopped && !this.#channel.closed && !stalled) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
-        timer ??= this.#clock.after(this.#stallMs, () => {
+        timer ??= this.#clock.after(this.#limits.streamStallMs, () => {
           stalled = true;
           this.#wake?.();
         });

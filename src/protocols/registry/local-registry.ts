@@ -38,7 +38,7 @@ import type {
   RegistryEvent,
 } from './registry.ts';
 import { Strategies } from './strategies.ts';
-import { type AgentTool, toolsOf } from './tools.ts';
+import { type AgentTool, type Replicas, toolsOf } from './tools.ts';
 import { WatchCursor } from './watch.ts';
 import { type Applied, asCustom, type RecordSink, Writes } from './writes.ts';
 
@@ -291,8 +291,15 @@ export class LocalRegistry<Custom = Record<string, Value>> implements Registry<C
     return this.view.count(this.#tests(criteria, options?.scope));
   }
 
+  /** Set by the supervised agents, which alone know what their kinds declare. */
+  replicasOf: Replicas['of'] = () => [];
+
   tools(criteria?: Criteria, options?: QueryOptions): AgentTool[] {
-    return toolsOf(this.query(criteria, options));
+    const records = this.query(criteria, options);
+    const fields = this.#tests(criteria, options?.scope).map(({ path }) => path[0]);
+    if (fields.includes('id')) return toolsOf(records);
+    const areAlike = !fields.some((field) => field === 'node' || field === 'zone' || field === 'version');
+    return toolsOf(records, { of: this.replicasOf, areAlike });
   }
 
   resolve(target: AgentId | Criteria, options: ResolveOptions<Custom> = {}): AgentRecord<Custom> | undefined {

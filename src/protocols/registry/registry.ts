@@ -140,7 +140,8 @@ export interface Registry<Custom = Record<string, Value>> {
   count(criteria?: Criteria, options?: Pick<QueryOptions, 'scope'>): number;
   /**
    * Returns the methods of all matching agents as tools for an LLM. It includes the methods that are described in the
-   * metadata, and function handlers that have an `input` schema. Throws like `query`.
+   * metadata, and function handlers that have an `input` schema. The replicas of a kind (`count`, `perZone`,
+   * `onEveryNode`) share their tools, unless the criteria name an `id`. Throws like `query`.
    *
    * @example
    * const tools = mesh.registry.tools({ capabilities: 'research' });

@@ -7,28 +7,48 @@ import type { AgentRecord, JsonSchema } from '../../crdt/registry/record.ts';
 export interface AgentTool {
   /**
    * A name that LLM APIs accept: 1 to 64 characters of `a-z A-Z 0-9 _ -`, unique within its list. For example,
-   * `ada_ask` for the method `ask` of `ada`.
+   * `ada_ask` for the method `ask` of `ada`. The replicas of a kind share one tool, which is named after the kind.
    */
   readonly name: string;
   /** The description of the agent, followed on a new line by that of the method. */
   readonly description: string;
   readonly inputSchema: JsonSchema & { readonly type: 'object' };
-  /** The agent to call. Pass `method` as the `method` option of the call. */
+  /** The agent to call, or `KIND@*` for any of its replicas. Pass `method` as the `method` option of the call. */
   readonly agent: AgentId;
   readonly method: string;
 }
 
 const maxNameLength = 64;
 
+const anyReplica = '@*';
+
+/** Returns the kind if the id stands for any of its replicas. */
+export const kindOfReplicas = (id: AgentId): string | undefined =>
+  id.endsWith(anyReplica) ? id.slice(0, -anyReplica.length) : undefined;
+
+export interface Replicas {
+  /** Returns the agents that a kind declares with `count`, `perZone` or `onEveryNode`. */
+  readonly of: (kind: string) => readonly AgentId[];
+  /** False if the caller has chosen among them, so that a call must go to one of the given records. */
+  readonly areAlike: boolean;
+}
+
 /** Returns the tools of these agents. It omits methods whose input is not an object, because LLMs send only objects. */
-export function toolsOf(records: readonly AgentRecord<unknown>[]): AgentTool[] {
+export function toolsOf(records: readonly AgentRecord<unknown>[], replicas?: Replicas): AgentTool[] {
   const tools = new Map<string, AgentTool>();
-  for (const { id: agent, description: ofAgent, inputSchema: ofFunction, methods } of records) {
+  /** The replicas of each kind, and the methods that have a tool already. */
+  const kinds = new Map<string, { readonly ids: ReadonlySet<AgentId>; readonly offered: Set<string> }>();
+  for (const { id, kind = '', description: ofAgent, inputSchema: ofFunction, methods } of records) {
+    const group = kinds.get(kind) ?? { ids: new Set(replicas?.of(kind)), offered: new Set() };
+    kinds.set(kind, group);
+    const isReplica = group.ids.has(id);
+    const agent = isReplica && replicas?.areAlike === true ? kind + anyReplica : id;
     const described = ofFunction === undefined ? methods : { '': { inputSchema: ofFunction }, ...methods };
     for (const [method, { description: ofMethod, inputSchema }] of Object.entries(described)) {
       const schema = { type: 'object', ...inputSchema } as AgentTool['inputSchema'];
-      if (schema.type !== 'object') continue;
-      const name = nameOf(agent, method, tools);
+      if (schema.type !== 'object' || (isReplica && group.offered.has(method))) continue;
+      if (isReplica) group.offered.add(method);
+      const name = nameOf(isReplica ? kind : id, method, tools);
       const description = [ofAgent, ofMethod].filter((text) => text !== undefined).join('\n');
       tools.set(name, { name, description, inputSchema: schema, agent, method });
     }

@@ -63,7 +63,7 @@ async function open(from: MemoryNode, protocol: string) {
 }
 
 describe('a hostile peer', () => {
-  test.each(['/quorate/call/1', '/quorate/bulk/1', '/quorate/stream/1'])(
+  test.each(['/quorate/call/1', '/quorate/bulk/2', '/quorate/stream/2'])(
     'garbage on %s ends that channel and is counted',
     async (protocol) => {
       const { victim, attacker } = victimAndAttacker();
@@ -82,7 +82,7 @@ describe('a hostile peer', () => {
     },
   );
 
-  test.each(['/quorate/call/1', '/quorate/bulk/1', '/quorate/stream/1'])(
+  test.each(['/quorate/call/1', '/quorate/bulk/2', '/quorate/stream/2'])(
     'a channel of %s that was reset before it was handed over leaves nothing behind',
     (protocol) => {
       const { victim, attacker } = victimAndAttacker();
@@ -110,8 +110,8 @@ describe('a hostile peer', () => {
       ['/quorate/call/1', encodeItem(1, limit)],
       ['/quorate/call/1', Uint8Array.of(7)],
       ['/quorate/call/1', request, request], // one id twice
-      ['/quorate/stream/1', encodeCredit(20, 1)], // before it opens
-      ['/quorate/stream/1', encodeOpen('agent', plain, 1_000, 0xffff_ffff, 1, limit)], // absurd credit
+      ['/quorate/stream/2', encodeCredit(20, 1)], // before it opens
+      ['/quorate/stream/2', encodeOpen('agent', plain, 1_000, 0xffff_ffff, 1, limit)], // absurd credit
     ] as const) {
       const { channel, closed } = await open(attacker, protocol);
       for (const frame of frames) channel.send(frame);
@@ -143,7 +143,7 @@ describe('a hostile peer', () => {
     other.register('agent', () => release.promise);
     const call = victim.messaging.call('agent', 1, { timeoutMs: 60_000 });
     await turns();
-    const { channel } = await open(attacker, '/quorate/bulk/1');
+    const { channel } = await open(attacker, '/quorate/bulk/2');
     // The attacker guesses the id of a call that was made to somebody else.
     for (let slot = 0; slot < 4; slot++) {
       for (let generation = 0; generation < 50; generation++) {
@@ -187,7 +187,7 @@ describe('a hostile peer', () => {
   test('a request with a byte limit in flight is refused by size', async () => {
     const { victim, attacker } = victimAndAttacker({ maxInboundBytesPerPeer: 100_000 });
     victim.register('agent', () => new Promise(() => undefined));
-    const { channel, received } = await open(attacker, '/quorate/bulk/1');
+    const { channel, received } = await open(attacker, '/quorate/bulk/2');
     for (let id = 0; id < 5; id++) {
       channel.send(encodeRequest(1, id, 'agent', plain, 60_000, new Uint8Array(40_000), limit));
     }
@@ -200,8 +200,8 @@ describe('a hostile peer', () => {
   test('what is small to send and large to keep is refused by the memory it takes', async () => {
     const { victim, attacker } = victimAndAttacker({ maxInboundBytesPerPeer: 10_000_000 });
     victim.register('agent', untilAborted);
-    const call = await open(attacker, '/quorate/bulk/1');
-    const stream = await open(attacker, '/quorate/stream/1');
+    const call = await open(attacker, '/quorate/bulk/2');
+    const stream = await open(attacker, '/quorate/stream/2');
     stream.channel.send(encodeOpen('agent', plain, Number.POSITIVE_INFINITY, 1_000, 1, limit));
     for (let id = 0; id < 3; id++) call.channel.send(encodeRequest(1, id, 'agent', plain, 60_000, heavy, limit));
     await turns();
@@ -212,7 +212,7 @@ describe('a hostile peer', () => {
     // Once the first call is gone there is room for another.
     call.channel.abort(new Error('gone'));
     await turns();
-    const again = await open(attacker, '/quorate/bulk/1');
+    const again = await open(attacker, '/quorate/bulk/2');
     again.channel.send(encodeRequest(1, 9, 'agent', plain, 60_000, heavy, limit));
     await turns();
     expect(again.received).toEqual([]);
@@ -225,14 +225,14 @@ describe('a hostile peer', () => {
       const ended = Promise.withResolvers<void>();
       victim.register('slow', () => ended.promise);
       victim.register('agent', () => 'fine');
-      const first = await open(attacker, '/quorate/bulk/1');
+      const first = await open(attacker, '/quorate/bulk/2');
       const header = way === 'cancelled' ? plain : { ...plain, idempotencyKey: 'key' };
       first.channel.send(encodeRequest(1, 1, 'slow', header, 60_000, heavy, limit));
       if (way === 'cancelled') first.channel.send(encodeCancel(1));
       await turns();
       first.channel.abort(new Error('gone'));
       await turns();
-      const { channel, received } = await open(attacker, '/quorate/bulk/1');
+      const { channel, received } = await open(attacker, '/quorate/bulk/2');
       channel.send(encodeRequest(1, 2, 'agent', plain, 60_000, heavy, limit));
       await turns();
       expect(reasons(received)).toEqual(['overloaded']);
@@ -254,13 +254,13 @@ describe('a hostile peer', () => {
         await ended.promise;
       });
       victim.register('agent', () => 'fine');
-      const stream = await open(attacker, '/quorate/stream/1');
+      const stream = await open(attacker, '/quorate/stream/2');
       stream.channel.send(encodeOpen('slow', plain, 60_000, 1_000, 1, limit));
       stream.channel.send(encodeItem(heavy, limit));
       await turns();
       stream.channel.abort(new Error('gone'));
       await turns();
-      const { channel, received } = await open(attacker, '/quorate/bulk/1');
+      const { channel, received } = await open(attacker, '/quorate/bulk/2');
       channel.send(encodeRequest(1, 2, 'agent', plain, 60_000, heavy, limit));
       await turns();
       expect(reasons(received)).toEqual(['overloaded']);
@@ -276,7 +276,7 @@ describe('a hostile peer', () => {
     const { victim, attacker } = victimAndAttacker({ concurrency: 1 });
     victim.register('agent', () => new Promise(() => undefined));
     const offered = vi.spyOn(Mailbox.prototype, 'offer');
-    const { channel } = await open(attacker, '/quorate/bulk/1');
+    const { channel } = await open(attacker, '/quorate/bulk/2');
     for (const id of [1, 2]) channel.send(encodeRequest(1, id, 'agent', plain, 60_000, 'message', limit));
     channel.send(encodeCancel(2));
     await turns();
@@ -287,7 +287,7 @@ describe('a hostile peer', () => {
     const { victim, attacker } = victimAndAttacker({ maxInboundBytesPerPeer: 60_000_000 });
     for (const agent of ['hanging', 'hanging too']) victim.register(agent, () => new Promise(() => undefined));
     victim.register('agent', () => 'fine');
-    const { channel, received } = await open(attacker, '/quorate/bulk/1');
+    const { channel, received } = await open(attacker, '/quorate/bulk/2');
     for (let id = 1; id <= 40; id++) {
       channel.send(encodeRequest(1, id, id <= 20 ? 'hanging' : 'hanging too', plain, 60_000, heavy, limit));
       channel.send(encodeCancel(id));
@@ -299,7 +299,7 @@ describe('a hostile peer', () => {
 
   test('a large message to an agent that is not here is refused unread', async () => {
     const { attacker } = victimAndAttacker();
-    const { channel, received } = await open(attacker, '/quorate/bulk/1');
+    const { channel, received } = await open(attacker, '/quorate/bulk/2');
     const read = vi.spyOn(PayloadReader.prototype, 'value');
     channel.send(encodeRequest(1, 1, 'nobody', plain, 60_000, heavy, limit));
     await turns();
@@ -317,7 +317,7 @@ describe('a hostile peer', () => {
       if (this.remaining > 10_000) clock.sleep(100);
       return value.call(this);
     });
-    const { channel, received } = await open(attacker, '/quorate/bulk/1');
+    const { channel, received } = await open(attacker, '/quorate/bulk/2');
     for (let id = 0; id < 10; id++) channel.send(encodeRequest(1, id, 'agent', plain, 60_000, heavy, limit));
     await turns();
     const atOnce = received.length;
@@ -334,7 +334,7 @@ describe('a hostile peer', () => {
   test('items beyond the credit end the stream', async () => {
     const { victim, attacker } = victimAndAttacker({ streamWindowBytes: 1_000 });
     victim.register('agent', () => new Promise(() => undefined));
-    const { channel, closed } = await open(attacker, '/quorate/stream/1');
+    const { channel, closed } = await open(attacker, '/quorate/stream/2');
     channel.send(encodeOpen('agent', plain, Number.POSITIVE_INFINITY, 1_000, 1, limit));
     for (let item = 0; item < 20; item++) channel.send(encodeItem('x'.repeat(100), limit));
     await turns();
@@ -351,7 +351,7 @@ describe('a hostile peer', () => {
         yield 'x'.repeat(1_000);
       }
     });
-    const { channel, received } = await open(attacker, '/quorate/stream/1');
+    const { channel, received } = await open(attacker, '/quorate/stream/2');
     channel.send(encodeOpen('agent', plain, Number.POSITIVE_INFINITY, 10_000, 1, limit));
     await turns();
     expect(made).toBeLessThanOrEqual(11);

@@ -64,7 +64,7 @@ it('keeps large messages, tasks and results while it is cut off, across a restar
   await edge.outbox.addTask('orders', { key: 'order', input: large('order') });
   await edge.outbox.finishTask('count', task, large('count'));
   await edge.outbox.cast('nobody', large('lost'), { keepMs: 5_000 });
-  await expect(edge.outbox.cast('office', 'x'.repeat(5 << 20))).rejects.toThrow('calls.maxMessageBytes');
+  await expect(edge.outbox.cast('office', 'x'.repeat(65 << 20))).rejects.toThrow('calls.maxMessageBytes');
   mesh.crash(edge);
   edge = await mesh.restart(edge);
   const lost: unknown[] = [];
