@@ -46,22 +46,22 @@ it('errors have the same data as those of other parts', async () => {
 });
 
 it('calls no factory with a signal that has aborted, whenever the agent is stopped', async () => {
-  await using mesh = await createMesh();
   const aborted: boolean[] = [];
-  mesh.agents.define('brief', ({ signal }) => {
-    aborted.push(signal.aborted);
-    return () => null;
-  });
-  await mesh.agents.start('brief');
-  for (let delay = 0; delay < 120; delay++) {
-    const id = `${delay}`;
-    const started = Promise.allSettled([mesh.agents.start('brief', { id })]);
+  for (let delay = 0; delay < 50; delay++) {
+    // A supervisor that has been busy for a while goes on by a timer, which no delay here would reach.
+    await using mesh = await createMesh();
+    mesh.agents.define('brief', ({ id, signal }) => {
+      if (id === 'stopped') aborted.push(signal.aborted);
+      return () => null;
+    });
+    await mesh.agents.start('brief');
+    const started = Promise.allSettled([mesh.agents.start('brief', { id: 'stopped' })]);
     for (let turn = 0; turn < delay; turn++) await Promise.resolve();
-    await mesh.agents.stop(id);
+    await mesh.agents.stop('stopped');
     await started;
   }
   // The stops fell on both sides of the factory.
-  expect(aborted.length).toBeGreaterThan(1);
-  expect(aborted.length).toBeLessThan(121);
+  expect(aborted.length).toBeGreaterThan(0);
+  expect(aborted.length).toBeLessThan(50);
   expect(aborted).not.toContain(true);
 });
