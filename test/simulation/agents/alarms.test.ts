@@ -69,6 +69,32 @@ it.each([1, 4])('a handler that is killed runs again within seconds, with %i val
   expect(log).toEqual(['begins', 'begins']);
 });
 
+it('a handler whose process is cut off runs again elsewhere, long before its timeout', async () => {
+  await using scene = await clocks();
+  const { mesh, set, host, log } = scene;
+  await set('work', { delayMs: 0, input: 60_000 });
+  await mesh.advance(1_000);
+  const cut = host();
+  mesh.partition(
+    [cut],
+    mesh.nodes.filter((node) => node !== cut),
+  );
+  await mesh.advance(30_000);
+  expect(log).toEqual(['begins', 'begins']);
+});
+
+it('a handler runs again if the validator that calls it is killed', async () => {
+  await using scene = await clocks();
+  const { mesh, caller, set, log } = scene;
+  await set('work', { delayMs: 0, input: 3_000 });
+  await mesh.advance(1_000);
+  mesh.crash(caller);
+  await mesh.restart(caller);
+  await mesh.advance(15_000);
+  expect(log.slice(-2)).toEqual(['begins', 'ends']);
+  expect(log).toHaveLength(4);
+});
+
 it('the alarms of many agents run at the same time, and may take longer than a call', async () => {
   await using scene = await clocks();
   const { mesh, set, log } = scene;

@@ -459,6 +459,22 @@ const command: fc.Arbitrary<Value> = fc.oneof(
     ...['pause', 'resume', 'trigger', 'delete'].map((verb) => make(`schedules.${verb}`, { name })),
     make('schedules.deleteAll', { prefix: name }),
   ),
+  // Alarms.
+  fc.oneof(
+    make('schedules.set', {
+      name: fc.constant('quorate/alarms/a#b'),
+      input: stored,
+      delayMs: fc.constantFrom(0, 1_000),
+      holder: fc.constantFrom(undefined, ['a', 1]),
+      definition: fc.constant({
+        timing: { at: 1_700_000_000_000 },
+        target: { kind: 'agent', name: 'a', attempts: 2 },
+        ...{ missed: 'latest', graceMs: 60_000, overlap: 'allow' },
+      }),
+    }),
+    make('schedules.delete', { name: fc.constant('quorate/alarms/a#b') }),
+    make('schedules.deleteAll', { prefix: fc.constant('quorate/alarms/a') }),
+  ),
   // `Replica` adds the version and the plan.
   fc.oneof(make('schedules.fire', {}), make('schedules.stall', { code: fc.constant('LIMIT_EXCEEDED'), message: name })),
   // `Replica` numbers them.
