@@ -9,6 +9,11 @@ const flags = [
   [['verify'], '--name', '--mesh'],
 ] as const;
 
+/** Commands that came after a release in which these words named a queue. Each needs an argument. */
+const newerTaskCommands = ['get', 'delete', 'pause', 'resume', 'groups', 'limit'];
+/** The flags of `tasks list` and `agents` that take a value. */
+const listingFlags = ['--node', '--state', '--timeout', '--scope', '--limit', '--order'];
+
 const isFlag = (word: string, flag: string): boolean => word === flag || word.startsWith(`${flag}=`);
 
 function lastValue(words: readonly string[], flag: string): string | undefined {
@@ -16,6 +21,13 @@ function lastValue(words: readonly string[], flag: string): string | undefined {
   if (at < 0) return undefined;
   return words[at] === flag ? words[at + 1] : words[at]?.slice(flag.length + 1);
 }
+
+/** Reports whether the words are only flags of a listing, with their values. */
+const onlyList = (words: readonly string[]): boolean =>
+  words.every(
+    (word, at) =>
+      ['--json', '--desc'].includes(word) || listingFlags.some((flag) => isFlag(word, flag) || words[at - 1] === flag),
+  );
 
 /** Turns `--allow A B` into `--allow A,B`. `up` has no arguments that the words could belong to. */
 function withCommas(words: readonly string[]): string[] {
@@ -34,10 +46,14 @@ export function currentLine(line: readonly string[]): {
 } {
   const end = line.includes('--') ? line.indexOf('--') : line.length;
   let words = line.slice(0, end);
-  const [first, second] = words;
+  const [first, second = ''] = words;
   if (first === 'query') words[0] = 'agents';
   // Before `--`, it is the name of a lock.
   if (first === 'lock' && second === 'inspect' && end === line.length) words[1] = 'show';
+  if (end >= line.length - 1 && onlyList(words.slice(2))) {
+    if (first === 'tasks' && newerTaskCommands.includes(second)) words.splice(1, 0, 'list');
+    if (words[0] === 'agents' && second === 'delete') words[1] = 'id=delete';
+  }
   if (first === 'up') words = withCommas(words);
   for (const [command, old, now] of flags) {
     if (!command.every((word, at) => words[at] === word)) continue;
