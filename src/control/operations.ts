@@ -21,6 +21,7 @@ import { schedules } from './operations/schedules.ts';
 import { scoped } from './operations/scope.ts';
 import { status } from './operations/status.ts';
 import { storage } from './operations/storage.ts';
+import { streams } from './operations/streams.ts';
 import { drain, supervision } from './operations/supervision.ts';
 import { tasks } from './operations/tasks.ts';
 import { top } from './operations/top.ts';
@@ -41,6 +42,7 @@ export const operationsByHeading: Readonly<Record<string, readonly Operation[]>>
     ...[...atoms, barrier, ...proposals, ...auctions].map(scoped),
     ...workflows,
     ...schedules,
+    ...streams,
     scoped(storage),
   ],
 };
@@ -53,6 +55,7 @@ export const groups: Readonly<Record<string, string>> = {
   auction: 'run auctions among agents',
   workflows: 'work that outlives its process',
   schedules: 'work that starts at certain times',
+  streams: 'logs that any node reads from an offset',
   variables: 'show and change shared variables',
   breakers: 'circuit breakers of the node; reset, trip',
   limits: 'rate limits: share, demand, totals; resume',

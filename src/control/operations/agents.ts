@@ -2,16 +2,20 @@
 
 import { didYouMean } from '../../base/checks/known-names.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { byteSize } from '../../base/reporting/byte-size.ts';
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, criteria, flag, oneOf, option, text, wholeFrom } from '../field.ts';
 import { toJson } from '../json.ts';
 import { type Input, operation, type Reader } from '../operation.ts';
 import { fieldsOf, typeOf } from '../schema-text.ts';
 import { paint, paintState, table } from '../text.ts';
+import { collect } from './listing.ts';
 
 type Registry = Mesh['registry'];
 type AgentRecord = ReturnType<Registry['query']>[number];
 type AgentStatus = ReturnType<Mesh['agents']['list']>[number];
+type KeyedAgent = ReturnType<Mesh['agents']['all']> extends AsyncIterable<infer One> ? One : never;
+type Listed = readonly (AgentRecord | AgentStatus)[];
 type Criteria = NonNullable<Parameters<Registry['query']>[0]>;
 type QueryOptions = NonNullable<Parameters<Registry['query']>[1]>;
 
@@ -42,8 +46,25 @@ export const agents = operation({
       agentOrCriteria,
     ),
     ...input,
+    all: option('--all <kind>', 'list the agents KIND/KEY, also those that sleep', text),
+    prefix: option('--prefix <text>', 'with --all: only keys that start with this', text),
   },
-  async run(mesh, asked): Promise<readonly (AgentRecord | AgentStatus)[]> {
+  check({ all, prefix, limit: _, ...others }) {
+    if (all === undefined ? prefix === undefined : Object.keys(others).length === 0) return;
+    throw new QuorateError(
+      'INVALID_ARGUMENT',
+      '--all KIND goes only with --prefix and --limit, and --prefix needs it.',
+    );
+  },
+  async run(mesh, { all, prefix = '', ...asked }, { signal }): Promise<Listed | readonly KeyedAgent[]> {
+    if (all !== undefined) {
+      if (asked.limit === 0) return [];
+      return collect(mesh.agents.all(all, { prefix, signal }), {
+        limit: asked.limit,
+        values: [],
+        narrowing: '--prefix',
+      });
+    }
     const records = await find(mesh, asked);
     const id = idIn(asked.criteria);
     const absent = mesh.agents.list().filter(({ state }) => state !== 'running' && state !== 'ended');
@@ -55,11 +76,14 @@ export const agents = operation({
     const text = `There is no agent '${id}'${didYouMean(id, others)}. See all with 'quorate agents'.`;
     throw new QuorateError('NOT_FOUND', text, { id });
   },
-  text(found, reader, asked) {
+  text(answer, reader, asked) {
+    if (asked.all !== undefined) return describeKeyed(answer as readonly KeyedAgent[], reader);
+    const found = answer as Listed;
     const [only] = idIn(asked.criteria) === undefined ? [] : found;
     return describeAgents(found, reader) + (only === undefined || isAbsent(only) ? '' : describeMethods(only));
   },
-  outcome: (found, asked) => (asked.criteria !== undefined && found.every(isAbsent) ? 'noMatch' : undefined),
+  outcome: (found, asked) =>
+    asked.criteria !== undefined && (found as Listed).every(isAbsent) ? 'noMatch' : undefined,
 });
 
 /** Reports whether this is a supervised agent that is not running, and therefore has no registry record. */
@@ -97,6 +121,17 @@ function describeAgents(agents: readonly (AgentRecord | AgentStatus)[], { nameOf
     return [paint.bold(id), capabilities.join(','), paintState(health), zone, where, more.join(' ')];
   });
   return table(['AGENT', 'CAPABILITIES', 'HEALTH', 'ZONE', 'NODE', 'MORE'], rows);
+}
+
+function describeKeyed(agents: readonly KeyedAgent[], { nameOf }: Reader): string {
+  if (agents.length === 0) return `${paint.dim('No agent matches.')}\n`;
+  const rows = agents.map(({ id, state, node, bytes }) => [
+    paint.bold(id),
+    state,
+    node === undefined ? '' : nameOf(node),
+    byteSize(bytes),
+  ]);
+  return table(['AGENT', 'STATE', 'NODE', 'SAVED'], rows);
 }
 
 function whyAbsent({ state, kind, node, error }: AgentStatus): string {

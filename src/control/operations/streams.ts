@@ -1,0 +1,65 @@
+/** Operations that list, read and delete durable streams. */
+import { QuorateError } from '../../base/errors.ts';
+import { byteSize } from '../../base/reporting/byte-size.ts';
+import { argument, flag, option, text, timeout } from '../field.ts';
+import { toJson } from '../json.ts';
+import { type Operation, operation } from '../operation.ts';
+import { paint, paintState, plural, table } from '../text.ts';
+import { collect, limit } from './listing.ts';
+
+const timeoutMs = timeout();
+
+const missing = (name: string): QuorateError =>
+  new QuorateError('NOT_FOUND', `There is no stream '${name}'. 'quorate streams' lists them.`, { name });
+
+export const streams: readonly Operation[] = [
+  operation({
+    name: 'streams list',
+    isReading: true,
+    summary: 'list the streams, with their states and sizes',
+    isDefault: true,
+    input: { prefix: argument('[prefix]', 'only names that start with this', text), limit, timeoutMs },
+    run: (mesh, { limit: most, ...options }, { signal }) =>
+      collect(mesh.streams.list({ ...options, signal }), { limit: most, values: [], narrowing: 'a prefix' }),
+    text(all) {
+      if (all.length === 0) return `${paint.dim('No stream was found.')}\n`;
+      const rows = all.map(({ name, state, items, bytes }) => [name, paintState(state), `${items}`, byteSize(bytes)]);
+      return table(['STREAM', 'STATE', 'ITEMS', 'SIZE'], rows);
+    },
+  }),
+  operation({
+    name: 'streams read',
+    isReading: true,
+    summary: 'print the entries of a stream, each behind its offset',
+    input: {
+      name: argument('<name>', 'the name of the stream', text),
+      after: option('--after <offset>', 'begin behind this entry', text),
+      follow: option('--follow', 'also wait for new entries, until the stream ends or Ctrl-C', flag),
+    },
+    async *run(mesh, { name, after, follow = false }, { signal }) {
+      const stream = mesh.streams.get(name);
+      if (!follow && (await stream.info({ signal })) === undefined) throw missing(name);
+      yield* stream.read({ after, live: follow, signal });
+    },
+    text: ({ type, offset, value }) => `${paint.dim(offset)} ${type === 'item' ? toJson(value) : `(${type})`}\n`,
+  }),
+  operation({
+    name: 'streams delete',
+    summary: 'delete a stream, with the positions of its readers',
+    input: {
+      name: argument('[name]', 'the name of the stream', text),
+      prefix: option('--prefix <text>', 'all streams whose names start with this', text),
+      timeoutMs,
+    },
+    check({ name, prefix }) {
+      if ((name === undefined) !== (prefix === undefined)) return;
+      throw new QuorateError('INVALID_ARGUMENT', 'Give either the name of a stream, or --prefix.');
+    },
+    async run({ streams: all }, { name, prefix = '', ...options }, { signal }) {
+      if (name === undefined) return { deleted: await all.deleteAll(prefix, { ...options, signal }) };
+      if (await all.get(name).delete({ ...options, signal })) return { deleted: 1 };
+      throw missing(name);
+    },
+    text: ({ deleted }) => `${plural(deleted, 'stream')} deleted\n`,
+  }),
+];
