@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import type { AgentId } from '../../base/value.ts';
 import type { AgentRecord, JsonSchema } from '../../crdt/registry/record.ts';
+import { anyReplicaOf } from '../../crdt/registry/replicas.ts';
 
 /** A method of an agent, in the form that LLM APIs and the Model Context Protocol accept. */
 export interface AgentTool {
@@ -20,12 +21,6 @@ export interface AgentTool {
 
 const maxNameLength = 64;
 
-const anyReplica = '@*';
-
-/** Returns the kind if the id stands for any of its replicas. */
-export const kindOfReplicas = (id: AgentId): string | undefined =>
-  id.endsWith(anyReplica) ? id.slice(0, -anyReplica.length) : undefined;
-
 export interface Replicas {
   /** Returns the agents that a kind declares with `count`, `perZone` or `onEveryNode`. */
   readonly of: (kind: string) => readonly AgentId[];
@@ -42,7 +37,7 @@ export function toolsOf(records: readonly AgentRecord<unknown>[], replicas?: Rep
     const group = kinds.get(kind) ?? { ids: new Set(replicas?.of(kind)), offered: new Set() };
     kinds.set(kind, group);
     const isReplica = group.ids.has(id);
-    const agent = isReplica && replicas?.areAlike === true ? kind + anyReplica : id;
+    const agent = isReplica && replicas?.areAlike === true ? anyReplicaOf(kind) : id;
     const described = ofFunction === undefined ? methods : { '': { inputSchema: ofFunction }, ...methods };
     for (const [method, { description: ofMethod, inputSchema }] of Object.entries(described)) {
       const schema = { type: 'object', ...inputSchema } as AgentTool['inputSchema'];
