@@ -37,6 +37,12 @@ export class EventServer {
     this.#byPeer.delete(peer);
   }
 
+  /** Takes over the subscriptions of an earlier validator of this process, and reports a gap to the subscribers. */
+  inherit(former: EventServer): void {
+    for (const [peer, topics] of former.#byPeer) for (const topic of topics) this.subscribe(peer, topic);
+    this.gap();
+  }
+
   publish({ topic, revision, payload }: MachineEvent): void {
     for (const peer of this.#byTopic.get(topic) ?? []) this.#send(peer, { type: 'event', topic, revision, payload });
   }

@@ -116,7 +116,7 @@ export class GroupOrdering implements Ordering {
         this.#session?.client.onLink(peer, isOpen);
       },
       onOpened: (peer) => this.#session?.events.resubscribe(peer),
-      onGone: (peer) => this.validator?.forget(peer),
+      onGone: (peer) => this.#seat.forget(peer),
     });
     this.#tools = {
       identity,

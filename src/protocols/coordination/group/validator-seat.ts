@@ -19,6 +19,7 @@ import { isValidator } from '../../pbft/group.ts';
 import { decodeOutcome } from '../../pbft/outcome.ts';
 import { type CoordinationMachine, Format1Error } from '../machine/machine.ts';
 import { type GroupDefinition, idOf } from './definition.ts';
+import type { EventServer } from './event-server.ts';
 import type { Rivals } from './rivals.ts';
 import { Learner } from './state/learner.ts';
 import type { Readiness } from './state/readiness.ts';
@@ -71,6 +72,8 @@ export class ValidatorSeat {
   readonly stores: SeatStores;
   readonly #parts: SeatParts;
   #validator: Validator | undefined;
+  /** Those of the latest validator. Channels outlast its restart, so no peer would subscribe again. */
+  #subscriptions: EventServer | undefined;
   #learner: Learner | undefined;
   #log: WriteAheadLog | undefined;
   /** The machine, for as long as it is blank. */
@@ -129,6 +132,10 @@ export class ValidatorSeat {
     }
     const isReady = (this.#validator ?? this.learner)?.holds(seq) === true;
     return { isReady, bytes: this.stores.bytes, failure: this.#failure?.message ?? this.#learner?.failure };
+  }
+
+  forget(peer: NodeId): void {
+    this.#subscriptions?.forget(peer);
   }
 
   async stop(): Promise<void> {
@@ -190,6 +197,8 @@ export class ValidatorSeat {
       validator.stop();
       return;
     }
+    if (this.#subscriptions !== undefined) validator.events.inherit(this.#subscriptions);
+    this.#subscriptions = validator.events;
     this.#failure = undefined;
     this.#onValidators(definition);
     onEvent({ kind: 'validating' });

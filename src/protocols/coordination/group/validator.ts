@@ -55,9 +55,9 @@ const nobody = 'learner' as NodeId;
 export class Validator {
   readonly replica: ReplicaDriver;
   readonly values: ValueKeeper;
+  readonly events: EventServer;
   readonly #parts: ValidatorParts;
   readonly #application: EventfulApplication;
-  readonly #events: EventServer;
   readonly #rows: RowKeeper;
   #isStopped = false;
   /** This disk has had everything of this sequence. */
@@ -72,7 +72,7 @@ export class Validator {
     const { definition, log, onFailed } = parts;
     const { identity, sign, clock, verifier, traffic } = parts.tools;
     this.#application = new EventfulApplication(parts.machine, traffic.budget, identity.id);
-    this.#events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
+    this.events = new EventServer((to, frame) => traffic.sendFrame(to, frame));
     const { name, founders, parameters } = definition;
     const { tree } = parts.machine;
     this.#rows = new RowKeeper({ ...parts, tree, clock, onFailed: (error) => this.replica.fail(error) });
@@ -124,8 +124,8 @@ export class Validator {
   }
 
   onFrame(from: NodeId, frame: GroupFrame): void {
-    if (frame.type === 'subscribe') this.#events.subscribe(from, frame.topic);
-    else if (frame.type === 'unsubscribe') this.#events.unsubscribe(from, frame.topic);
+    if (frame.type === 'subscribe') this.events.subscribe(from, frame.topic);
+    else if (frame.type === 'unsubscribe') this.events.unsubscribe(from, frame.topic);
     else if (frame.type === 'certify') this.#certify(from, frame.id, frame.query);
     else if (frame.type === 'health') {
       const { epoch, view, active, executed, stable, logBytes } = this.replica.status();
@@ -135,10 +135,6 @@ export class Validator {
         this.#parts.tools.traffic.sendFrame(from, { type: 'healthy', id: frame.id, ...health }),
       );
     }
-  }
-
-  forget(peer: NodeId): void {
-    this.#events.forget(peer);
   }
 
   /** Returns false if this replica is not a validator of `group`, or has not reached its epoch. It then answers no query. */
@@ -223,7 +219,7 @@ export class Validator {
 
   #onEvent(event: ReplicaEvent): void {
     if (event.kind === 'executed') {
-      for (const happened of this.#application.take(event.seq)) this.#events.publish(happened);
+      for (const happened of this.#application.take(event.seq)) this.events.publish(happened);
       // A batch handles a limited number of deadlines. If some are left, the next tick must not wait.
       if (this.#tickFor !== undefined && this.#tickFor <= event.time) this.#tickFor = undefined;
       this.#planTick();
@@ -232,7 +228,7 @@ export class Validator {
       this.#tickFor = undefined;
       this.#planTick();
     }
-    if (this.#application.wasReplaced()) this.#events.gap();
+    if (this.#application.wasReplaced()) this.events.gap();
     this.#parts.onEvent(event);
   }
 
