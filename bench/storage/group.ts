@@ -11,7 +11,7 @@ import { createMesh, type Mesh, type MeshOptions, type NodeId } from '../../src/
 import { freePort } from '../harness.ts';
 import type { Requests } from './validator.ts';
 
-const common = { mode: 'cluster', mesh: 'storage', discover: false } as const;
+export const common = { mode: 'cluster', mesh: 'storage', discover: false } as const;
 /** Far above what the largest run stores, so that nothing is forgotten early. */
 const quotaBytes = 32e9;
 

@@ -1,0 +1,35 @@
+/**
+ * Agents that sleep, fail over and stream, with three validators and two hosts in processes of their own.
+ * `npm run bench -- agents [--sleeping 1000000] [--wakes 5000] [--kills 3] [--streams 5000] [--json]`
+ * A quick run: `--sleeping 10000 --wakes 1000 --kills 1 --streams 500`.
+ */
+import { failoverFigures } from './agents/failover.ts';
+import { Hosts } from './agents/hosts.ts';
+import { sleepFigures } from './agents/sleep.ts';
+import { streamFigures } from './agents/streams.ts';
+import { benchArguments, report } from './harness.ts';
+import { Group } from './storage/group.ts';
+
+const { json, ...sizes } = benchArguments({ sleeping: 1_000_000, wakes: 5_000, kills: 3, streams: 5_000 });
+if (!Object.values(sizes).every((size) => Number.isInteger(size) && size > 0) || sizes.sleeping < 2 * sizes.wakes) {
+  console.error('Each size must be a positive integer, and --sleeping at least twice --wakes.');
+  process.exit(2);
+}
+
+await using group = await Group.start(0);
+const hosts = await Hosts.start(group, sizes.streams);
+const parts = {
+  sleep: () => sleepFigures(group, hosts, sizes.sleeping, sizes.wakes),
+  failover: () => failoverFigures(group.mesh, hosts, sizes.kills),
+  streams: () => streamFigures(group.mesh, sizes.streams),
+};
+const figures: Record<string, number | null> = {};
+for (const [name, part] of Object.entries(parts)) {
+  const began = performance.now();
+  const found = await part();
+  console.error(`${name}: ${Math.round((performance.now() - began) / 1_000)} s`, found);
+  Object.assign(figures, found);
+}
+await hosts.stop();
+await group[Symbol.asyncDispose]();
+report('agents', figures, json);
