@@ -26,7 +26,10 @@ function trouble({ programs, hosts, record }: Deployment): string | undefined {
     if (missed !== undefined) return `${name} does not see ${missed.name}`;
     const finding = health?.findings.find(({ unready }) => unready);
     if (finding !== undefined) return `${name} is not ready: ${finding.found}`;
-    const idle = mesh.agents.list().find(({ state }) => state !== 'running');
+    // An agent with `idleMs` that began in format 5 has a spec, which ends when it first falls asleep.
+    const idle = mesh.agents
+      .list()
+      .find(({ id, state }) => state !== 'running' && !(state === 'ended' && id.includes('/')));
     if (idle !== undefined) return `${name} says that the agent ${idle.id} is ${idle.state}`;
   }
   return views.size > 1 ? 'the nodes follow different validators' : undefined;

@@ -8,15 +8,31 @@ import { isQuorateError } from '../../../src/index.ts';
 import type { Rng } from './machine/product.ts';
 import type { Record } from './record.ts';
 import { agents } from './workloads/agents.ts';
+import { alarms } from './workloads/alarms.ts';
 import { counter } from './workloads/counter.ts';
 import { locks } from './workloads/locks.ts';
 import { Payloads } from './workloads/payloads.ts';
 import { register } from './workloads/register.ts';
+import { schedules } from './workloads/schedules.ts';
+import { streams } from './workloads/streams.ts';
+import { sleeping, strong } from './workloads/strong.ts';
 import { tasks } from './workloads/tasks.ts';
 import { workflows } from './workloads/workflows.ts';
 import type { Client, Workload } from './workloads/workload.ts';
 
-export const workloads = { counter, register, locks, tasks, workflows, agents };
+export const workloads = {
+  counter,
+  register,
+  locks,
+  tasks,
+  workflows,
+  agents,
+  strong,
+  sleeping,
+  streams,
+  schedules,
+  alarms,
+};
 export type WorkloadName = keyof typeof workloads;
 
 type Program = Pick<Client, 'name' | 'process' | 'signal'>;
@@ -60,7 +76,7 @@ export class Load {
   /** Call it in the program's process. */
   run(program: Program, mesh: Mesh): void {
     this.stir();
-    for (const [name, workload] of this.#workloads) workload.run(this.#client(name, program, mesh));
+    for (const [name, workload] of this.#workloadsOf(program, mesh)) workload.run(this.#client(name, program, mesh));
   }
 
   /** Lets the operations under way finish, and begins no more. */
@@ -75,12 +91,18 @@ export class Load {
         this.#record.violated(name, `${program.name} cannot read back at the end: ${error}`);
       });
     };
-    await Promise.all(this.#workloads.map(verifyOne));
+    await Promise.all(this.#workloadsOf(program, mesh).map(verifyOne));
   }
 
   /** Lets each workload delete what it has stored. Call it in the program's process. */
   async clear(program: Program, mesh: Mesh): Promise<void> {
-    for (const [name, workload] of this.#workloads) await workload.clear?.(this.#client(name, program, mesh));
+    for (const [name, workload] of this.#workloadsOf(program, mesh))
+      await workload.clear?.(this.#client(name, program, mesh));
+  }
+
+  #workloadsOf({ process }: Program, mesh: Mesh): [string, Workload][] {
+    const isOld = process.machine.isOld || mesh.streams === undefined;
+    return this.#workloads.filter(([, { isRecent }]) => !(isOld && isRecent));
   }
 
   #client(workload: string, program: Program, mesh: Mesh): Client {

@@ -36,6 +36,18 @@ async function stopDuringHandOver(d: Deployment): Promise<void> {
   await act.startAll(d, d.hosts);
 }
 
+/** The host of the strong agent is cut off for longer than its lease. Then the next one loses power. */
+async function failStrongHosts(d: Deployment): Promise<void> {
+  const holder = (): Host => {
+    const node = d.meshes[0]!.registry.lookup('strong')!.node;
+    return d.hosts.find(({ identities }) => identities.has(node))!;
+  };
+  await found(d);
+  await act.partition(d, [holder()], 12_000);
+  await untilWhole(d);
+  await act.restart(d, holder(), 'power', 1_000);
+}
+
 export const scenarios: Record<string, Scenario> = {
   'first-host-empty-disk': {
     ...three,
@@ -108,6 +120,7 @@ export const scenarios: Record<string, Scenario> = {
       }
     },
   },
+  'strong-host-fails': { ...three, busy: 'strong', speed: 2, run: failStrongHosts },
   'slow-stop-of-two': { ...two, run: stopDuringHandOver },
   'slow-stop-of-three': { ...three, run: stopDuringHandOver },
   'stopped-in-turn-last-disk-lost': {
@@ -180,6 +193,16 @@ export const scenarios: Record<string, Scenario> = {
   },
   'all-disks-full': {
     ...large,
+    async run(d) {
+      await found(d);
+      await store.fillDisks(d, d.hosts, 8_000);
+    },
+  },
+  'no-events-after-full-disks': {
+    ...three,
+    busy: 'schedules',
+    speed: 2,
+    checkpointInterval: 16,
     async run(d) {
       await found(d);
       await store.fillDisks(d, d.hosts, 8_000);

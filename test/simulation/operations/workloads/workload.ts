@@ -17,6 +17,8 @@ export interface Client {
 
 /** One object serves all processes of a run, so it knows what each of them was told. */
 export interface Workload {
+  /** It needs format 6, and does not run on an earlier release. */
+  readonly isRecent?: boolean;
   /** Runs in each process once its node has started. */
   run(client: Client): void;
   /** Runs in one process at the end, when the mesh is whole again. */
@@ -27,3 +29,10 @@ export interface Workload {
 
 /** How long the mesh may take at the end to finish what is left: longer than any lease. */
 export const patience = { timeoutMs: 90_000 };
+
+/** Waits until the condition holds, or patience is at its end. */
+export async function eventually({ process }: Client, isSo: () => boolean | Promise<boolean>): Promise<void> {
+  for (let waitedMs = 0; waitedMs < patience.timeoutMs && !(await isSo()); waitedMs += 1_000) {
+    await process.sleep(1_000);
+  }
+}
