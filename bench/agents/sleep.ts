@@ -53,6 +53,13 @@ async function writeRecord(client: CommandClient, n: number): Promise<void> {
   accepted(await client.repeat({ kind: 'states.save', id: idOf(n), save, need: 'new' }, patience));
 }
 
+/** Returns the processor time of the validators and of this process together. */
+async function cpuUs(validators: Group['founders']): Promise<number> {
+  const { user, system } = process.cpuUsage();
+  const all = await Promise.all(validators.map((one) => one.ask('measure')));
+  return all.reduce((sum, one) => sum + one.cpuUs, user + system);
+}
+
 async function untilAllSleep(mesh: Mesh): Promise<void> {
   await delay(1_000);
   const lastAt = performance.now() + patience.timeoutMs;
@@ -108,7 +115,9 @@ export async function sleepFigures(
 
   let filled = wakes;
   for (const size of [...[100_000, 1_000_000].filter((one) => one < sleeping && one >= 2 * wakes), sleeping]) {
+    const before = await cpuUs(founders);
     figures['recordsPerSec'] = await perSecond(filled, size, writers, (n) => writeRecord(client, n));
+    figures['cpuUsPerRecord'] = ((await cpuUs(founders)) - before) / (size - filled);
     filled = size;
     Object.assign(figures, await wakeFigures(mesh, size, wakes));
     const validators = await Promise.all(founders.map((one) => one.ask('measure')));
