@@ -10,7 +10,7 @@ import type { CoordinationTools } from '../../protocols/coordination/client/tool
 import type { RunContext } from '../agents.ts';
 import type { Belongings } from '../context.ts';
 import { alarmsOf, alarmsUnder, maxAlarmName } from '../schedules/alarm-names.ts';
-import { accepted, maxDelayMs } from '../schedules/commands.ts';
+import { accepted, maxAlarmDelayMs } from '../schedules/commands.ts';
 import { leastAt, storedForm } from '../schedules/definition.ts';
 import { MeshSchedules } from '../schedules/mesh-schedules.ts';
 import type { ScheduleDefinition } from '../schedules/schedules.ts';
@@ -28,7 +28,7 @@ const alarmArgument = v.object({ alarm: v.looseObject({}, 'must be an object suc
 const later = v.optional(v.unknown());
 const fields = v.object({
   delayMs: v.optional(
-    v.pipe(v.number('must be a number of milliseconds'), v.transform(Math.ceil), wholeFrom(0, maxDelayMs)),
+    v.pipe(v.number('must be a number of milliseconds'), v.transform(Math.ceil), wholeFrom(0, maxAlarmDelayMs)),
   ),
   ...{ at: later, everyMs: later, cron: later, timeZone: later, method: later, input: later, timeoutMs: later },
 });

@@ -20,7 +20,7 @@ export const callsQueue = 'quorate/schedules';
 /** The same for alarms. It keeps no task that is done. */
 export const alarmsQueue = 'quorate/alarms';
 /** The longest delay of an alarm: a hundred years. */
-export const maxDelayMs = 36_525 * 86_400_000;
+export const maxAlarmDelayMs = 36_525 * 86_400_000;
 
 export const isShortEnough = (text: string): boolean =>
   text.length <= (isAlarm(text) ? maxAlarmSchedule : maxScheduleName);
@@ -95,7 +95,7 @@ export const scheduleCommands = v.variant('kind', [
     definition,
     input: storedValue,
     /** Replaces the timing by one tick, this long after the agreed time. */
-    delayMs: v.optional(whole(0, maxDelayMs)),
+    delayMs: v.optional(whole(0, maxAlarmDelayMs)),
     holder,
   }),
   v.strictObject({ kind: v.literal('schedules.pause'), name }),
