@@ -64,6 +64,7 @@ export type {
   Workflows,
   WorkflowWait,
 } from './agents/workflows/workflows.ts';
+export type { Arrived } from './base/arrived.ts';
 export { type ErrorCode, type ErrorData, isQuorateError, QuorateError } from './base/errors.ts';
 export { isNodeId, type NodeId } from './base/identity/node-id.ts';
 export type { Logger, LogLevel, LogLevels, LogPart } from './base/reporting/log.ts';

@@ -67,3 +67,51 @@ export const anyValue: fc.Arbitrary<Value> = fc.letrec<{ value: Value }>((tie) =
       .map((entries) => new Map(entries)),
   ),
 })).value;
+
+const halfPair = fc.tuple(text, fc.constantFrom('\ud83d', '\udc00', '\ude00\ud83d')).map((parts) => parts.join(''));
+
+/** Also what only users' values may hold. */
+export const usersValue: fc.Arbitrary<Value> = fc.letrec<{ value: Value }>((tie) => ({
+  value: fc.oneof(
+    { depthSize: 'small' },
+    halfPair,
+    anyValue,
+    fc.array(tie('value'), { maxLength: 4 }),
+    fc
+      .array(fc.tuple(fc.oneof(text, halfPair, fc.constantFrom('__proto__', '7')), tie('value')), { maxLength: 5 })
+      .map((fields) => Object.fromEntries(fields)),
+  ),
+})).value;
+
+class Part {
+  readonly words: string[];
+  constructor(text: string) {
+    this.words = [text];
+  }
+  get text() {
+    return this.words.join(' ');
+  }
+}
+
+/** Shaped like the results of SDKs for models. */
+export class Answer {
+  readonly parts: Part[];
+  constructor(text: string) {
+    this.parts = [new Part(text)];
+  }
+  get last() {
+    return this.parts.at(-1) as Part;
+  }
+  get text() {
+    return this.last.text;
+  }
+  get output(): string {
+    throw new RangeError('no output');
+  }
+  get tags() {
+    return new Set(['a']);
+  }
+  shout() {
+    return this.text.toUpperCase();
+  }
+}

@@ -2,7 +2,7 @@
 
 import * as v from 'valibot';
 import { text as textUpTo } from '../base/checks/arguments.ts';
-import { encodeValue } from '../base/encoding/codec.ts';
+import { encodeHeld } from '../base/encoding/codec.ts';
 import { QuorateError } from '../base/errors.ts';
 import { agentIdProblem } from '../crdt/registry/record.ts';
 import { orderingOptions, signalArguments } from '../protocols/coordination/client/arguments.ts';
@@ -40,7 +40,7 @@ const maxInputBytes = 8_192;
 export function checkStart(id: unknown, input: unknown): void {
   const problem = agentIdProblem(id);
   if (problem !== undefined) throw new QuorateError('INVALID_ARGUMENT', `The id of an agent ${problem}.`, { id });
-  const { length } = input === undefined ? new Uint8Array() : encodeValue(input);
+  const { length } = input === undefined ? new Uint8Array() : encodeHeld(input);
   if (length <= maxInputBytes) return;
   const text = `The input of agent '${id}' takes ${length} bytes, and ${maxInputBytes} is the limit. Give it a reference to large data.`;
   throw new QuorateError('PAYLOAD_TOO_LARGE', text, { id, bytes: length, limit: maxInputBytes });

@@ -1,5 +1,5 @@
 /** The one form in which a thrown value is sent, stored and shown, and the way back to an `Error`. */
-import { encodePayload } from './encoding/payload.ts';
+import { PayloadWriter } from './encoding/payload-writer.ts';
 import { type ErrorCode, isQuorateError, messageOf, QuorateError } from './errors.ts';
 import { copyFields, cutText, type Fields, fieldOf, gap, isError, isPlain, readable } from './thrown-fields.ts';
 
@@ -91,12 +91,20 @@ function chainOf(thrown: unknown): unknown[] {
   return [...chain];
 }
 
+/** The codec's own writer may be in the middle of a value that holds this error. */
+const writer = new PayloadWriter();
+
 /**
  * Describes any thrown value in at most `maxBytes`, which must be at least 1,024. Never throws. To fit, it cuts the
  * largest fields first, and messages last.
  */
 export function describeThrown(thrown: unknown, maxBytes: number = maxThrownBytes): Thrown {
-  const fits = (described: Thrown): boolean => readable(() => encodePayload(described, maxBytes)) !== undefined;
+  const fits = (described: Thrown): boolean =>
+    readable(() => {
+      writer.begin(maxBytes);
+      writer.value(described);
+      return writer.finish();
+    }) !== undefined;
   const whole = describeChain(thrown, { left: maxErrors });
   if (fits(whole)) return whole;
   for (const limits of cuts) {

@@ -121,7 +121,7 @@ export const callCases: MessagingCases = {
     await register('echo', () => new Set([1]));
     let deep: unknown = 1;
     for (let level = 0; level < 70; level++) deep = [deep];
-    for (const message of [Symbol('x'), { f: () => 1 }, [new Set()], new Map([[1, new Error('x')]]), deep]) {
+    for (const message of [Symbol('x'), { f: () => 1 }, [new Set()], new Map([[1, new WeakMap()]]), deep]) {
       await failure('UNSUPPORTED_VALUE', () => messaging.call('echo', message));
       await failure('UNSUPPORTED_VALUE', () => messaging.cast('echo', message));
     }

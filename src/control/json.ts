@@ -1,7 +1,8 @@
 /**
  * Formats values as JSON, for `--json` and for display. Types that JSON lacks are converted without loss: bytes to
- * base64, big integers to strings, dates to ISO strings, and maps to lists of pairs.
+ * base64, big integers to strings, dates to ISO strings, errors to their description, and maps to lists of pairs.
  */
+import { describeThrown } from '../base/thrown.ts';
 import type { Value } from '../base/value.ts';
 
 export function toJson(value: unknown, indent?: number): string {
@@ -21,6 +22,7 @@ function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return { $bytes: Buffer.from(value).toString('base64') };
   if (value instanceof Map) return { $map: [...value].map(([key, item]) => [plain(key), plain(item)]) };
   if (value instanceof Date) return value; // `JSON.stringify` writes null for an invalid date.
+  if (value instanceof Error) return { $error: plain(describeThrown(value)) };
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item)]));

@@ -5,7 +5,7 @@
  * as items, followed by one end or error frame. An invalid frame closes the connection, and never stops the node.
  */
 import * as v from 'valibot';
-import { decodeLarge, encoded } from '../base/encoding/codec.ts';
+import { decodeLarge, encodeLarge } from '../base/encoding/codec.ts';
 import { type ErrorCode, type ErrorData, messageOf, QuorateError } from '../base/errors.ts';
 import { describeThrown, reviveThrown, thrownIn } from '../base/thrown.ts';
 import type { Value } from '../base/value.ts';
@@ -100,7 +100,7 @@ export function asError({ code, message, data, cause }: WireError): Error {
 /** Encodes a frame. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`. */
 export function encodeFrame(frame: Greeting | ClientFrame | ServerFrame, maxBytes: number): Buffer {
   // This encoding preserves the order of fields, which matters for display.
-  const body = encoded(frame, Number.POSITIVE_INFINITY, false, false, 'A request or reply on the control socket');
+  const body = encodeLarge('A request or reply on the control socket', frame, Number.POSITIVE_INFINITY);
   if (body.length > maxBytes) {
     throw new QuorateError(
       'PAYLOAD_TOO_LARGE',

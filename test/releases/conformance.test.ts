@@ -40,11 +40,15 @@ const tooLarge: Readonly<Record<Release, readonly Edit[]>> = {
   ],
 };
 
+/** Errors travel now, so another value takes their place among those that cannot. */
+const ofErrors: Edit = ['messaging-calls.ts', "[1, new Error('x')]", '[1, new WeakMap()]'];
+
 /** Loads the suites of a release. The public names that they import from its other files are today's. */
 async function suitesOf(release: Release): Promise<Suites> {
   const sources = sourcesOf(release, 'src', 'package.json');
   afterAll(() => sources[Symbol.dispose]());
-  for (const one of tooLarge[release]) edit(join(sources.folder, 'src/conformance'), one);
+  for (const one of [...tooLarge[release], ...(release === 'bfe389bf' ? [ofErrors] : [])])
+    edit(join(sources.folder, 'src/conformance'), one);
   for (const [path, names] of [
     ['src/errors.ts', 'QuorateError, isQuorateError'],
     ['src/protocols/coordination/state-machines/define.ts', 'defineStateMachine'],

@@ -9,7 +9,7 @@
 import * as v from 'valibot';
 import { checkCall, numberFrom, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
-import { encodePayload } from '../../base/encoding/payload.ts';
+import { encodeMessage } from '../../base/encoding/payload.ts';
 import { isQuorateError, QuorateError, stopped } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
@@ -192,7 +192,7 @@ export class MeshOutbox implements Outbox {
   async cast(agent: string, message: unknown, options: Parameters<Outbox['cast']>[2] = {}): Promise<Kept> {
     const { method, keepMs, signal } = checkCall('outbox.cast', castArguments, options, { agent });
     // It travels as a call, perhaps days from now.
-    encodePayload(message, Math.max(maxValueBytes, this.#parts.maxMessageBytes - headerBytes));
+    encodeMessage(message, Math.max(maxValueBytes, this.#parts.maxMessageBytes - headerBytes));
     return this.#keep({ kind: 'cast', to: agent, value: message as Value, method }, keepMs, signal);
   }
 
@@ -432,7 +432,7 @@ export class MeshOutbox implements Outbox {
               kind: 'tasks.add',
               tasks: [await keptTaskCommand(tools, value as unknown as NewTask, origin, this.#stopping.signal)],
             }
-          : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value, 'as-given') };
+          : { kind: 'tasks.finish', ...done, result: encodeLarge('A result', value) };
       const command = { ...sending.command, queue, ...(this.#owner === undefined && { sent: number }) };
       const options = { need: kind === 'task' ? 'new' : 'open', signal: this.#stopping.signal } as const;
       accepted(await tools.client.submit(command, options), sentences);

@@ -1,10 +1,10 @@
 /** Checks the definition of a schedule and fills in its defaults, and turns the stored form back. */
+
 import * as v from 'valibot';
 import { checkCall, invalid, oneOf, type Problems, wholeFrom } from '../../base/checks/arguments.ts';
-import { encodeLarge } from '../../base/encoding/codec.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
-import { givenName } from '../../protocols/coordination/client/arguments.ts';
+import { encodeInput, givenName } from '../../protocols/coordination/client/arguments.ts';
 import { maxAttempts, maxBackoffMs } from '../../protocols/coordination/primitives/tasks/commands.ts';
 import { calendarOf, loadCron } from './calendar.ts';
 import type { Call } from './calls.ts';
@@ -131,7 +131,7 @@ export async function storedForm(
   refuse(conflictsIn(given));
   const { missed, graceMs, overlap = missed === 'all' ? 'queue' : 'skip', agent, method, timeoutMs } = given;
   const value = agent === undefined ? given.input : ({ agent, method, timeoutMs, message: given.input } satisfies Call);
-  const input = encodeLarge('The input of a schedule', value);
+  const input = encodeInput('The input of a schedule', value);
   const definition = { timing: timingOf(given), target: targetOf(given), missed, graceMs, overlap };
   refuse(await problemOfCron(definition.timing, now));
   return { definition, input };

@@ -8,7 +8,9 @@
  * - The reducer evaluates no cron expression and no time zone.
  * - No command, query or deadline touches more rows because there are more schedules.
  */
+
 import { encodeValue } from '../../base/encoding/codec.ts';
+import { isSameStored } from '../../base/encoding/same-value.ts';
 import { type Answer, done } from '../../protocols/coordination/machine/context.ts';
 import type {
   Need,
@@ -114,7 +116,7 @@ function set(context: RowCommandContext, known: Schedule | undefined, command: C
   const { rows, time, client } = context;
   const { name, definition, input } = command;
   if (known !== undefined && isSame(known.definition, definition)) {
-    if (Buffer.compare(rows.get(inputs, [name]) as Uint8Array, input) === 0) return done('unchanged');
+    if (isSameStored(rows.get(inputs, [name]) as Uint8Array, input)) return done('unchanged');
   }
   const schedule = known ?? newSchedule(context, command);
   const isRetimed = !isSame(schedule.definition.timing, definition.timing);

@@ -2,16 +2,17 @@
  * Keeps and finds the states that are not in a spec. A state goes to this node's disk, and then to the validators, or
  * to a few peers while there is no quorum. Only then may a spec name it: a reference must not outlive the bytes.
  */
+
 import { decodeLarge } from '../../base/encoding/codec.ts';
 import { referenceIn, type ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { AgentId, Value } from '../../base/value.ts';
-import { decodeStored } from '../../protocols/coordination/client/answers.ts';
+import type { AgentId } from '../../base/value.ts';
 import { ownerOf } from '../../protocols/sharing/owner.ts';
 import { Slots } from '../workflows/slots.ts';
 import type { Archive } from './archive.ts';
 import type { ArchivedSave } from './commands.ts';
+import { inlineOf } from './inline.ts';
 import { maxStateBytes, type Saved, type SaveName } from './lineage.ts';
 import { isShort, type OwnStore } from './own-store.ts';
 import { maxHandedOver, type StatePeers } from './peers.ts';
@@ -127,7 +128,7 @@ export class SavedStates {
   savedOf({ state, savedAt, lineage }: ArchivedSave): Saved {
     const reference = state && referenceIn(state);
     const stored = reference ?? (state && state.length > maxStateBytes ? this.store.putShort(state) : undefined);
-    return { savedAt, lineage, stored, state: state && !stored ? decodeStored<Value>(state) : undefined };
+    return { savedAt, lineage, stored, state: state && !stored ? inlineOf(state) : undefined };
   }
 
   #keepShort(bytes: Uint8Array | undefined): void {

@@ -55,7 +55,7 @@ export class ItemQueue<Of extends 'write' | 'append'> {
     const { backlog: all, part } = this.#parts;
     if (this.#bytes > maxQueueBytes) throw backlog(part.name, this.#bytes);
     if (all.bytes > maxQueuesBytes) throw backlog(part.name, all.bytes);
-    const item = encodeLarge(`An item of the stream '${part.name}'`, value, 'as-given');
+    const item = encodeLarge(`An item of the stream '${part.name}'`, value);
     const bytes = item.length + headerBytes;
     let batch = this.#batches.at(-1);
     const isFirst = batch === undefined;

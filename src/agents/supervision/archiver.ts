@@ -3,11 +3,11 @@
  * reference. It also shows the hosts of agents what the archive has beyond their specs.
  */
 
-import { encodeValue } from '../../base/encoding/codec.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Archive } from '../states/archive.ts';
+import { encodeInline } from '../states/inline.ts';
 import { isFenced, isSameSave, maxStateBytes, type Saved, supersede } from '../states/lineage.ts';
 import type { Records } from '../states/records.ts';
 import type { SavedStates } from '../states/saved-states.ts';
@@ -243,7 +243,7 @@ export class Archiver {
     const { kind, savedAt, lineage, stored } = spec;
     if (!this.#archive.isReachable) return false;
     if (stored !== undefined && (await this.#archive.read(id)) && this.#archive.has(id, spec)) return true;
-    const inline = spec.state === undefined ? undefined : encodeValue(spec.state);
+    const inline = spec.state === undefined ? undefined : encodeInline(spec.state);
     const state = stored === undefined ? inline : await this.#parts.states.load({ id, kind }, stored);
     if (stored !== undefined && state === undefined) return false;
     const isFiled = await this.#archive.save(id, { kind, savedAt, lineage, state }, 'open');

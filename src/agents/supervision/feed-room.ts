@@ -2,11 +2,13 @@
  * Keeps room in this node's feed. When it runs short, the states and inputs that were written longest ago leave their
  * specs, which then name them by reference. Every node has seen those values, and keeps them on its disk from then on.
  */
-import { encodeValue } from '../../base/encoding/codec.ts';
+
+import { encodeInOrder } from '../../base/encoding/codec.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { SharedEntries } from '../../protocols/sharing/shared-entries.ts';
+import { encodeInline } from '../states/inline.ts';
 import { isSameSave } from '../states/lineage.ts';
 import type { Spec } from './spec.ts';
 
@@ -68,7 +70,7 @@ export const hasShrunk = (before: Spec, spec: Spec): boolean =>
 /** Returns the spec with references in the place of its state and its input. */
 export function shrunk(spec: Spec, keep: KeepValue): Spec {
   const referenceTo = (value: Value): ValueReference | undefined => {
-    const bytes = value === undefined ? undefined : encodeValue(value);
+    const bytes = value === undefined ? undefined : encodeInline(value);
     return bytes === undefined || bytes.length <= tinyBytes / 2 ? undefined : keep(bytes);
   };
   const [stored, storedInput] = [referenceTo(spec.state), referenceTo(spec.input)];
@@ -85,6 +87,6 @@ const sizes = new WeakMap<Spec, number>();
 export function bytesOf(spec: Spec): number {
   const { input = null, state = null } = spec;
   if (input === null && state === null) return 0;
-  if (!sizes.has(spec)) sizes.set(spec, encodeValue([input, state]).length);
+  if (!sizes.has(spec)) sizes.set(spec, encodeInOrder([input, state]).length);
   return sizes.get(spec) as number;
 }

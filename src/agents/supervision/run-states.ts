@@ -1,7 +1,7 @@
 /** The states of the agents that run here: the one that a run starts from, its saves, and conflicts with other saves. */
 
-import { encodeLarge, encodeValue } from '../../base/encoding/codec.ts';
-import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { encodeLarge } from '../../base/encoding/codec.ts';
+import { isExtended } from '../../base/encoding/extensions.ts';
 import type { ValueReference } from '../../base/encoding/value-reference.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -9,6 +9,7 @@ import { type Clock, pause } from '../../base/runtime/clock.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import { decodeStored } from '../../protocols/coordination/client/answers.ts';
+import { encodeInline, inlineOf, notForEarlier, valueOfInline } from '../states/inline.ts';
 import {
   includes,
   isSameSave,
@@ -117,7 +118,7 @@ export class RunStates {
 
   /** Returns a copy of a value, or undefined if it cannot be reached. */
   async #valueOf(agent: AgentName, inline: Value, stored: ValueReference | undefined) {
-    if (stored === undefined) return { value: copyPayload(inline) as Value };
+    if (stored === undefined) return { value: valueOfInline(inline) };
     const bytes = await this.#parts.states.load(agent, stored);
     return bytes && { value: decodeStored<Value>(bytes) };
   }
@@ -134,8 +135,7 @@ export class RunStates {
   async save(run: Run, state: Value): Promise<void> {
     const bytes = this.#encode(run, run.saved, state);
     if (this.#records.isWanted(run)) return run.saves.save(bytes, (latest) => this.#saveFenced(run, latest));
-    if (run.saves.last === undefined && this.#specs.hasRoomFor(bytes.length))
-      this.#saveInline(run, state, bytes.length);
+    if (run.saves.last === undefined && this.#specs.hasRoomFor(bytes.length)) this.#saveInline(run, bytes);
     else await run.saves.save(bytes, (latest) => this.#saveEncoded(run, latest));
     await this.#parts.settled({ gathers: true });
   }
@@ -147,16 +147,16 @@ export class RunStates {
     await this.#parts.settled({ gathers: true });
   }
 
-  #saveInline(run: Run, state: Value, bytes: number): void {
+  #saveInline(run: Run, bytes: Uint8Array): void {
     const spec = this.#specOf(run);
     const parent = run.saved ?? spec;
     const { refusal } = this.#parts.archiver;
-    if (refusal !== undefined && bytes > sizeOf(parent)) throw refusal;
-    this.#write(run, this.#specs.nextSave(run.id, spec, parent, state));
+    if (refusal !== undefined && bytes.length > sizeOf(parent)) throw refusal;
+    this.#write(run, this.#specs.nextSave(run.id, spec, parent, inlineOf(bytes)));
   }
 
   async #saveEncoded(run: Run, bytes: Uint8Array): Promise<void> {
-    if (this.#specs.hasRoomFor(bytes.length)) return this.#saveInline(run, decodeStored(bytes), bytes.length);
+    if (this.#specs.hasRoomFor(bytes.length)) return this.#saveInline(run, bytes);
     const spec = this.#specOf(run);
     const parent = run.saved ?? spec;
     const saved = this.#specs.nextSave(run.id, spec, parent, undefined);
@@ -183,8 +183,10 @@ export class RunStates {
   /** Throws `PAYLOAD_TOO_LARGE` or `UNSUPPORTED_VALUE`. */
   #encode({ id }: AgentName, parent: Saved | undefined, state: Value): Uint8Array {
     const bytes = encodeLarge(`The state of agent '${id}'`, state);
-    if (bytes.length <= maxStateBytes || parent?.stored !== undefined || this.#specs.mayStore) return bytes;
+    if (parent?.stored !== undefined || this.#specs.mayStore) return bytes;
     if (this.#specs.newest(id)?.spec.isRecorded === true) return bytes;
+    if (isExtended(bytes)) throw notForEarlier(`The state of agent '${id}'`);
+    if (bytes.length <= maxStateBytes) return bytes;
     const text = `The state of agent '${id}' takes ${bytes.length} bytes, and ${maxStateBytes} is the limit while nodes of an earlier release are in the mesh. Upgrade them; 'quorate members' shows their versions.`;
     throw new QuorateError('PAYLOAD_TOO_LARGE', text, { agent: id, bytes: bytes.length, limit: maxStateBytes });
   }
@@ -231,15 +233,9 @@ export class RunStates {
     if (this.#merging.has(id)) return own;
     const agent = { id, kind: spec.kind };
     if (own.stored === undefined && other.stored === undefined) {
-      const merged = this.#merge(
-        agent,
-        merge,
-        kept,
-        copyPayload(winner.state) as Value,
-        copyPayload(loser.state) as Value,
-      );
+      const merged = this.#merge(agent, merge, kept, valueOfInline(winner.state), valueOfInline(loser.state));
       if (merged === undefined) return kept;
-      if (merged.bytes.length <= maxStateBytes) return this.#specs.nextSave(id, spec, kept, merged.state);
+      if (merged.length <= maxStateBytes) return this.#specs.nextSave(id, spec, kept, inlineOf(merged));
     }
     // It begins after this check has written its spec.
     const merging = Promise.resolve()
@@ -253,10 +249,9 @@ export class RunStates {
   }
 
   /** Returns undefined if `merge` throws, or its result cannot be saved. */
-  #merge(agent: AgentName, merge: Merge, kept: Saved, winner: Value, loser: Value) {
+  #merge(agent: AgentName, merge: Merge, kept: Saved, winner: Value, loser: Value): Uint8Array | undefined {
     try {
-      const state = merge(winner, loser);
-      return { state, bytes: this.#encode(agent, kept, state) };
+      return this.#encode(agent, kept, merge(winner, loser));
     } catch (error) {
       this.#parts.onError(error, `merge of the kind '${agent.kind}'`);
       return undefined;
@@ -289,10 +284,10 @@ export class RunStates {
     const merged = this.#merge(agent, merge, kept, first.value, second.value);
     if (merged === undefined) return publish(kept);
     const saved = this.#specs.nextSave(id, spec, kept, undefined);
-    if (merged.bytes.length <= maxStateBytes) publish({ ...saved, state: merged.state });
-    else await states.keep(agent, saved, merged.bytes, 'accepted', (stored) => publish({ ...saved, stored }));
+    if (merged.length <= maxStateBytes) publish({ ...saved, state: inlineOf(merged) });
+    else await states.keep(agent, saved, merged, 'accepted', (stored) => publish({ ...saved, stored }));
   }
 }
 
 const sizeOf = ({ state, stored }: Saved): number =>
-  stored?.bytes ?? (state === undefined ? 0 : encodeValue(state).length);
+  stored?.bytes ?? (state === undefined ? 0 : encodeInline(state).length);

@@ -8,8 +8,8 @@
  * `term` rises whenever a new run replaces the current one. This order selects the run only. The lineage selects the
  * state (`lineage.ts`).
  */
+
 import * as v from 'valibot';
-import { encodeValue } from '../../base/encoding/codec.ts';
 import {
   encodeReference,
   maxLargeValueBytes,
@@ -18,6 +18,7 @@ import {
 } from '../../base/encoding/value-reference.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
+import { encodeInline, extendedIn } from '../states/inline.ts';
 import { includes, latestSave, lineageSchema, maxStateBytes, type Saved, stamp } from '../states/lineage.ts';
 
 /** `unwanted`: its parent ended, its kind no longer declares it, or the caller that started it gave up. */
@@ -216,7 +217,9 @@ export function specEntry({ stored, storedInput, ...spec }: Spec): Value {
   const { savedAt, lineage, zone = '' } = spec;
   const entry = {
     ...spec,
-    ...((stored ?? storedInput ?? spec.isRecorded) && { zone: storedZone + zone }),
+    ...((stored ?? storedInput ?? extendedIn(spec.state) ?? extendedIn(spec.input) ?? spec.isRecorded) && {
+      zone: storedZone + zone,
+    }),
     ...(storedInput && { input: { 'quorate.stored': encodeReference(storedInput) } }),
     ...(stored && {
       savedAt: 0,
@@ -305,7 +308,7 @@ export function isRival(other: Spec, current: Spec): boolean {
   const isDropped = other.ending !== undefined && other.state === undefined && other.stored === undefined;
   if (other.kind !== current.kind || isDropped || includes(current, other)) return false;
   // A forged state might not fit into the host's entry.
-  return encodeValue(other.state ?? null).length <= maxStateBytes;
+  return encodeInline(other.state ?? null).length <= maxStateBytes;
 }
 
 /** Further rivals are found when these have been resolved. */

@@ -1,5 +1,5 @@
 import { didYouMean } from '../../base/checks/known-names.ts';
-import { decodeValue } from '../../base/encoding/codec.ts';
+import { decodeValue, encodeLarge } from '../../base/encoding/codec.ts';
 import { copyPayload } from '../../base/encoding/payload-copy.ts';
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -14,6 +14,7 @@ import { isUndelivered, notBack, notDelivered } from '../../protocols/messaging/
 import { copyOptions } from '../../protocols/messaging/outgoing.ts';
 import type { Registry } from '../../protocols/registry/registry.ts';
 import type { AgentStatus, Agents, StartOptions, StuckAgents } from '../agents.ts';
+import { extendedIn, inlineOf, notForEarlier } from '../states/inline.ts';
 import type { Fences } from './earlier-release.ts';
 import type { Placer } from './placer.ts';
 import type { Spec } from './spec.ts';
@@ -248,9 +249,12 @@ export class SupervisedAgents implements Omit<AgentKeeper, 'rulesOf'> {
     const isOther = former === undefined ? record !== undefined && !hasWoken : former.kind !== kind;
     if (isOther && former?.ending === undefined) throw otherAgent(id, kind);
     if (former === undefined || former.ending !== undefined) {
+      const subject = `The input of agent '${id}'`;
+      const input = inlineOf(encodeLarge(subject, wanted.input));
+      if (extendedIn(input) !== undefined && !this.#supervisor.specs.mayStore) throw notForEarlier(subject);
       // Only this node has its own round-trip times.
       const host = this.#placer.isNearest(kind) ? this.#placer.place([{ id, kind }])[0] : undefined;
-      this.#supervisor.specs.create(id, former, { kind, host, ...wanted });
+      this.#supervisor.specs.create(id, former, { kind, host, ...wanted, input });
     }
     return former;
   }

@@ -1,4 +1,5 @@
 /** What the code of a workflow can call. */
+import type { Arrived, IfConcrete } from '../../base/arrived.ts';
 import type { Value } from '../../base/value.ts';
 
 /**
@@ -14,7 +15,7 @@ export interface Flow {
   /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
   readonly now: number;
   /**
-   * Runs a function with side effects, and resolves with its result. The result must be serialisable, and at most 64
+   * Runs a function with side effects, and resolves with its result. Its fields and getters arrive, but no methods, in at most 64
    * MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs again elsewhere, so send
    * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed; its `cause`
    * is the step's error, with its code, fields and causes.
@@ -22,6 +23,12 @@ export interface Flow {
    * @example
    * const image = await flow.step('build', ({ signal }) => build(tag, signal), { retries: 3, timeoutMs: 600_000 });
    */
+  step<T>(
+    name: IfConcrete<T, string>,
+    run: (context: StepContext) => T | Promise<T>,
+    options?: StepOptions<T>,
+  ): Promise<Arrived<T>>;
+  /** In generic code, the type of the result cannot say that methods do not arrive. */
   step<T>(name: string, run: (context: StepContext) => T | Promise<T>, options?: StepOptions<T>): Promise<T>;
   /**
    * Runs functions concurrently, at most `concurrency` (default 10) at once, and resolves with their results in order.

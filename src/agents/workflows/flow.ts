@@ -1,11 +1,12 @@
 /** Implements `Flow`, the API of workflow code, on top of an execution. */
+
 import * as v from 'valibot';
 import { checkCall, checked, functionOf, wholeFrom } from '../../base/checks/arguments.ts';
 import { encodeLarge } from '../../base/encoding/codec.ts';
 import { ignorePromise, isThenable } from '../../base/runtime/emitter.ts';
 import type { Value } from '../../base/value.ts';
-import { givenName } from '../../protocols/coordination/client/arguments.ts';
-import type { Approval, ChildOptions, Flow, StepContext } from './calls.ts';
+import { encodeInput, givenName } from '../../protocols/coordination/client/arguments.ts';
+import type { Approval, ChildOptions, Flow, StepContext, StepOptions } from './calls.ts';
 import { contender, stakeOf } from './contenders.ts';
 import type { Call, Execution } from './execution.ts';
 import { decoded, notApproved, stepFailed } from './failures.ts';
@@ -103,15 +104,17 @@ export function flowOver(execution: Execution, version: number): Flow {
     get now() {
       return execution.now;
     },
-    step: handedOut(async (name, run, given = {}) => {
-      checkCall('flow.step', stepArguments, given, { name, run });
-      const { undo, input, ...options } = given;
-      const shown = input === undefined ? {} : { shown: { input: copyOfInput(input) } };
-      return (await call(execution, name, {
-        begin: (number) => execution.perform(number, { name, run, options, isChild: false, ...shown }),
-        undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
-      })) as never;
-    }),
+    step: handedOut(
+      async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given: StepOptions<T> = {}) => {
+        checkCall('flow.step', stepArguments, given, { name, run });
+        const { undo, input, ...options } = given;
+        const shown = input === undefined ? {} : { shown: { input: copyOfInput(input) } };
+        return (await call(execution, name, {
+          begin: (number) => execution.perform(number, { name, run, options, isChild: false, ...shown }),
+          undo: undo && (() => ({ run: undo as Undo['run'], options, isChild: false })),
+        })) as never;
+      },
+    ),
     map,
     all: handedOut(async (tasks, options) => {
       checked(allArguments, { tasks });
@@ -153,8 +156,7 @@ export function flowOver(execution: Execution, version: number): Flow {
 
 /** Fails now if the note of the step could not be written later. That has one more level, and a few more bytes. */
 const copyOfInput = (input: unknown): Value =>
-  (decoded(encodeLarge('The input of a step', { input, agoMs: Number.MAX_VALUE }, 'as-given')) as { input: Value })
-    .input;
+  (decoded(encodeLarge('The input of a step', { input, agoMs: Number.MAX_VALUE })) as { input: Value }).input;
 
 function call(execution: Execution, name: string, terms: Pick<Call, 'begin' | 'undo' | 'isChild'>): Promise<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();
@@ -166,7 +168,7 @@ function child(execution: Execution, workflow: string, given: unknown, options: 
   const { id: chosenId, undo = false } = options;
   const name = `run ${workflow}`;
   const idOf = (number: number): string => chosenId ?? execution.keyOf(number, name);
-  const input = encodeLarge('The input of a workflow', given); // The code may change it before the child starts.
+  const input = encodeInput('The input of a workflow', given); // The code may change it before the child starts.
   return call(execution, name, {
     isChild: true,
     begin(number) {

@@ -153,7 +153,7 @@ export class Jobs {
   #note(call: number, name: string, shown: Shown): void {
     const { journal, progress } = this.#parts;
     if (progress.isShown(call, name)) return;
-    void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown, 'as-given') });
+    void journal.write({ kind: 'began', call, name, value: encodeLarge('The input of a step', shown) });
   }
 
   #writeOutcome(outcome: Written): Promise<void> {

@@ -1,10 +1,15 @@
 /** The workflows of a node: it defines them, starts runs, and has handles for any run. */
+
 import * as v from 'valibot';
 import { checkCall, wholeFrom } from '../../base/checks/arguments.ts';
-import { encodeLarge } from '../../base/encoding/codec.ts';
 import { during, type Work } from '../../base/reporting/telemetry.ts';
 import type { Value } from '../../base/value.ts';
-import { givenName, orderingArguments, orderingOptions } from '../../protocols/coordination/client/arguments.ts';
+import {
+  encodeInput,
+  givenName,
+  orderingArguments,
+  orderingOptions,
+} from '../../protocols/coordination/client/arguments.ts';
 import { isExpected, type RetryOptions } from '../../protocols/coordination/client/client.ts';
 import type { OrderingOptions } from '../../protocols/coordination/client/ordering.ts';
 import { type CoordinationTools, newId } from '../../protocols/coordination/client/tools.ts';
@@ -85,7 +90,7 @@ export class MeshWorkflows implements Workflows {
     checkCall('start', startArguments, options, { workflow });
     const { id = this.#nextId(workflow), ...patience } = options;
     const isGenerated = options.id === undefined;
-    const bytes = encodeLarge('The input of a workflow', input);
+    const bytes = encodeInput('The input of a workflow', input);
     await this.#start({ id, workflow, input: bytes, isGenerated, isUndoable: false }, patience);
     if (isGenerated) this.#learnFormat();
     return this.get<Result>(id);
@@ -113,8 +118,10 @@ export class MeshWorkflows implements Workflows {
     parent?: readonly [id: string, token: number],
   ): Promise<void> {
     const { client, telemetry } = this.#tools;
+    // Nobody else starts a run whose id this call has made up.
+    const isSure = client.isKnownUpgraded || (isGenerated && parent === undefined);
     const command = {
-      ...{ kind: 'journal.start', id, workflow, input },
+      ...{ kind: 'journal.start', id, workflow, input: isSure ? input : await client.comparable(input, patience) },
       ...(parent !== undefined && { parent }),
       ...(isGenerated && client.isKnownUpgraded && { generated: true }),
       ...(isUndoable && { undoable: true }),

@@ -87,7 +87,7 @@ export class Wait implements Stake {
               value: question,
               ...(execution.isUpgraded && timeoutMs !== undefined && { timeoutMs }),
             }
-          : { kind: 'done', call, name, value: encodeLarge('A signal', left.value, 'as-given') },
+          : { kind: 'done', call, name, value: encodeLarge('A signal', left.value) },
       );
     }
     if (timeoutMs === undefined) return;

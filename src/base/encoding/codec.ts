@@ -1,37 +1,46 @@
 /**
- * The canonical encoding, for values that are stored, signed or compared: equal values have equal bytes. Messages use
- * the faster encoding of `payload.ts`. Each of the two decodes the output of the other.
+ * The encodings of stored values. Protocol data is canonical: equal values have equal bytes. Users' values keep the order
+ * of their keys, and may have extensions (`extensions.ts`); `same-value.ts` compares them.
  */
 
 import type { Value } from '../value.ts';
-import { MalformedFrame, maxStored, PayloadReader } from './payload-reader.ts';
-import { PayloadWriter } from './payload-writer.ts';
+import { lower, raise } from './payload-copy.ts';
+import { MalformedFrame, maxStored, PayloadReader, type Reading } from './payload-reader.ts';
+import { type Form, PayloadWriter } from './payload-writer.ts';
 import { maxLargeValueBytes } from './value-reference.ts';
 
 const reader = new PayloadReader();
 const writer = new PayloadWriter();
 let writing = false;
 
+const canonical: Form = { sorted: true };
+const inOrder: Form = { subject: 'A value' };
+const unlimited: Reading = { items: Number.POSITIVE_INFINITY };
+const stored: Reading = { ...maxStored, raise };
+
 /**
  * Encodes a value canonically. A class instance is encoded as a plain object with its own fields.
  *
- * Throws `UNSUPPORTED_VALUE` for values that would not round-trip: functions, symbols, cycles, deep nesting and text
- * with a lone surrogate. Throws `PAYLOAD_TOO_LARGE` if the result exceeds `limit` bytes.
+ * Throws `UNSUPPORTED_VALUE` for values that would not round-trip: functions, symbols, cycles, deep nesting, and what
+ * needs an extension. Throws `PAYLOAD_TOO_LARGE` if the result exceeds `limit` bytes.
  */
 export function encodeValue(value: unknown, limit: number = Number.POSITIVE_INFINITY): Uint8Array {
-  return encoded(value, limit, true);
+  return encoded(value, limit, canonical);
 }
 
-/** Encodes a value, sorting its keys only if `sorted` is true. Shared with `payload.ts`. */
-export function encoded(value: unknown, limit: number, sorted: boolean, trusted = false, subject?: string): Uint8Array {
+/** Like `encodeValue`, but keys keep their order. The result has its own memory. */
+export const encodeInOrder = (value: unknown): Uint8Array => encoded(value, Number.POSITIVE_INFINITY, inOrder, true);
+
+/** Encodes a value in any form. Unless it `isLongLived`, the result may be a slice of a pool. */
+export function encoded(value: unknown, limit: number, form?: Form, isLongLived = form?.sorted): Uint8Array {
   // A getter in the application's object may call this function again while that object is being written.
   const out = writing ? new PayloadWriter() : writer;
   const outermost = !writing;
   writing = true;
   try {
-    out.begin(limit, sorted, trusted, subject);
+    out.begin(limit, form);
     out.value(value);
-    return out.finish();
+    return out.finish(isLongLived);
   } finally {
     if (outermost) writing = false;
   }
@@ -44,7 +53,7 @@ export type Decoded = { readonly ok: true; readonly value: Value } | { readonly 
  * input limits the number of items.
  */
 export function decodeValue(bytes: Uint8Array): Decoded {
-  return decoded(bytes, Number.POSITIVE_INFINITY);
+  return decoded(bytes, unlimited);
 }
 
 /** Decodes like `decodeValue`, and also estimates how much memory the value occupies. */
@@ -55,9 +64,9 @@ export function decodeMeasured(
   return found.ok ? { ...found, memoryBytes: reader.memoryBytes } : found;
 }
 
-/** Decodes a value of at most `maxItems` items. Shared with `payload.ts`. */
-export function decoded(bytes: Uint8Array, maxItems: number, trusted = false, maxObjects = maxItems): Decoded {
-  reader.begin(bytes, maxItems, trusted, maxObjects);
+/** Decodes a value, by default with the limits of a message. */
+export function decoded(bytes: Uint8Array, reading?: Reading): Decoded {
+  reader.begin(bytes, reading);
   try {
     return { ok: true, value: reader.value() };
   } catch (error) {
@@ -67,18 +76,23 @@ export function decoded(bytes: Uint8Array, maxItems: number, trusted = false, ma
 }
 
 /**
- * Encodes a user's value that may be large: canonically, or with its keys in insertion order. Throws
- * `PAYLOAD_TOO_LARGE`, with a message that starts with `subject`, as soon as it is known to exceed the limit.
+ * Encodes a user's value that may be large. Throws `UNSUPPORTED_VALUE`, or `PAYLOAD_TOO_LARGE`, with a message that
+ * starts with `subject`, as soon as it is known to exceed the limit.
  */
-export const encodeLarge = (subject: string, value: unknown, keys: 'sorted' | 'as-given' = 'sorted'): Uint8Array =>
-  encoded(value, maxLargeValueBytes, keys === 'sorted', false, subject);
+export const encodeLarge = (subject: string, value: unknown, limit: number = maxLargeValueBytes): Uint8Array =>
+  encoded(value, limit, { subject, lower }, true);
 
 /** Decodes whatever `encodeLarge` accepts. */
-export const decodeLarge = (bytes: Uint8Array): Decoded => decoded(bytes, maxStored.items, false, maxStored.objects);
+export const decodeLarge = (bytes: Uint8Array): Decoded => decoded(bytes, stored);
+
+/** Encodes a user's value that this node holds already, so only its size is limited. Read it with `decodeHeld`. */
+export const encodeHeld = (value: unknown, limit: number = Number.POSITIVE_INFINITY): Uint8Array =>
+  encoded(value, limit, { trusted: true, lower }, true);
+export const decodeHeld = (bytes: Uint8Array): Decoded => decoded(bytes, { ...unlimited, trusted: true, raise });
 
 /**
  * Encodes application state, with keys in insertion order. State must always be storable, so Maps with colliding keys
  * are allowed: they are already in memory. Never use `decodeState` on untrusted bytes.
  */
-export const encodeState = (value: unknown): Uint8Array => encoded(value, Number.POSITIVE_INFINITY, false, true);
-export const decodeState = (bytes: Uint8Array): Decoded => decoded(bytes, Number.POSITIVE_INFINITY, true);
+export const encodeState = (value: unknown): Uint8Array => encoded(value, Number.POSITIVE_INFINITY, { trusted: true });
+export const decodeState = (bytes: Uint8Array): Decoded => decoded(bytes, { ...unlimited, trusted: true });

@@ -33,17 +33,22 @@ export function emptyDictionary<T>(): Record<string, T> {
 /** Copies the own fields of an object. */
 export function copyFields(value: object): Record<string, unknown> {
   // Numeric keys are always enumerated first, so checking the first key is enough.
-  for (const name in value) return isNumbered(name) ? copyNumbered(value) : { ...value };
+  for (const name in value) return isNumbered(name) ? copyNamed(value) : { ...value };
   return {};
 }
 
-function copyNumbered(value: object): Record<string, unknown> {
-  const copy = makeSparse({});
-  for (const [name, field] of Object.entries(value)) {
-    // An assignment to `__proto__` would make the field's value the prototype of the copy.
-    if (name === '__proto__')
-      Object.defineProperty(copy, name, { value: field, enumerable: true, writable: true, configurable: true });
+/** Copies the own fields of an object, except those whose keys are symbols. */
+export function copyNamed(value: object): Record<string, unknown> {
+  const fields = Object.entries(value);
+  const copy = isNumbered(fields[0]?.[0] ?? '') ? makeSparse({}) : {};
+  for (const [name, field] of fields) {
+    if (name === '__proto__') defineField(copy, name, field);
     else copy[name] = field;
   }
   return copy;
+}
+
+/** An assignment to `__proto__` would make the field's value the prototype of the record. */
+export function defineField(record: object, name: string, value: unknown): void {
+  Object.defineProperty(record, name, { value, enumerable: true, writable: true, configurable: true });
 }

@@ -1,59 +1,128 @@
 /**
- * Copies a message for a receiver in the same process. The copy equals what the network would deliver, and neither side
- * can modify the other's value.
- *
- * Copying costs about as much as building the object. It allows two things that the network codec rejects, because
- * detecting them would cost more than the copy: lone surrogates in text, and fields named `__proto__`.
+ * Copies a user's value for a receiver in the same process. The copy equals what the network would deliver, and neither
+ * side can modify the other's value. Copying costs about as much as building the object.
  */
 
-import { maxDepth } from '../value.ts';
-import { copyFields as copyOwnFields } from './numbered-fields.ts';
-import { fieldsOf, refuseColliding, tooDeep, unsupported } from './payload-writer.ts';
+import { describeThrown, reviveThrown, type Thrown } from '../thrown.ts';
+import { isError } from '../thrown-fields.ts';
+import { maxDepth, type Value } from '../value.ts';
+import { EncodedError, type Fields, gettersField, type Lower, type Raise } from './extensions.ts';
+import { getterNames, readGetters, withGetters } from './getters.ts';
+import { copyNamed, copyFields as copyOwnFields } from './numbered-fields.ts';
+import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
 /** Returns a deep copy of the value. Throws `UNSUPPORTED_VALUE`. */
 export function copyPayload(value: unknown): unknown {
-  return copy(value, 1);
+  try {
+    return copy(value, 1);
+  } catch (error) {
+    throw explained(error);
+  }
 }
 
 function copy(value: unknown, depth: number): unknown {
   if (typeof value === 'object') return value === null ? null : copyObject(value, depth);
-  if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`);
+  if (typeof value === 'function' || typeof value === 'symbol') throw new Unsupported(`a ${typeof value}`);
+  // It is encoded in a tag, which is a level.
+  if (typeof value === 'bigint' && depth > maxDepth) throw new Unsupported();
   return value;
 }
 
-function copyObject(value: object, depth: number): object {
-  if (depth > maxDepth) throw tooDeep();
-  if (Array.isArray(value)) {
-    const list: unknown[] = value.slice();
-    for (let index = 0; index < list.length; index++) {
-      const item = list[index];
-      if (typeof item === 'object' || typeof item === 'function' || typeof item === 'symbol') {
-        list[index] = copy(item, depth + 1);
-      }
-    }
-    return list;
-  }
+/** Returns false for the commonest values, which need no copy. */
+const needsCopy = (value: unknown): boolean =>
+  typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'boolean';
+
+function copyObject(value: object, depth: number): unknown {
+  if (depth > maxDepth) throw new Unsupported();
+  if (Array.isArray(value)) return copyItems(value.constructor === Array ? value.slice() : Array.from(value), depth);
   const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype ? copyFields(value, depth) : copyInstance(value, depth);
+  return prototype === Object.prototype ? copyFields(copyOwnFields(value), depth) : copyInstance(value, depth);
 }
 
-function copyFields(value: object, depth: number): object {
-  const fields = copyOwnFields(value);
+/** Also fills holes with undefined. */
+function copyItems(list: unknown[], depth: number): unknown[] {
+  let index = 0;
+  try {
+    for (; index < list.length; index++) {
+      const item = list[index];
+      if (needsCopy(item)) list[index] = copy(item, depth + 1);
+    }
+  } catch (error) {
+    throw within(error, index);
+  }
+  return list;
+}
+
+function copyFields(fields: Record<string, unknown>, depth: number): unknown {
+  let hasGetters = false;
   for (const name in fields) {
     const field = fields[name];
-    if (typeof field === 'object' || typeof field === 'function' || typeof field === 'symbol') {
+    if (!needsCopy(field)) continue;
+    try {
       fields[name] = copy(field, depth + 1);
+    } catch (error) {
+      throw within(error, name);
     }
+    if (name === gettersField) hasGetters = true;
   }
-  return fields;
+  return hasGetters ? withGetters(fields as Fields) : fields;
 }
 
-function copyInstance(value: object, depth: number): object {
+function copyInstance(value: object, depth: number): unknown {
   if (value instanceof Uint8Array) return new Uint8Array(value);
   if (value instanceof Date) return new Date(value);
-  if (!(value instanceof Map)) return copyFields(fieldsOf(value), depth);
+  if (value instanceof Map) return copyMap(value, depth);
+  if (isError(value)) {
+    const thrown = describeThrown(value);
+    copy(thrown, depth + 1); // It may nest too deeply.
+    return reviveThrown(thrown);
+  }
+  const names = checkedGetters(value);
+  const fields = copyFields(copyNamed(value), depth) as Fields;
+  if (names.length === 0) return fields;
+  fields[gettersField] = gettersOf(value, names, depth);
+  return withGetters(fields);
+}
+
+function copyMap(value: ReadonlyMap<unknown, unknown>, depth: number): unknown {
   refuseColliding(value);
   const map = new Map<unknown, unknown>();
-  for (const [key, entry] of value) map.set(copy(key, depth + 1), copy(entry, depth + 1));
+  for (const [key, entry] of value) {
+    try {
+      map.set(copy(key, depth + 1), copy(entry, depth + 1));
+    } catch (error) {
+      throw within(error, { key });
+    }
+  }
   return map;
 }
+
+/** Returns the names of an instance's getters. Throws if its data would not arrive. */
+function checkedGetters(instance: object): readonly string[] {
+  refuseBuiltIn(instance);
+  const names = getterNames(instance);
+  if (names.length === 0 && 'toJSON' in instance && Object.keys(instance).length === 0) {
+    throw new Unsupported('an object whose data is private', 'Send the result of its toJSON()');
+  }
+  return names;
+}
+
+function gettersOf(instance: object, names: readonly string[], depth: number): Fields {
+  if (depth >= maxDepth) throw new Unsupported();
+  return readGetters(instance, names, (value) => copy(value, depth + 2));
+}
+
+/** How the writer treats the instances in a user's value. It uses the copy to find out which getters can be sent. */
+export const lower: Lower = (instance, depth) => {
+  if (isError(instance)) return new EncodedError(describeThrown(instance));
+  const names = checkedGetters(instance);
+  if (names.length === 0) return instance;
+  // No getter is called unless the fields can be sent.
+  const get = (): Fields => gettersOf(instance, names, depth);
+  return Object.defineProperty(copyNamed(instance), gettersField, { get, enumerable: true });
+};
+
+export const raise: Raise = {
+  error: (thrown) => reviveThrown(thrown as Thrown) as unknown as Value,
+  instance: withGetters,
+};

@@ -10,8 +10,10 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { maxDepth, type Value } from '../value.ts';
+import { dateOfSeconds, halfFloat } from './canonical-forms.ts';
+import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
 import { collide } from './map-keys.ts';
-import { emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
+import { defineField, emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
 
 /** The bytes violate the protocol. The channel on which they arrived must be aborted. */
 export class MalformedFrame extends Error {
@@ -31,6 +33,19 @@ export const shortBytes = { below: 16, items: 4 } as const;
 /** Memory overhead per value in bytes, measured with V8. */
 const sizeOf = { item: 24, record: 40, map: 170, bytes: 210 } as const;
 
+export interface Reading {
+  /** The most items. Default: those of a message. */
+  readonly items?: number;
+  /** The most lists, records, maps, dates and byte strings among them. */
+  readonly objects?: number;
+  /** Maps may have colliding keys. */
+  readonly trusted?: boolean;
+  /** The value is a user's, and may have extensions. */
+  readonly raise?: Raise;
+}
+
+/** No byte counts as more items. */
+const itemsPerByte = 32;
 const shortKey = 32;
 const keyCacheSize = 1024;
 /** After this many new field names in one message, its objects are created in dictionary mode (`emptyDictionary`). */
@@ -93,17 +108,26 @@ export class PayloadReader {
   #objects = 0;
   #heavyBytes = 0;
   #trusted = false;
+  #raise: Raise | undefined;
+  #isExtended = false;
+  #isMessage = false;
+  /** The numbers in lists, and the items that were given back for them. */
+  #numbers = 0;
+  #rebate = 0;
 
-  /** Starts reading a frame. A reader handles one frame at a time. If `trusted`, maps may have colliding keys. */
-  begin(frame: Uint8Array, items: number = maxItems, trusted = false, objects = items): void {
+  /** Starts reading a frame. A reader handles one frame at a time. */
+  begin(frame: Uint8Array, { items = maxItems, objects = items, trusted = false, raise }: Reading = {}): void {
+    this.#raise = raise;
+    this.#isMessage = items === maxItems;
+    this.#numbers = 0;
+    this.#rebate = 0;
     this.#objects = objects;
     this.#trusted = trusted;
     names.begin();
     this.#bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength);
     this.#at = 0;
     this.#end = frame.byteLength;
-    // Each item takes at least one byte, and counts as at most `shortBytes.items` items.
-    this.#items = Math.min(items, shortBytes.items * frame.byteLength);
+    this.#items = Math.min(items, itemsPerByte * frame.byteLength);
     this.#mostItems = this.#items;
     this.#heavyBytes = 0;
   }
@@ -114,7 +138,7 @@ export class PayloadReader {
 
   /** The estimated memory of the decoded frame. One input byte can produce a byte string of about 200 bytes. */
   get memoryBytes(): number {
-    return this.#end + (this.#mostItems - this.#items) * sizeOf.item + this.#heavyBytes;
+    return this.#end + (this.#mostItems + this.#rebate - this.#items) * sizeOf.item + this.#heavyBytes;
   }
 
   get offset(): number {
@@ -187,10 +211,20 @@ export class PayloadReader {
 
   /** Reads one CBOR item, which must fill the rest of the frame. */
   value(): Value {
+    this.#isExtended = this.#raise !== undefined && this.#bytes[this.#at] === extendedMark;
+    if (this.#isExtended) this.#at++;
     const value = this.#item(0);
     if (this.#at !== this.#end) throw new MalformedFrame('There are bytes after the payload.');
-    if (this.#items < 0) throw tooMany();
+    if (this.#items < 0) this.#claimRebate();
     return value;
+  }
+
+  /** Called when the items have run out. Throws unless numbers have taken them. */
+  #claimRebate(): void {
+    const rebate = this.#isExtended && this.#isMessage ? rebateFor(this.#numbers) : 0;
+    this.#items += rebate - this.#rebate;
+    this.#rebate = rebate;
+    if (this.#items < 0) throw tooMany();
   }
 
   #argument(minor: number): number {
@@ -203,7 +237,7 @@ export class PayloadReader {
   }
 
   #item(depth: number): Value {
-    if (--this.#items < 0) throw tooMany();
+    if (--this.#items < 0) this.#claimRebate();
     const initial = this.u8();
     const minor = initial & 31;
     switch (initial >> 5) {
@@ -265,7 +299,11 @@ export class PayloadReader {
     this.#need(length);
     this.#enter(depth);
     const list: Value[] = [];
-    for (let index = 0; index < length; index++) list.push(this.#item(depth));
+    for (let index = 0; index < length; index++) {
+      const item = this.#item(depth);
+      if (typeof item === 'number') this.#numbers++;
+      list.push(item);
+    }
     return list;
   }
 
@@ -276,11 +314,16 @@ export class PayloadReader {
     this.#heavyBytes += sizeOf.record;
     let record: Record<string, Value> = {};
     let numbered = false;
+    let hasGetters = false;
     for (let index = 0; index < length; index++) {
       const initial = this.u8();
-      if (initial >> 5 !== 3) throw new MalformedFrame('A field name is not a string.');
-      const key = this.#name(this.#argument(initial & 31));
-      if (key === '__proto__') throw new MalformedFrame('A field is named __proto__.');
+      const key = initial >> 5 === 3 ? this.#name(this.#argument(initial & 31)) : this.#oddName(initial);
+      if (key === '__proto__') {
+        if (!this.#isExtended) throw new MalformedFrame('A field is named __proto__.');
+        defineField(record, key, this.#item(depth));
+        continue;
+      }
+      if (key.length === gettersField.length && key === gettersField) hasGetters = true;
       if (isNumbered(key)) {
         // The first numeric key may follow non-numeric keys.
         if (!numbered) makeSparse(record);
@@ -289,12 +332,45 @@ export class PayloadReader {
       record[key] = this.#item(depth);
     }
     if (Object.keys(record).length !== length) throw new MalformedFrame('A field comes twice.');
-    return record;
+    return hasGetters && this.#raise !== undefined ? this.#raise.instance(record) : record;
+  }
+
+  #oddName(initial: number): string {
+    const isText = this.#isExtended && initial >> 5 === 6 && this.#argument(initial & 31) === tags.text;
+    if (!isText) throw new MalformedFrame('A field name is not a string.');
+    const name = this.#utf16();
+    names.count(name);
+    return name;
+  }
+
+  #utf16(): string {
+    const initial = this.u8();
+    const length = this.#argument(initial & 31);
+    this.#need(length);
+    this.#at += length;
+    const text = this.#bytes.toString('utf16le', this.#at - length, this.#at);
+    if (initial >> 5 === 2 && length % 2 === 0 && !text.isWellFormed()) return text;
+    throw new MalformedFrame('A tagged text is not UTF-16 with half a surrogate pair.');
+  }
+
+  #error(raise: Raise, depth: number): Value {
+    // Its description holds no errors and no getters, so that weighing it is safe.
+    this.#raise = undefined;
+    const thrown = this.#item(depth);
+    this.#raise = raise;
+    const weight = weightOfError(thrown);
+    this.#items -= weight;
+    this.#objects -= weight;
+    if (this.#objects < 0) throw tooMany();
+    if (this.#items < 0) this.#claimRebate();
+    return raise.error(thrown);
   }
 
   #tagged(minor: number, depth: number): Value {
     const tag = this.#argument(minor);
+    if (tag === tags.text && this.#isExtended) return this.#utf16();
     this.#enter(depth);
+    if (tag === tags.error && this.#isExtended && this.#raise !== undefined) return this.#error(this.#raise, depth);
     if (tag === 259) return this.#map(depth);
     if (tag === 1) {
       const seconds = this.#item(depth);
@@ -360,22 +436,3 @@ export class PayloadReader {
 }
 
 const tooMany = (): MalformedFrame => new MalformedFrame(`A message has more than ${maxItems} items.`);
-
-/** Decodes an IEEE 754 binary16 number. */
-function halfFloat(bits: number): number {
-  const exponent = (bits >> 10) & 0x1f;
-  const fraction = bits & 0x3ff;
-  const sign = bits & 0x8000 ? -1 : 1;
-  if (exponent === 0) return sign * fraction * 2 ** -24;
-  if (exponent === 31) return fraction === 0 ? sign * Number.POSITIVE_INFINITY : Number.NaN;
-  return sign * (1 + fraction / 1024) * 2 ** (exponent - 15);
-}
-
-/**
- * Converts tag 1 (seconds as a double) to a Date. Multiplying by 1,000 can be off by one millisecond for dates in the
- * far past or future. So this picks the millisecond that converts back to exactly these seconds.
- */
-function dateOfSeconds(seconds: number): Date {
-  const near = Math.round(seconds * 1000);
-  return new Date([near, near - 1, near + 1].find((ms) => ms / 1000 === seconds) ?? near);
-}

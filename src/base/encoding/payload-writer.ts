@@ -7,16 +7,31 @@
  */
 import { QuorateError } from '../errors.ts';
 import { maxDepth } from '../value.ts';
-import { collide } from './map-keys.ts';
+import { halfOf, sortKeys } from './canonical-forms.ts';
+import { EncodedError, extendedMark, type Lower, rebateFor, tags, weightOfError } from './extensions.ts';
 import { maxItems, maxStored, shortBytes } from './payload-reader.ts';
+import { explained, refuseBuiltIn, refuseColliding, Unsupported, within } from './unsupported.ts';
 
 /** A buffer that grew beyond this size for one large message is released afterwards. */
 const keptBytes = 256 * 1024;
 /** Up to this length, a loop over the characters is faster than a call into the runtime. */
 const shortString = 40;
 
+const halfPair = 'a text with half a surrogate pair';
+const wellFormed = 'Repair it with toWellFormed()';
+
 const objectPrototype = Object.prototype;
-const floats = new DataView(new ArrayBuffer(4));
+
+export interface Form {
+  /** Equal values give equal bytes. */
+  readonly sorted?: boolean;
+  /** Maps may have colliding keys. The reader must also be in trusted mode. */
+  readonly trusted?: boolean;
+  /** The frame is a stored value, which errors name, and has the limits of `maxStored`. */
+  readonly subject?: string;
+  /** The value is a user's, and may have extensions. */
+  readonly lower?: Lower;
+}
 
 export class PayloadWriter {
   #bytes: Buffer = Buffer.allocUnsafeSlow(16 * 1024);
@@ -27,14 +42,17 @@ export class PayloadWriter {
   #subject: string | undefined;
   #sorted = false;
   #trusted = false;
+  #lower: Lower | undefined;
+  /** The numbers in lists. */
+  #numbers = 0;
+  #isExtended = false;
 
-  /**
-   * Starts a new frame of at most `limit` bytes, and discards any unfinished one. If `sorted`, equal values give equal
-   * bytes. If `trusted`, Maps may have colliding keys, and the reader must also be in trusted mode. With a
-   * `subject`, which errors name, the frame is a stored value and has the limits of `maxStored`.
-   */
-  begin(limit: number, sorted = false, trusted = false, subject?: string): void {
+  /** Starts a new frame of at most `limit` bytes, and discards any unfinished one. */
+  begin(limit: number, { sorted = false, trusted = false, subject, lower }: Form = {}): void {
     this.#subject = subject;
+    this.#lower = lower;
+    this.#numbers = 0;
+    this.#isExtended = false;
     this.#objects = 0;
     this.#trusted = trusted;
     this.#at = 0;
@@ -45,6 +63,11 @@ export class PayloadWriter {
 
   get length(): number {
     return this.#at;
+  }
+
+  /** True if an earlier release cannot read the value of this frame. */
+  get isExtended(): boolean {
+    return this.#isExtended;
   }
 
   /** Returns a copy of the frame. */
@@ -110,6 +133,7 @@ export class PayloadWriter {
     this.#room(2 + value.length * 3);
     this.#at = start + 2;
     const length = this.#utf8(value);
+    if (length < 0) throw new Unsupported(halfPair, wellFormed).toError();
     if (length > 0xffff) this.#tooLarge(length);
     this.#bytes[start] = length >>> 8;
     this.#bytes[start + 1] = length;
@@ -117,10 +141,31 @@ export class PayloadWriter {
 
   /** Writes one CBOR item. Throws `UNSUPPORTED_VALUE` or `PAYLOAD_TOO_LARGE`, after which the frame is unusable. */
   value(value: unknown): void {
-    this.#item(value, 0);
+    const start = this.#at;
+    try {
+      this.#item(value, 0);
+    } catch (error) {
+      throw explained(error);
+    }
     if (this.#at > this.#limit) this.#tooLarge(this.#at);
     if (this.#subject !== undefined) this.#checkStored(this.#subject);
-    else if (!this.#sorted && !this.#trusted && this.#items > maxItems) this.#tooMany();
+    else if (!this.#sorted && !this.#trusted && this.#items > maxItems) {
+      if (this.#lower === undefined || this.#items - rebateFor(this.#numbers) >= maxItems) this.#tooMany();
+      this.#isExtended = true;
+    }
+    if (this.#isExtended) this.#mark(start);
+  }
+
+  #mark(start: number): void {
+    this.u8(0);
+    this.#bytes.copyWithin(start + 1, start, this.#at - 1);
+    this.#bytes[start] = extendedMark;
+    if (this.#at > this.#limit) this.#tooLarge(this.#at);
+  }
+
+  #extend(what: string, advice: string): void {
+    if (this.#lower === undefined) throw new Unsupported(what, advice);
+    this.#isExtended = true;
   }
 
   #checkStored(subject: string): void {
@@ -139,12 +184,12 @@ export class PayloadWriter {
   #tooMany(): never {
     throw new QuorateError(
       'PAYLOAD_TOO_LARGE',
-      `The message has more than the ${maxItems} values allowed, counting each number, text and list in it; stream it in pieces, or send large arrays of numbers as a Uint8Array.`,
+      `The message has more than the ${maxItems} values allowed, counting each text, object and list in it, and eight numbers in a list as one; stream it in pieces.`,
       { items: this.#items, limit: maxItems },
     );
   }
 
-  /** Writes the text at the cursor and returns the number of bytes. The caller must have reserved the space. */
+  /** Writes the text at the cursor and returns the number of bytes, or −1 if UTF-8 cannot hold it. Reserve the space first. */
   #utf8(value: string): number {
     const bytes = this.#bytes;
     const start = this.#at;
@@ -161,7 +206,7 @@ export class PayloadWriter {
         return length;
       }
     }
-    if (!value.isWellFormed()) throw unsupported('a text with half a surrogate pair, which UTF-8 cannot hold');
+    if (!value.isWellFormed()) return -1;
     const written = bytes.write(value, start, 'utf8');
     this.#at = start + written;
     return written;
@@ -197,9 +242,20 @@ export class PayloadWriter {
     const written = this.#utf8(value);
     const end = this.#at;
     this.#at = start;
+    if (written < 0) {
+      this.#utf16(value);
+      return;
+    }
     this.#head(0x60, written);
     if (this.#at === start + width) this.#at = end;
     else this.#utf8(value);
+  }
+
+  #utf16(value: string): void {
+    this.#extend(halfPair, wellFormed);
+    this.#head(0xc0, tags.text);
+    this.#head(0x40, value.length * 2);
+    this.#at += this.#bytes.write(value, this.#at, 'utf16le');
   }
 
   #number(value: number): void {
@@ -241,6 +297,7 @@ export class PayloadWriter {
         this.u8(0xf7);
         return;
       case 'bigint':
+        if (depth >= maxDepth) throw new Unsupported(); // Its tag is a level.
         this.#bigint(value);
         return;
       case 'object':
@@ -248,17 +305,15 @@ export class PayloadWriter {
         else this.#object(value, depth + 1);
         return;
       default:
-        throw unsupported(`a ${typeof value}`);
+        throw new Unsupported(`a ${typeof value}`);
     }
   }
 
   #object(value: object, depth: number): void {
-    if (depth > maxDepth) throw tooDeep();
+    if (depth > maxDepth) throw new Unsupported();
     this.#objects++;
     if (Array.isArray(value)) {
-      this.#room(9);
-      this.#head(0x80, value.length);
-      for (let index = 0; index < value.length; index++) this.#item(value[index], depth);
+      this.#list(value, depth);
       return;
     }
     const prototype: unknown = Object.getPrototypeOf(value);
@@ -266,16 +321,36 @@ export class PayloadWriter {
     else this.#instance(value, depth);
   }
 
+  #list(value: readonly unknown[], depth: number): void {
+    this.#room(9);
+    this.#head(0x80, value.length);
+    let index = 0;
+    try {
+      for (; index < value.length; index++) {
+        const item = value[index];
+        if (typeof item === 'number') this.#numbers++;
+        this.#item(item, depth);
+      }
+    } catch (error) {
+      throw within(error, index);
+    }
+  }
+
   #record(value: Record<string, unknown>, depth: number): void {
     const keys = Object.keys(value);
     if (this.#sorted) sortKeys(keys);
     this.#room(9);
     this.#head(0xa0, keys.length);
-    for (let index = 0; index < keys.length; index++) {
-      const key = keys[index] as string;
-      if (key === '__proto__') throw unsupported('a field named __proto__');
-      this.#string(key);
-      this.#item(value[key], depth);
+    let index = 0;
+    try {
+      for (; index < keys.length; index++) {
+        const key = keys[index] as string;
+        if (key === '__proto__') this.#extend('a field of a reserved name', 'Rename it');
+        this.#string(key);
+        this.#item(value[key], depth);
+      }
+    } catch (error) {
+      throw within(error, keys[index] as string);
     }
   }
 
@@ -297,11 +372,30 @@ export class PayloadWriter {
       if (this.#sorted) this.#sortedEntries(value, depth);
       else {
         for (const [key, entry] of value) {
-          this.#item(key, depth);
-          this.#item(entry, depth);
+          try {
+            this.#item(key, depth);
+            this.#item(entry, depth);
+          } catch (error) {
+            throw within(error, { key });
+          }
         }
       }
-    } else this.#record(fieldsOf(value), depth);
+    } else {
+      if (this.#lower === undefined) refuseBuiltIn(value);
+      const lowered = this.#lower?.(value, depth) ?? value;
+      if (lowered instanceof EncodedError) this.#error(lowered, depth);
+      else this.#record(lowered as Record<string, unknown>, depth);
+    }
+  }
+
+  #error({ thrown }: EncodedError, depth: number): void {
+    this.#isExtended = true;
+    const weight = weightOfError(thrown);
+    this.#items += weight;
+    this.#objects += weight;
+    this.#room(3);
+    this.#head(0xc0, tags.error);
+    this.#item(thrown, depth);
   }
 
   /** Writes the entries sorted by the encoded bytes of their keys, which works for keys of any type. */
@@ -316,7 +410,7 @@ export class PayloadWriter {
     entries.sort((a, b) => Buffer.compare(a.written, b.written));
     for (const [index, { written, entry }] of entries.entries()) {
       if (index > 0 && written.equals((entries[index - 1] as { written: Buffer }).written)) {
-        throw unsupported('a Map with two keys that are different objects of equal content');
+        throw new Unsupported('a Map with two keys that are different objects of equal content');
       }
       this.#room(written.length);
       this.#bytes.set(written, this.#at);
@@ -338,85 +432,4 @@ export class PayloadWriter {
     this.#head(0x40, length);
     this.#at += this.#bytes.write(hex, this.#at, 'hex');
   }
-}
-
-/**
- * Sorts keys by their encoded bytes, shorter keys first. Uses insertion sort for short lists, which are common and
- * often already sorted.
- */
-function sortKeys(keys: string[]): void {
-  const order = keys.every(isAscii) ? byAscii : byUtf8;
-  if (keys.length > 16) {
-    keys.sort(order);
-    return;
-  }
-  for (let from = 1; from < keys.length; from++) {
-    const key = keys[from] as string;
-    let to = from;
-    for (; to > 0 && order(keys[to - 1] as string, key) > 0; to--) keys[to] = keys[to - 1] as string;
-    keys[to] = key;
-  }
-}
-
-function isAscii(text: string): boolean {
-  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0x7f) return false;
-  return true;
-}
-
-const byAscii = (a: string, b: string): number => a.length - b.length || (a < b ? -1 : 1);
-
-function byUtf8(a: string, b: string): number {
-  const [first, second] = [Buffer.from(a), Buffer.from(b)];
-  return first.length - second.length || Buffer.compare(first, second);
-}
-
-/** Returns the exact binary16 encoding of a number, or −1 if there is none. The number must be a float32 or NaN. */
-function halfOf(value: number): number {
-  if (Number.isNaN(value)) return 0x7e00;
-  floats.setFloat32(0, value);
-  const bits = floats.getUint32(0);
-  const sign = (bits >>> 16) & 0x8000;
-  const exponent = ((bits >>> 23) & 0xff) - 127;
-  const fraction = bits & 0x7f_ffff;
-  if (exponent === 128) return sign | 0x7c00;
-  if (exponent > 15) return -1;
-  if (exponent >= -14) return (fraction & 0x1fff) === 0 ? sign | ((exponent + 15) << 10) | (fraction >>> 13) : -1;
-  if (value === 0) return sign;
-  // Below 2^-14 the steps are of 2^-24.
-  const steps = Math.abs(value) * 2 ** 24;
-  return Number.isInteger(steps) ? sign | steps : -1;
-}
-
-/** Returns a class instance for encoding as a plain object. Throws for built-in types that would lose their data. */
-export function fieldsOf(value: object): Record<string, unknown> {
-  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
-    throw unsupported(`a ${value.constructor.name}; wrap its memory in a Uint8Array`);
-  }
-  if (value instanceof Set) throw unsupported('a Set; send an array');
-  if (value instanceof Promise) throw unsupported('a Promise; await it first');
-  if (value instanceof Error) throw unsupported('an Error; send its message, or throw it');
-  // Others, such as a URL, name their type and have no fields. They would arrive as an empty object.
-  const tag = Object.prototype.toString.call(value);
-  if (tag !== '[object Object]' && Object.keys(value).length === 0) {
-    throw unsupported(`an object of the type ${tag.slice('[object '.length, -1)}; send its text or its data`);
-  }
-  return value as Record<string, unknown>;
-}
-
-export function refuseColliding(map: ReadonlyMap<unknown, unknown>): void {
-  if (collide([...map.keys()])) throw unsupported('a Map whose keys are made to collide, which nobody would read');
-}
-
-export const tooDeep = (): QuorateError =>
-  new QuorateError(
-    'UNSUPPORTED_VALUE',
-    `This value nests deeper than ${maxDepth} levels, or contains itself; flatten it.`,
-    { maxDepth },
-  );
-
-export function unsupported(what: string): QuorateError {
-  return new QuorateError(
-    'UNSUPPORTED_VALUE',
-    `This value cannot be sent or stored: it contains ${what}. Use plain objects, arrays, strings, numbers, booleans, null, undefined, bigint, Date, Map and Uint8Array.`,
-  );
 }

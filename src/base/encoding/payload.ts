@@ -3,13 +3,16 @@
  * sign or compare it. For stored values and canonical bytes, see `codec.ts`.
  */
 import { decoded, type decodeValue, encoded } from './codec.ts';
-import { maxItems } from './payload-reader.ts';
+import { lower } from './payload-copy.ts';
 
 /**
  * Encodes a value. Equal values with the same key order give equal bytes. Throws `UNSUPPORTED_VALUE`, or
  * `PAYLOAD_TOO_LARGE` if the result exceeds `limit` bytes.
  */
-export const encodePayload = (value: unknown, limit: number): Uint8Array => encoded(value, limit, false);
+export const encodePayload = (value: unknown, limit: number): Uint8Array => encoded(value, limit);
+
+/** Like `encodePayload`, for a user's value: as it is encoded in a call. */
+export const encodeMessage = (value: unknown, limit: number): Uint8Array => encoded(value, limit, { lower });
 
 /** Decodes `bytes`, or returns the reason why they are invalid. Never throws for invalid input. */
-export const decodePayload = (bytes: Uint8Array): ReturnType<typeof decodeValue> => decoded(bytes, maxItems);
+export const decodePayload = (bytes: Uint8Array): ReturnType<typeof decodeValue> => decoded(bytes);

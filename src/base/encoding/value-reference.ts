@@ -13,9 +13,14 @@ export const maxLargeValueBytes = 64 << 20;
 /** No CBOR item starts with this byte. So a release that has no references refuses one, and does not misread it. */
 const marker = 0xff;
 const length = 1 + 32 + 4;
+const digestLength = 32;
 
-export function encodeReference({ hash, bytes }: ValueReference): Uint8Array {
-  const encoded = new Uint8Array(length);
+/** For large values that validators compare, the SHA-256 of their canonical form. It follows their reference. */
+export const digests = new WeakMap<Uint8Array, Uint8Array>();
+
+export function encodeReference({ hash, bytes }: ValueReference, digest?: Uint8Array): Uint8Array {
+  const encoded = new Uint8Array(digest === undefined ? length : length + digestLength);
+  if (digest !== undefined) encoded.set(digest, length);
   encoded[0] = marker;
   encoded.set(Buffer.from(hash, 'hex'), 1);
   new DataView(encoded.buffer).setUint32(33, bytes);
@@ -24,10 +29,15 @@ export function encodeReference({ hash, bytes }: ValueReference): Uint8Array {
 
 /** Returns undefined if these bytes are not a reference. */
 export function referenceIn(encoded: Uint8Array): ValueReference | undefined {
-  if (encoded.length !== length || encoded[0] !== marker) return undefined;
+  if (encoded[0] !== marker || (encoded.length !== length && encoded.length !== length + digestLength))
+    return undefined;
   const view = Buffer.from(encoded.buffer, encoded.byteOffset, length);
   return { hash: view.toString('hex', 1, 33), bytes: view.readUInt32BE(33) };
 }
+
+/** Returns the digest that follows a reference, if there is one. */
+export const digestIn = (encoded: Uint8Array): Uint8Array | undefined =>
+  encoded[0] === marker && encoded.length === length + digestLength ? encoded.subarray(length) : undefined;
 
 /** Returns the size of the value that these bytes hold or refer to. */
 export const valueBytes = (encoded: Uint8Array): number => referenceIn(encoded)?.bytes ?? encoded.length;

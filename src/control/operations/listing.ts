@@ -1,6 +1,6 @@
 /** Bounds the lists of tasks, map entries and saved states, which may have millions of items, each with large values. */
 import * as v from 'valibot';
-import { encodeState } from '../../base/encoding/codec.ts';
+import { encodeHeld } from '../../base/encoding/codec.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { byteSize } from '../../base/reporting/byte-size.ts';
 import { option, wholeFrom } from '../field.ts';
@@ -40,10 +40,7 @@ export async function collect<Item extends object>(
   let room = maxListedBytes;
   for await (const item of items) {
     if (found.length === maxListed) throw tooLong(narrowing);
-    const bytes = values.reduce(
-      (sum, name) => sum + (item[name] === undefined ? 0 : encodeState(item[name]).length),
-      0,
-    );
+    const bytes = values.reduce((sum, name) => sum + (item[name] === undefined ? 0 : encodeHeld(item[name]).length), 0);
     room -= bytes;
     const without = Object.fromEntries(values.map((name) => [name, undefined]));
     found.push(room >= 0 ? item : { ...item, ...without, omittedBytes: bytes + (item.omittedBytes ?? 0) });

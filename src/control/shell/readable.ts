@@ -1,5 +1,7 @@
 /** Makes data from other nodes safe to print, by escaping the characters that could control a terminal. */
+
 import { printable, printableLines } from '../../base/reporting/printable.ts';
+import { describeThrown } from '../../base/thrown.ts';
 
 /** Returns a copy of the value in which every string, including field names, is a single printable line. */
 export function readable<T>(value: T): T {
@@ -9,6 +11,7 @@ export function readable<T>(value: T): T {
 function cleaned(value: unknown): unknown {
   if (typeof value === 'string') return printable(value);
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array || value instanceof Date) return value;
+  if (value instanceof Error) return cleaned(describeThrown(value));
   if (Array.isArray(value)) return value.map(cleaned);
   if (value instanceof Map) return new Map([...value].map(([key, item]) => [cleaned(key), cleaned(item)]));
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [printable(key), cleaned(item)]));

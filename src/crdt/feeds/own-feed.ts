@@ -6,7 +6,9 @@
  * Compaction: every overwrite adds an envelope to every node's log. When the deltas exceed the state by
  * `compactFactor`, the live entries are written into a new document. That update is the next envelope, a snapshot.
  */
-import { decodeMeasured, encodeValue } from '../../base/encoding/codec.ts';
+
+import { decodeMeasured, encodeInOrder } from '../../base/encoding/codec.ts';
+import { isReordered } from '../../base/encoding/same-value.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { Value } from '../../base/value.ts';
@@ -89,9 +91,9 @@ export class OwnFeed {
     if (value === undefined) {
       throw new QuorateError('UNSUPPORTED_VALUE', `"${key}" cannot be set to undefined; delete it instead.`, { key });
     }
-    const bytes = encodeValue(value);
+    const bytes = encodeInOrder(value);
     const former = this.#encoded.get(key);
-    if (former !== undefined && Buffer.compare(former, bytes) === 0) return undefined;
+    if (former !== undefined && isReordered(former, bytes)) return undefined;
     this.#checkSize(key, keyBytes, bytes.length, former?.length);
     // Store a decoded copy, so that this node sees the same value as other nodes.
     const copy = decodeMeasured(bytes);

@@ -5,7 +5,8 @@
 
 import { refuseUnknown } from '../../base/checks/known-names.ts';
 import { medianOf } from '../../base/collections/weighted.ts';
-import { encodeValue } from '../../base/encoding/codec.ts';
+import { encodeHeld } from '../../base/encoding/codec.ts';
+import { canonical } from '../../base/encoding/same-value.ts';
 import { limitedForMs, QuorateError } from '../../base/errors.ts';
 import type { AgentId, Value } from '../../base/value.ts';
 import type { Answer, Unanswered } from './messaging.ts';
@@ -174,7 +175,7 @@ type Choice = AgentId | null | undefined;
 const all = <Reply>(value: Reply): unknown => value;
 
 /** Returns a key that is equal for values with equal content. */
-const keyOf = (value: unknown): string => Buffer.from(encodeValue(value)).toString('base64');
+const keyOf = (value: unknown): string => Buffer.from(canonical(encodeHeld(value))).toString('base64');
 
 /** Returns the candidates that have a valid weight, with their weights. */
 function weigh<Reply>(

@@ -18,6 +18,7 @@ import {
   bulkProtocol,
   callProtocol,
   earlierBulkProtocol,
+  earlierCallProtocol,
   earlierStreamProtocol,
   type Frame,
   type ReplyHead,
@@ -309,7 +310,8 @@ export class ClusterMessaging extends LocalMessaging {
       });
       this.#inboundStreams.add(stream);
     };
-    this.#handle(callProtocol, limits.bulkThresholdBytes, 2, onCalls);
+    for (const protocol of [callProtocol, earlierCallProtocol])
+      this.#handle(protocol, limits.bulkThresholdBytes, 2, onCalls);
     for (const protocol of [bulkProtocol, earlierBulkProtocol])
       this.#handle(protocol, messageLimitOn(protocol, limits), 2, onCalls);
     for (const protocol of [streamProtocol, earlierStreamProtocol])

@@ -2,7 +2,7 @@
  * The wire format of messaging. All numbers are big-endian. `text` is UTF-8 with a 16-bit length prefix. `value` is one
  * CBOR item (see `PayloadWriter`) that fills the rest of the frame.
  *
- * On `/quorate/call/1` and, for frames above `bulkThresholdBytes`, `/quorate/bulk/2`, opened by the caller:
+ * On `/quorate/call/2` and, for frames above `bulkThresholdBytes`, `/quorate/bulk/2`, opened by the caller:
  *
  * | type | from | fields after the type byte |
  * |---|---|---|
@@ -32,8 +32,9 @@
  * for that position to replicate before it settles the call.
  */
 
+import { lower, raise } from '../../base/encoding/payload-copy.ts';
 import { MalformedFrame, PayloadReader } from '../../base/encoding/payload-reader.ts';
-import { PayloadWriter } from '../../base/encoding/payload-writer.ts';
+import { type Form, PayloadWriter } from '../../base/encoding/payload-writer.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { TraceContext } from '../../base/reporting/telemetry.ts';
@@ -43,11 +44,12 @@ import type { MessageHeader } from './invocation.ts';
 import { maxAgentIdBytes, maxHeaderBytes, maxKeyBytes, maxMethodBytes, maxTraceBytes } from './limits.ts';
 import { wireCodes } from './outcome.ts';
 
-export const callProtocol = '/quorate/call/1';
+export const callProtocol = '/quorate/call/2';
 export const bulkProtocol = '/quorate/bulk/2';
 export const streamProtocol = '/quorate/stream/2';
 export const sharedProtocol = '/quorate/lanes/1';
-/** The same frames as in version 2, with lower limits (earlier-peers.ts). */
+/** The same frames as in version 2, with lower limits and no extensions (earlier-peers.ts). */
+export const earlierCallProtocol = '/quorate/call/1';
 export const earlierBulkProtocol = '/quorate/bulk/1';
 export const earlierStreamProtocol = '/quorate/stream/1';
 
@@ -106,20 +108,26 @@ const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, h
 /** A shared writer and reader are safe, because each frame is encoded or decoded synchronously. */
 const writer = new PayloadWriter();
 const reader = new PayloadReader();
+const withExtensions = { lower, raise };
+
+/** The frames whose values have extensions. */
+export const extendedFrames = new WeakSet<Uint8Array>();
 
 /**
  * True while the shared writer is in use. A getter in the application's object may send another message during
  * encoding, and must not overwrite the frame in progress.
  */
 let writing = false;
-function write(maxBytes: number, fill: (out: PayloadWriter) => void): Uint8Array {
+function write(maxBytes: number, fill: (out: PayloadWriter) => void, form: Form = withExtensions): Uint8Array {
   const out = writing ? new PayloadWriter() : writer;
   const outermost = !writing;
   writing = true;
   try {
-    out.begin(maxBytes + maxHeaderBytes);
+    out.begin(maxBytes + maxHeaderBytes, form);
     fill(out);
-    return out.finish();
+    const frame = out.finish();
+    if (out.isExtended) extendedFrames.add(frame);
+    return frame;
   } finally {
     if (outermost) writing = false;
   }
@@ -241,12 +249,17 @@ export function encodeFailed(error: QuorateError, maxBytes: number): Uint8Array 
 function withError(error: QuorateError, frameBytes: number, start: (out: PayloadWriter) => void): Uint8Array {
   // A code without a wire number must not be mapped to one that declares a retry safe.
   const wireCode = wireCodes.indexOf(wireCodes.includes(error.code) ? error.code : 'UNKNOWN_OUTCOME');
+  // It has no extensions, so that every release can read it.
   const attempt = (maxBytes: number, details: object): Uint8Array =>
-    write(maxBytes, (out) => {
-      start(out);
-      out.u8(wireCode);
-      out.value({ message: error.message.slice(0, 2_048).toWellFormed(), ...details });
-    });
+    write(
+      maxBytes,
+      (out) => {
+        start(out);
+        out.u8(wireCode);
+        out.value({ message: error.message.slice(0, 2_048).toWellFormed(), ...details });
+      },
+      {},
+    );
   let { data } = error;
   let plain: Uint8Array;
   try {
@@ -300,7 +313,8 @@ const isAnywhere = (): boolean => true;
  */
 export function decodeFrame(bytes: Uint8Array, isHere: (agent: AgentId) => boolean = isAnywhere): Frame | undefined {
   try {
-    reader.begin(bytes);
+    // The fields of an error are read here, so they must have no getters that throw.
+    reader.begin(bytes, bytes[0] === frameType.error || bytes[0] === frameType.failed ? undefined : withExtensions);
     return readFrame(isHere);
   } catch (error) {
     if (error instanceof MalformedFrame) return undefined;

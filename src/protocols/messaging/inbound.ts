@@ -8,13 +8,15 @@ import type { Value } from '../../base/value.ts';
 import type { FrameOwner } from '../../p2p/channels/outbound-channel.ts';
 import type { Channel } from '../../p2p/network.ts';
 import { via } from './caller.ts';
-import { tooLargeOn } from './earlier-peers.ts';
+import { unfitOn } from './earlier-peers.ts';
 import {
   callProtocol,
   drainingFrame,
+  earlierCallProtocol,
   encodeError,
   encodeMoved,
   encodeReply,
+  extendedFrames,
   type Frame,
   frameType,
   type ReplyHead,
@@ -70,19 +72,20 @@ export class InboundChannel {
   answer(frame: Uint8Array, invocation: InboundInvocation): void {
     if (this.channel.closed) return;
     const { limits } = this.#host;
-    if (frame.length <= limits.bulkThresholdBytes) {
+    if (frame.length <= limits.bulkThresholdBytes && !extendedFrames.has(frame)) {
       this.#send(frame);
       return;
     }
-    const maySend = (channel: Channel, bytes: number): boolean => {
+    const maySend = (channel: Channel): boolean => {
       const { id, agent, method } = invocation;
-      const error = tooLargeOn(channel, bytes, limits);
+      const error = unfitOn(channel, frame, limits);
       if (error !== undefined) this.#send(encodeError(id, undefined, handlerFailed(agent, method, error)));
       return error === undefined;
     };
     // Large replies must not pile up on a congested channel: it would be aborted, with all its calls.
-    if (this.channel.protocol !== callProtocol && !this.#paused) {
-      if (maySend(this.channel, frame.length)) this.#send(frame);
+    const isBulk = this.channel.protocol !== callProtocol && this.channel.protocol !== earlierCallProtocol;
+    if (frame.length <= limits.bulkThresholdBytes || (isBulk && !this.#paused)) {
+      if (maySend(this.channel)) this.#send(frame);
       return;
     }
     const lost = (): void =>

@@ -5,7 +5,7 @@
  * A lost connection does not abort the run, because the retry will need its result. The run's deadline is the latest
  * deadline of its callers.
  */
-import { decodeState, encoded } from '../../base/encoding/codec.ts';
+import { decodeHeld, encodeHeld } from '../../base/encoding/codec.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { senderOf, via } from './caller.ts';
 import { type DedupEntry, DedupWindow } from './dedup.ts';
@@ -25,10 +25,6 @@ type KeptOutcome = { readonly reply: Uint8Array } | { readonly error: QuorateErr
 /** Estimated size of a stored outcome, excluding its reply. */
 const entryBytes = 256;
 
-/** Encodes a reply into its own memory. A small buffer is otherwise a slice of a pool, and would retain all of it. */
-const encodeReply = (value: unknown, mostBytes: number): Uint8Array =>
-  new Uint8Array(encoded(value, mostBytes, false, true));
-
 export class KeyedRuns {
   readonly #window: DedupWindow<KeyedRun, KeptOutcome>;
   readonly #dispatcher: RunHost;
@@ -47,7 +43,7 @@ export class KeyedRuns {
       invocation.fail(outcome.error);
       return;
     }
-    const read = decodeState(outcome.reply);
+    const read = decodeHeld(outcome.reply);
     if (!read.ok) throw new Error(`A reply that was kept cannot be read: ${read.reason}`);
     invocation.reply(read.value);
   }
@@ -149,7 +145,7 @@ export class KeyedRun extends Invocation {
     if (this.#entry === undefined) return;
     let kept: KeptOutcome;
     try {
-      kept = 'value' in outcome ? { reply: encodeReply(outcome.value, this.#mostBytes) } : outcome;
+      kept = 'value' in outcome ? { reply: encodeHeld(outcome.value, this.#mostBytes) } : outcome;
     } catch (error) {
       kept = { error: handlerFailed(this.agent, this.method, error) };
     }

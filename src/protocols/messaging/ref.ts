@@ -1,5 +1,6 @@
 /** The types of `ref`, and the small proxy behind it. */
 
+import type { Arrived } from '../../base/arrived.ts';
 import { defensiveCopy } from '../../base/collections/defensive-copy.ts';
 import type { AgentId } from '../../base/value.ts';
 import type { Criteria } from '../../crdt/registry/criteria.ts';
@@ -25,8 +26,8 @@ interface CallMethod<Message, Reply> {
 type RefMethod<Message, Result> = [Awaited<Result>] extends [never]
   ? CallMethod<Message, never>
   : Awaited<Result> extends AsyncIterable<infer Item>
-    ? { stream(...sent: Sent<Message, StreamOptions>): AsyncIterable<Item> }
-    : CallMethod<Message, Awaited<Result>>;
+    ? { stream(...sent: Sent<Message, StreamOptions>): AsyncIterable<Arrived<Item>> }
+    : CallMethod<Message, Arrived<Awaited<Result>>>;
 
 /**
  * A typed proxy with the methods of an agent's handler. Call a method directly to get its reply, or use `.cast(…)` to

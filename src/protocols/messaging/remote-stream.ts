@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import type { Value } from '../../base/value.ts';
 import type { Channel } from '../../p2p/network.ts';
-import { tooLargeOn } from './earlier-peers.ts';
+import { unfitOn } from './earlier-peers.ts';
 import type { FrameReader } from './frame-reader.ts';
 import { encodeCredit, encodeFailed, encodeOpen, endFrame, frameType } from './frames.ts';
 import type { MessagingLimits } from './limits.ts';
@@ -100,8 +100,8 @@ export class RemoteStream<Item> implements AsyncIterator<Item> {
         return;
       }
       this.#channel = channel;
-      const tooLarge = tooLargeOn(channel, frame.length, limits);
-      if (tooLarge !== undefined) throw tooLarge;
+      const unfit = unfitOn(channel, frame, limits);
+      if (unfit !== undefined) throw unfit;
       channel.listen({
         onFrame: (bytes) => this.#onFrame(channel, bytes),
         onClose: (error) => this.#onClose(channel, error),

@@ -1,5 +1,7 @@
 /** Shared entries for a single-process mesh. Each value has the same size limit as in a cluster; the total has none. */
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+
+import { decodeValue, encodeInOrder } from '../../base/encoding/codec.ts';
+import { isReordered } from '../../base/encoding/same-value.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Value } from '../../base/value.ts';
@@ -27,7 +29,7 @@ export class LocalEntries extends ViewedEntries implements SharedEntries {
   }
 
   set(key: string, value: Value): void {
-    const bytes = encodeValue(value);
+    const bytes = encodeInOrder(value);
     const { maxValueBytes } = defaultFeedLimits;
     if (bytes.length > maxValueBytes) {
       throw new QuorateError(
@@ -37,7 +39,7 @@ export class LocalEntries extends ViewedEntries implements SharedEntries {
       );
     }
     const former = this.own(key);
-    if (former !== undefined && Buffer.compare(encodeValue(former), bytes) === 0) return;
+    if (former !== undefined && isReordered(encodeInOrder(former), bytes)) return;
     // Store a decoded copy, as other nodes would see it, so that later changes to the caller's object have no effect.
     const copy = decodeValue(bytes);
     if (!copy.ok) {

@@ -203,7 +203,7 @@ describe('payloads between nodes', () => {
     const { a, b } = nodes({ a: {}, b: {} });
     b.register('agent', () => new Uint8Array(1_000_000));
     expect((await a.messaging.call<Uint8Array>('agent', 1)).length).toBe(1_000_000);
-    expect(b.channels.map((channel) => channel.protocol)).toEqual(['/quorate/call/1', '/quorate/bulk/2']);
+    expect(b.channels.map((channel) => channel.protocol)).toEqual(['/quorate/call/2', '/quorate/bulk/2']);
     const largest = Math.max(...(b.channels[0]?.sent ?? []).map((frame) => frame.length), 0);
     expect(largest).toBeLessThan(1_000);
   });

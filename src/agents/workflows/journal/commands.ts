@@ -1,5 +1,7 @@
 /** Commands, queries and replies of the workflow journal. */
+
 import * as v from 'valibot';
+import { isExtended } from '../../../base/encoding/extensions.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { maxNameLength, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
 import { bytes, integer, name, node, row, trace, whole } from '../../../protocols/coordination/machine/shapes.ts';
@@ -316,3 +318,7 @@ export const appendedSchema = v.strictTuple([integer, integer, v.number()]);
 export const nodeTopic = (of: string): string => `journal/node/${of}`;
 /** Returns the topic that reports when a run changes its state or owner, or starts to wait. */
 export const runTopic = (id: string): string => `journal/run/${id}`;
+
+/** Reports whether a node that knows only format 5 cannot read a value. */
+export const isBeyondFormat5 = (value: Uint8Array | undefined): boolean =>
+  value !== undefined && (isLargeValue(value) || isExtended(value));

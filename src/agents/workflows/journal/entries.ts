@@ -2,7 +2,7 @@
 import { valueBytes } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
-import { type Entry, isLargeValue, isNote, type Written } from './commands.ts';
+import { type Entry, isBeyondFormat5, isLargeValue, isNote, type Written } from './commands.ts';
 import { isApproval, noteQuestion } from './questions.ts';
 import { payerOf, type Run } from './run.ts';
 import { calls, entries, labels, part, results, type StoredEntry, timeouts, undone, waits } from './tables.ts';
@@ -35,7 +35,7 @@ export function add(rows: Rows, run: Run, entry: WholeEntry & { readonly timeout
     return;
   }
   run.lastAt = at;
-  run.isLarge ||= isLargeValue(value) || (call ?? 0) >= maxFormerCalls;
+  run.isLarge ||= isBeyondFormat5(value) || (call ?? 0) >= maxFormerCalls;
   if (call === undefined) steer(run, entry, index);
   else if (kind === 'done' || kind === 'failed') settle(rows, run, call, node);
   else if (kind === 'waits') {

@@ -30,7 +30,7 @@ import { Change } from './change.ts';
 import { cancel, cancelChildren, doChores } from './chores.ts';
 import {
   alwaysFits,
-  isLargeValue,
+  isBeyondFormat5,
   type JournalCommand,
   type JournalQuery,
   journalCommands,
@@ -199,7 +199,7 @@ function signal(change: Change, node: NodeId, run: Run, { id, what, name, value 
     if (bufferedFrom(rows, run, node) >= maxSignals) return tooMany('events-per-run', maxSignals, { id });
     buffer(rows, run, sent);
   }
-  if (isLargeValue(value) && run.owner !== undefined && !takesLarge(workers.get(run.owner))) handOver(change, run);
+  if (isBeyondFormat5(value) && run.owner !== undefined && !takesLarge(workers.get(run.owner))) handOver(change, run);
   return announce(change, run);
 }
 

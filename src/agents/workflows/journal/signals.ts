@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { RowReader, Rows } from '../../../protocols/coordination/machine/rows.ts';
 import type { Change } from './change.ts';
-import { isLargeValue } from './commands.ts';
+import { isBeyondFormat5 } from './commands.ts';
 import { add, entryAt } from './entries.ts';
 import { mailboxOf, payerOf, type Run } from './run.ts';
 import { labels, mail, part, senders, signals } from './tables.ts';
@@ -31,7 +31,7 @@ export function buffer(rows: Rows, run: Run, signal: Signal): void {
 
 function store(rows: Rows, run: Run, { name, node, value }: Signal, turn: number): void {
   rows.put(signals, [mailboxOf(run), mail.signal, name, turn], [node, value], payerOf(run, node));
-  run.isLarge ||= isLargeValue(value);
+  run.isLarge ||= isBeyondFormat5(value);
   count(rows, run, node, 1);
 }
 

@@ -1,5 +1,5 @@
 /** The three ways in which a run begins: it is started, it continues another as new, or it repeats another. */
-import { createHash } from 'node:crypto';
+import { digestOfStored, isSameStored } from '../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../../protocols/coordination/machine/context.ts';
 import type { Change } from './change.ts';
@@ -18,7 +18,7 @@ import { mayHaveBeenUsed } from './used-ids.ts';
 /** An undo is reported to this many originals: that of the rerun, that of the original, and so on. */
 const maxSources = 4;
 
-const digestOf = (input: Uint8Array): string => createHash('sha256').update(input).digest('base64');
+const digestOf = (input: Uint8Array): string => Buffer.from(digestOfStored(input)).toString('base64');
 
 function create(
   { runs, rows, context, time }: Change,
@@ -89,7 +89,7 @@ function withSources({ runs }: Change, number: number): readonly number[] {
 
 function beganWith({ rows }: Change, run: Run, input: Uint8Array): boolean {
   if (run.firstInput !== undefined) return run.firstInput === digestOf(input);
-  return Buffer.compare(entryAt(rows, run, 0).value ?? input, input) === 0;
+  return isSameStored(entryAt(rows, run, 0).value ?? input, input);
 }
 
 /** Gives the id of a run to a fresh one, and drops the former. */

@@ -1,9 +1,12 @@
 /** Schemas and checks for the arguments that many coordination calls share. */
+
 import * as v from 'valibot';
 import { checked, oneOf } from '../../../base/checks/arguments.ts';
-import { encodeValue } from '../../../base/encoding/codec.ts';
+import { encodeLarge, encodeValue } from '../../../base/encoding/codec.ts';
+import { digestOfStored } from '../../../base/encoding/same-value.ts';
+import { digests } from '../../../base/encoding/value-reference.ts';
 import { QuorateError } from '../../../base/errors.ts';
-import { maxNameLength } from '../machine/limits.ts';
+import { maxNameLength, maxValueBytes } from '../machine/limits.ts';
 
 const above0 = (text: string) => v.optional(v.pipe(v.number(text), v.gtValue(0, text)));
 const signal = v.optional(v.instance(AbortSignal, 'must be an AbortSignal'));
@@ -37,6 +40,13 @@ const names = v.record(v.string(), givenName);
 /** Throws `INVALID_ARGUMENT` unless every field of `given` is a valid name. */
 export function checkNames(given: Readonly<Record<string, unknown>>): void {
   checked(names, given);
+}
+
+/** Like `encodeLarge`, for an input that validators compare with an earlier one. Of a large one they get a digest. */
+export function encodeInput(subject: string, value: unknown): Uint8Array {
+  const bytes = encodeLarge(subject, value);
+  if (bytes.length > maxValueBytes) digests.set(bytes, digestOfStored(bytes));
+  return bytes;
 }
 
 /** Encodes a caller's value. Above `limit` bytes, throws `PAYLOAD_TOO_LARGE` with a message starting with `subject`. */

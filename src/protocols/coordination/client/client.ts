@@ -1,7 +1,9 @@
 /** The client of the ordered state: deadlines, retries, cancellation, and rereading after missed events. */
 
 import type * as v from 'valibot';
+import { sameBytes } from '../../../base/encoding/byte-fields.ts';
 import { decodePayload, encodePayload } from '../../../base/encoding/payload.ts';
+import { canonical } from '../../../base/encoding/same-value.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import { type ErrorCode, isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import { Alarm } from '../../../base/runtime/alarm.ts';
@@ -12,7 +14,7 @@ import { untilAborted } from '../../../base/runtime/waiting.ts';
 import type { Value } from '../../../base/value.ts';
 import type { Certificate } from '../certificates/certificate.ts';
 import type { Answer } from '../machine/context.ts';
-import { maxCommandBytes, maxQueryBytes } from '../machine/limits.ts';
+import { maxCommandBytes, maxQueryBytes, maxValueBytes } from '../machine/limits.ts';
 import { accepted, decodeStored, otherVersion, understood } from './answers.ts';
 import type { Ordering, OrderingOptions, ReadOptions, RetryOptions, Sent, SubmitOptions } from './ordering.ts';
 import { Upgrade } from './upgrade.ts';
@@ -201,6 +203,14 @@ export class CommandClient {
   /** Returns true if the group is in format 6, which has large values and rows. Rejects like `query`. */
   isUpgraded(options?: OrderingOptions): Promise<boolean> {
     return this.#upgrade.isDone(options);
+  }
+
+  /** Returns an input that a repeated command must match. Format 5 compares bytes, so there its keys are sorted. */
+  async comparable(input: Uint8Array, options?: RetryOptions): Promise<Uint8Array> {
+    if (this.#upgrade.isKnown || input.length > maxValueBytes) return input;
+    const sorted = canonical(input);
+    if (sameBytes(sorted, input)) return input;
+    return (await this.retry((within) => this.#upgrade.isDoneSoon(within), options)) ? input : sorted;
   }
 
   /** True if `isUpgraded` has said so. */

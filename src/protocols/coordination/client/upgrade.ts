@@ -6,11 +6,16 @@ import type { OrderingOptions } from './ordering.ts';
 
 /** How long a call waits for the switch, in milliseconds. A rolling upgrade takes longer than anybody would wait. */
 const patienceMs = 5_000;
+/** The same for a call that can do without the switch. A node waits this long only once. */
+const optionalMs = 2_000;
+/** How format 5 refuses a new command, and a value with an extension. */
+const refusals: readonly unknown[] = ['malformed', 'not-encoded'];
 
 export class Upgrade {
   readonly #clock: Clock;
   readonly #ask: (options?: OrderingOptions) => Promise<Answer>;
   #isDone = false;
+  #hopesUntil: number | undefined;
 
   /** `ask` sends the query `storage.ready`. */
   constructor(clock: Clock, ask: (options?: OrderingOptions) => Promise<Answer>) {
@@ -27,17 +32,32 @@ export class Upgrade {
     return this.#isDone;
   }
 
+  /** Like `isDone`, but gives a new group the moments that it needs. */
+  async isDoneSoon(options: OrderingOptions): Promise<boolean> {
+    if (await this.isDone(options)) return true;
+    this.#hopesUntil ??= this.#clock.now() + optionalMs;
+    return this.#isDoneBy(
+      Math.min(this.#hopesUntil, this.#clock.now() + (options.timeoutMs ?? patienceMs) / 2),
+      options,
+    );
+  }
+
+  async #isDoneBy(until: number, options: OrderingOptions): Promise<boolean> {
+    for (let pauseMs = 10; this.#clock.now() < until; pauseMs *= 2) {
+      await pause(this.#clock, Math.min(pauseMs, until - this.#clock.now()), options.signal);
+      if (await this.isDone(options)) return true;
+    }
+    return false;
+  }
+
   /** Sends again after the switch what may have been refused for lack of it. Such a refusal has changed nothing. */
   async across(send: () => Promise<Answer>, options: OrderingOptions = {}): Promise<Answer> {
     const answer = await send();
-    if (answer.ok || answer.data['reason'] !== 'malformed') return answer;
+    if (answer.ok || !refusals.includes(answer.data['reason'])) return answer;
     const until = this.#clock.now() + Math.min(patienceMs, options.timeoutMs ?? patienceMs);
     this.#isDone = false; // This node may follow another group by now.
-    for (let pauseMs = 10; !(await this.isDone(options)); pauseMs *= 2) {
-      if (this.#clock.now() >= until) throw notUpgraded(String(answer.data['kind']));
-      await pause(this.#clock, Math.min(pauseMs, until - this.#clock.now()), options.signal);
-    }
-    return send();
+    if ((await this.isDone(options)) || (await this.#isDoneBy(until, options))) return send();
+    throw notUpgraded(String(answer.data['kind'] ?? 'a value with an Error, half a surrogate pair or __proto__'));
   }
 }
 

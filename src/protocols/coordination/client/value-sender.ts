@@ -4,7 +4,7 @@
  * Other commands overtake an upload, except those of the same lane. Uploads of one lane run side by side, and only
  * their commands wait for each other.
  */
-import { encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
+import { digests, encodeReference, type ValueReference } from '../../../base/encoding/value-reference.ts';
 import { isQuorateError, QuorateError, stopped } from '../../../base/errors.ts';
 import type { Clock } from '../../../base/runtime/clock.ts';
 import { ignorePromise } from '../../../base/runtime/emitter.ts';
@@ -199,7 +199,7 @@ export class ValueSender {
 }
 
 const referenceOf = (value: Uint8Array, { cuts }: Sending): Uint8Array =>
-  encodeReference((cuts.get(value) as CutValue).reference);
+  encodeReference((cuts.get(value) as CutValue).reference, digests.get(value));
 
 function* reporting<T>(work: Sliced<T>, onStep: () => void): Sliced<T> {
   for (let step = work.next(); ; step = work.next()) {

@@ -1,6 +1,8 @@
 /** Schemas that several reducers share. Every replica must accept the same input, so a change is a protocol change. */
+
 import * as v from 'valibot';
 import { decodePayload } from '../../../base/encoding/payload.ts';
+import { decodeInert } from '../../../base/encoding/same-value.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import type { Value } from '../../../base/value.ts';
@@ -25,8 +27,7 @@ export const storedValue = v.pipe(
   v.check((input) => isStoredValue(input)),
 );
 
-export const isStoredValue = (input: Uint8Array): boolean =>
-  referenceIn(input) !== undefined || decodePayload(input).ok;
+export const isStoredValue = (input: Uint8Array): boolean => referenceIn(input) !== undefined || decodeInert(input).ok;
 
 /** Returns a schema for exactly `length` bytes. */
 export const bytesOf = (length: number) =>

@@ -101,10 +101,11 @@ export class Tables implements RowReader {
 const fatal = (cause: unknown): FatalApplicationError => new FatalApplicationError(messageOf(cause), { cause });
 
 const writer = new PayloadWriter();
+const sorted = { sorted: true };
 
 /** Like `encodeValue`, but in pooled memory, which is faster. The tree copies the row. */
 export function rowOf(mark: number, value: unknown): Uint8Array {
-  writer.begin(Number.POSITIVE_INFINITY, true);
+  writer.begin(Number.POSITIVE_INFINITY, sorted);
   writer.value([mark, value]);
   return writer.finish(false);
 }

@@ -9,7 +9,7 @@ import * as v from 'valibot';
 import { custom } from '../../../base/checks/arguments.ts';
 import { pathOf } from '../../../base/checks/schema-issues.ts';
 import { freezeAll } from '../../../base/collections/frozen.ts';
-import { decodeValue, encodeValue } from '../../../base/encoding/codec.ts';
+import { decodeValue, encodeInOrder, encodeValue } from '../../../base/encoding/codec.ts';
 import { messageOf, QuorateError } from '../../../base/errors.ts';
 import { ignorePromise } from '../../../base/runtime/emitter.ts';
 import type { CompositeOptions } from '../variable-options.ts';
@@ -60,7 +60,7 @@ export class CompositeKind<S extends StandardSchemaV1> implements Kind<StandardS
     const validated = this.#validate(value);
     if (!validated.ok) throw this.#refused([validated.reason]);
     // Use a decoded copy, as other nodes will, so that later changes to the caller's object have no effect.
-    const bytes = encodeValue(validated.value);
+    const bytes = encodeInOrder(validated.value);
     if (bytes.length > maxCompositeBytes) {
       throw new QuorateError(
         'PAYLOAD_TOO_LARGE',

@@ -176,13 +176,13 @@ describe('the limits of a value', () => {
   });
 
   test('more values than a message may have are accepted, and read', () => {
-    const decoded = decodeLarge(encodeLarge('It', Array(600_000).fill(0.25), 'as-given'));
+    const decoded = decodeLarge(encodeLarge('It', Array(600_000).fill(0.25)));
     expect(decoded.ok && (decoded.value as number[]).length).toBe(600_000);
   });
 
   test('64 MiB of embeddings are accepted, and read', { tags: ['large'] }, () => {
     const embedding = Array.from({ length: 1_536 }, (_, index) => Math.fround(1 / (index + 0.7)));
-    const encoded = encodeLarge('It', Array(8_700).fill(embedding), 'as-given');
+    const encoded = encodeLarge('It', Array(8_700).fill(embedding));
     const decoded = decodeLarge(encoded);
     expect(encoded.length).toBeGreaterThan(63 << 20);
     expect(decoded.ok && (decoded.value as number[][]).at(-1)).toEqual(embedding);

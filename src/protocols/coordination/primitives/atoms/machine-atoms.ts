@@ -100,7 +100,7 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
   const submit = (command: Sent & { key: string }, options: OrderingOptions | undefined) =>
     client.submit(command, { ...options, lane: `map ${name} ${command.key}` });
   const submitSet = (of: string, value: V, ifVersion: number | undefined, options: OrderingOptions | undefined) => {
-    const bytes = encodeLarge('A map entry', value, 'as-given');
+    const bytes = encodeLarge('A map entry', value);
     return submit({ kind: 'map.set', name, key: of, value: bytes, ...conditionOf(ifVersion) }, options);
   };
   const readAll = (given: ReadOptions | undefined) => {

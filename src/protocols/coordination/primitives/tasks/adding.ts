@@ -1,4 +1,5 @@
 /** Adds tasks, and decides what a key that is in use means. */
+import { isSameStored } from '../../../../base/encoding/same-value.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { type Answer, done } from '../../machine/context.ts';
 import { type CommandOf, maxDelayMs, type NewTaskCommand } from './commands.ts';
@@ -33,7 +34,7 @@ export function add(store: TaskStore, { queue, tasks }: CommandOf<'add'>, node: 
 function isSameWork({ rows }: TaskStore, known: Task, { input, group }: NewTaskCommand): boolean {
   const next = known.isReplaced ? rows.get(successors, [known.number])?.[0] : undefined;
   const newest = next ?? { input: inputOf(rows, known), group: known.group || undefined };
-  return newest.group === group && Buffer.compare(newest.input, input) === 0;
+  return newest.group === group && isSameStored(newest.input, input);
 }
 
 function replace(store: TaskStore, queue: string, given: NewTaskCommand, node: NodeId, old?: Task): Answer | undefined {

@@ -1,6 +1,8 @@
 /** Commands, queries and answers of the tasks reducer. */
+
 import * as v from 'valibot';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
+import { decodeInert } from '../../../../base/encoding/same-value.ts';
 import { maxThrownBytes } from '../../../../base/thrown.ts';
 import { bytes, integer, knownNode, name, storedValue, trace, whole } from '../../machine/shapes.ts';
 import { maxLeaseMs, minLeaseMs } from '../grants/commands.ts';
@@ -49,7 +51,10 @@ const encoded = (most: number) =>
   );
 const key = name;
 const criteria = encoded(maxCriteriaBytes);
-const note = encoded(maxNoteBytes);
+const note = v.pipe(
+  bytes(maxNoteBytes),
+  v.check((input) => decodeInert(input).ok),
+);
 const text = v.pipe(v.string(), v.maxLength(maxTextLength));
 const attempts = whole(1, maxAttempts);
 const backoffMs = whole(0, maxBackoffMs);

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
 import { encodeLarge } from '../../../../base/encoding/codec.ts';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodeMessage } from '../../../../base/encoding/payload.ts';
 import { referenceIn } from '../../../../base/encoding/value-reference.ts';
 import { isQuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -173,7 +173,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
     const succeed = (value: Result | undefined): void => {
       try {
         // Encoded at once, because the caller may change the value afterwards.
-        const bytes = encodeLarge('The result of a task', value, 'as-given');
+        const bytes = encodeLarge('The result of a task', value);
         this.#decision.resolve(() => this.#command('finish', { result: bytes }));
       } catch (error) {
         this.#decision.resolve(() => {
@@ -255,7 +255,7 @@ export class HeldTask<Input = Value, Result = Value> implements Task<Input, Resu
   }
 
   #noted(note: Value): object {
-    const encoded = encodedWithin(maxNoteBytes, 'A note', note, encodePayload);
+    const encoded = encodedWithin(maxNoteBytes, 'A note', note, encodeMessage);
     return { note: encoded, ...(this.#isFull && { position: this.#position }) };
   }
 

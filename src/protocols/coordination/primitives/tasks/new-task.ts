@@ -2,9 +2,8 @@
 import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { checkCall, invalid, numberFrom, wholeFrom } from '../../../../base/checks/arguments.ts';
-import { encodeLarge } from '../../../../base/encoding/codec.ts';
 import { compileCriteria } from '../../../../crdt/registry/criteria.ts';
-import { encodedWithin, givenName } from '../../client/arguments.ts';
+import { encodedWithin, encodeInput, givenName } from '../../client/arguments.ts';
 import type { CoordinationTools } from '../../client/tools.ts';
 import { maxAfter, maxAttempts, maxBackoffMs, maxCriteriaBytes, maxDelayMs, type NewTaskCommand } from './commands.ts';
 import { inFull } from './reading.ts';
@@ -83,8 +82,7 @@ export function newTaskCommand(tools: CoordinationTools, task: NewTask<unknown>)
     ...(task.group !== undefined && { group: task.group }),
     ...(task.delayMs !== undefined && { delayMs: Math.ceil(task.delayMs) }),
     ...(task.replace && { replace: true, addId: newAddId(tools) }),
-    // The encoding is canonical, so that adding the same task again is recognized.
-    input: encodeLarge('The input of a task', input),
+    input: encodeInput('The input of a task', input),
     notBefore: Math.max(0, Math.ceil(Number(notBefore))),
     // The encoding is canonical, so that tasks with equal criteria share one ready list.
     ...(task.for !== undefined && { for: encodedWithin(maxCriteriaBytes, 'Criteria of a task', task.for) }),
@@ -102,6 +100,7 @@ export async function keptTaskCommand(
   const notBefore =
     typeof task.notBefore === 'number' ? new Date(Math.max(0, Math.ceil(task.notBefore))) : task.notBefore;
   const command = newTaskCommand(tools, { ...task, notBefore });
+  command.input = await tools.client.comparable(command.input, { signal });
   if (!command.replace && !(await inFull(tools.client, { signal })).full) return command;
   return { ...command, addId: hash('sha256', origin, 'buffer').readUIntBE(0, 6) };
 }

@@ -1,7 +1,7 @@
 /** Task queues on top of the ordered state. The same code serves a single process and a mesh with validators. */
 
 import { checkCall, checked, invalid, unknownIn } from '../../../../base/checks/arguments.ts';
-import { encodePayload } from '../../../../base/encoding/payload.ts';
+import { encodeMessage } from '../../../../base/encoding/payload.ts';
 import { QuorateError, stopped } from '../../../../base/errors.ts';
 import { during } from '../../../../base/reporting/telemetry.ts';
 import { closable, endsNormally } from '../../../../base/runtime/closable.ts';
@@ -192,7 +192,12 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
 
   async #prepare(named: readonly NewTaskCommand[], options: OrderingOptions | undefined): Promise<void> {
     await this.#ensureLimits(options);
-    if (named.length === 0 || !(await inFull(this.#tools.client, options)).full) return;
+    const { client } = this.#tools;
+    if (named.length === 0) return;
+    if (!(await inFull(client, options)).full) {
+      for (const task of named) task.input = await client.comparable(task.input, options);
+    }
+    if (!client.isKnownUpgraded) return;
     for (const task of named) task.addId ??= newAddId(this.#tools);
   }
 
@@ -262,7 +267,7 @@ class TaskQueue<Input, Result> implements Tasks<Input, Result> {
   async answer(key: string, answer: Value, options: Parameters<Tasks['answer']>[2] = {}): Promise<void> {
     checkCall('tasks.answer', answerArguments, options, { key });
     const { question, ...rest } = options;
-    const encoded = encodedWithin(maxNoteBytes, 'An answer', answer, encodePayload);
+    const encoded = encodedWithin(maxNoteBytes, 'An answer', answer, encodeMessage);
     const { seen } = this.#reader;
     const read = seen.get(key) ?? '';
     const meant =

@@ -1,0 +1,36 @@
+/** A state or an input as a spec holds it. Feeds carry no extensions, so a value that has one stays encoded. */
+import { decodeLarge, decodeValue, encodeInOrder } from '../../base/encoding/codec.ts';
+import { isExtended } from '../../base/encoding/extensions.ts';
+import { copyPayload } from '../../base/encoding/payload-copy.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Value } from '../../base/value.ts';
+
+const field = 'quorate.encoded';
+
+/** Returns the form for a spec of a user's encoded value. */
+export function inlineOf(bytes: Uint8Array): Value {
+  const plain = decodeValue(bytes);
+  return plain.ok ? plain.value : { [field]: bytes };
+}
+
+/** Returns the bytes of a value that has stayed encoded. An earlier release would take it for the value itself. */
+export function extendedIn(inline: Value): Uint8Array | undefined {
+  const bytes = (inline as { readonly [field]?: Value } | null | undefined)?.[field];
+  return bytes instanceof Uint8Array && isExtended(bytes) ? bytes : undefined;
+}
+
+export const encodeInline = (inline: Value): Uint8Array => extendedIn(inline) ?? encodeInOrder(inline);
+
+/** Returns a copy of the user's value. */
+export function valueOfInline(inline: Value): Value {
+  const bytes = extendedIn(inline);
+  const read = bytes && decodeLarge(bytes);
+  return read?.ok ? read.value : (copyPayload(inline) as Value);
+}
+
+export const notForEarlier = (subject: string): QuorateError =>
+  new QuorateError(
+    'UNSUPPORTED_VALUE',
+    `${subject} holds an Error, half a surrogate pair or a field named __proto__, which the nodes of an earlier release in this mesh cannot read. Upgrade them; 'quorate members' shows their versions.`,
+    { reason: 'not-upgraded' },
+  );
