@@ -2,6 +2,7 @@
 /** The same values along every path, in one process and in a simulated cluster. */
 import { deepStrictEqual } from 'node:assert/strict';
 import fc from 'fast-check';
+import * as v from 'valibot';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createMesh } from '../../src/index.ts';
 import { simulateMesh } from '../../src/testing.ts';
@@ -200,6 +201,15 @@ describe.each(Object.keys(modes) as (keyof typeof modes)[])('in %s', (mode) => {
       const set = (input: any) => here.schedules.set(id, { everyMs: 86_400_000, queue: 'ticks', input });
       expect([await set(first), await set(again), await set(other)]).toEqual(['created', 'unchanged', 'changed']);
     }
+  });
+
+  it('variables keep the order of keys', async () => {
+    const { here, there, settle } = await modes[mode]();
+    const options = { schema: v.record(v.string(), v.number()), default: {} };
+    const [written, read] = [here, there].map((mesh) => mesh.variables.composite('v', options));
+    await written!.set({ z: 1, a: 2 });
+    await settle();
+    expect(json(read!.value)).toBe('{"z":1,"a":2}');
   });
 
   it('400 embeddings of 1,536 numbers arrive', { tags: ['large'], timeout: 120_000 }, async () => {

@@ -117,7 +117,7 @@ function snapshotExample(): string {
     [2, 'root name "e"'],
     [5, 'key "echo"'],
     [1, `length of the value, ${value.length}`],
-    [value.length, 'the value in CBOR: claimedAt 2048, zone, capabilities'],
+    [value.length, 'the value in CBOR: zone, claimedAt 2048, capabilities'],
     [1, 'deletions of 0 clients'],
   ]);
 }

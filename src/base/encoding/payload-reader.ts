@@ -299,12 +299,14 @@ export class PayloadReader {
     this.#need(length);
     this.#enter(depth);
     const list: Value[] = [];
-    for (let index = 0; index < length; index++) {
-      const item = this.#item(depth);
-      if (typeof item === 'number') this.#numbers++;
-      list.push(item);
-    }
+    if (this.#isExtended) for (let index = 0; index < length; index++) list.push(this.#counted(this.#item(depth)));
+    else for (let index = 0; index < length; index++) list.push(this.#item(depth));
     return list;
+  }
+
+  #counted(item: Value): Value {
+    if (typeof item === 'number') this.#numbers++;
+    return item;
   }
 
   #record(minor: number, depth: number): Value {
