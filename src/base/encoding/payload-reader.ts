@@ -215,16 +215,8 @@ export class PayloadReader {
     if (this.#isExtended) this.#at++;
     const value = this.#item(0);
     if (this.#at !== this.#end) throw new MalformedFrame('There are bytes after the payload.');
-    if (this.#items < 0) this.#claimRebate();
-    return value;
-  }
-
-  /** Called when the items have run out. Throws unless numbers have taken them. */
-  #claimRebate(): void {
-    const rebate = this.#isExtended && this.#isMessage ? rebateFor(this.#numbers) : 0;
-    this.#items += rebate - this.#rebate;
-    this.#rebate = rebate;
     if (this.#items < 0) throw tooMany();
+    return value;
   }
 
   #argument(minor: number): number {
@@ -237,7 +229,7 @@ export class PayloadReader {
   }
 
   #item(depth: number): Value {
-    if (--this.#items < 0) this.#claimRebate();
+    if (--this.#items < 0) throw tooMany();
     const initial = this.u8();
     const minor = initial & 31;
     switch (initial >> 5) {
@@ -299,13 +291,17 @@ export class PayloadReader {
     this.#need(length);
     this.#enter(depth);
     const list: Value[] = [];
-    if (this.#isExtended) for (let index = 0; index < length; index++) list.push(this.#counted(this.#item(depth)));
+    if (this.#isExtended && this.#isMessage)
+      for (let index = 0; index < length; index++) list.push(this.#counted(this.#item(depth)));
     else for (let index = 0; index < length; index++) list.push(this.#item(depth));
     return list;
   }
 
   #counted(item: Value): Value {
-    if (typeof item === 'number') this.#numbers++;
+    if (typeof item !== 'number') return item;
+    const rebate = rebateFor(++this.#numbers);
+    this.#items += rebate - this.#rebate;
+    this.#rebate = rebate;
     return item;
   }
 
@@ -316,7 +312,6 @@ export class PayloadReader {
     this.#heavyBytes += sizeOf.record;
     let record: Record<string, Value> = {};
     let numbered = false;
-    let hasGetters = false;
     for (let index = 0; index < length; index++) {
       const initial = this.u8();
       const key = initial >> 5 === 3 ? this.#name(this.#argument(initial & 31)) : this.#oddName(initial);
@@ -325,7 +320,6 @@ export class PayloadReader {
         defineField(record, key, this.#item(depth));
         continue;
       }
-      if (key.length === gettersField.length && key === gettersField) hasGetters = true;
       if (isNumbered(key)) {
         // The first numeric key may follow non-numeric keys.
         if (!numbered) makeSparse(record);
@@ -333,8 +327,9 @@ export class PayloadReader {
       } else if (index === 0 && names.areMany) record = emptyDictionary();
       record[key] = this.#item(depth);
     }
-    if (Object.keys(record).length !== length) throw new MalformedFrame('A field comes twice.');
-    return hasGetters && this.#raise !== undefined ? this.#raise.instance(record) : record;
+    const keys = Object.keys(record);
+    if (keys.length !== length) throw new MalformedFrame('A field comes twice.');
+    return this.#raise !== undefined && keys.includes(gettersField) ? this.#raise.instance(record) : record;
   }
 
   #oddName(initial: number): string {
@@ -363,8 +358,7 @@ export class PayloadReader {
     const weight = weightOfError(thrown);
     this.#items -= weight;
     this.#objects -= weight;
-    if (this.#objects < 0) throw tooMany();
-    if (this.#items < 0) this.#claimRebate();
+    if (this.#objects < 0 || this.#items < 0) throw tooMany();
     return raise.error(thrown);
   }
 
