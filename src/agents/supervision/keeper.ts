@@ -28,10 +28,15 @@ export interface KeeperParts extends Pick<RunsParts, 'specs' | 'place' | 'isSmal
 const turnMs = 15_000;
 /** Without this pause, a placement that changes nothing would repeat forever. Milliseconds. */
 const placeAgainMs = 100;
+/** When a partition heals, its nodes return one by one, within about this time. Milliseconds. */
+const healMs = 500;
 
 export class Keeper {
   readonly #parts: KeeperParts;
   #turnsSince = Number.NEGATIVE_INFINITY;
+  /** The number of live nodes, while they are the smaller side. */
+  #smallerSize = Number.POSITIVE_INFINITY;
+  #healingUntil = Number.NEGATIVE_INFINITY;
 
   constructor(parts: KeeperParts) {
     this.#parts = parts;
@@ -40,6 +45,14 @@ export class Keeper {
   /** All nodes call it when the hosts of a kind change, so their turns stay in step. */
   restartTurns(): void {
     this.#turnsSince = this.#parts.clock.now();
+  }
+
+  /** Call it when the live nodes change. */
+  onNodes(): void {
+    const { clock, entries, isSmallerSide } = this.#parts;
+    const { length } = entries.nodes();
+    if (length > this.#smallerSize) this.#healingUntil = clock.now() + healMs;
+    this.#smallerSize = isSmallerSide() ? length : Number.POSITIVE_INFINITY;
   }
 
   isOwnTurn(agent: KnownAgent, spec: Spec): boolean {
@@ -93,7 +106,8 @@ export class Keeper {
     const { clock, entries, declarations, isUnclear, lookAgain } = this.#parts;
     const now = clock.now();
     agent.homeless ??= { since: now };
-    if (now - (agent.homeless.placedAt ?? Number.NEGATIVE_INFINITY) < placeAgainMs) {
+    const mayReturn = now < this.#healingUntil && lost !== undefined && !this.#parts.specs.isLive(lost);
+    if (mayReturn || now - (agent.homeless.placedAt ?? Number.NEGATIVE_INFINITY) < placeAgainMs) {
       lookAgain();
       return false;
     }

@@ -108,6 +108,7 @@ export class Supervisor {
       this.waiters.wakeAll();
     });
     this.#unsubscribe = [
+      entries.onNodes(() => this.#keeper.onNodes()),
       entries.onNodes(lookAgain),
       every(clock, roundMs, () => this.#nextRound()),
       parts.states.archive.onChange(() => this.lookAtAll()),
