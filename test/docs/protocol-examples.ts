@@ -82,13 +82,13 @@ function feedOfAuthor(): FeedStore {
   });
 }
 
-const agent = { zone: 'default', claimedAt: 2048, capabilities: ['echo'] };
+const agent = { claimedAt: 2048, zone: 'default', capabilities: ['echo'] };
 
 function envelopes(): { readonly snapshot: Uint8Array; readonly delta: Uint8Array; readonly head: Uint8Array } {
   const store = feedOfAuthor();
   store.set('registry', 'echo', agent);
   const [snapshot] = store.flush();
-  store.set('registry', 'echo', { zone: 'default', health: 'degraded', claimedAt: 2048, capabilities: ['echo'] });
+  store.set('registry', 'echo', { ...agent, health: 'degraded' });
   const head = store.head(store.self, 'registry')?.hash;
   const [delta] = store.flush();
   if (snapshot === undefined || delta === undefined || head === undefined) throw new Error('no envelope');
@@ -124,7 +124,7 @@ function snapshotExample(): string {
 
 function deltaExample(): string {
   const { delta } = envelopes();
-  const value = encodeValue({ zone: 'default', health: 'degraded', claimedAt: 2048, capabilities: ['echo'] });
+  const value = encodeValue({ ...agent, health: 'degraded' });
   return layout(delta.subarray(163), [
     [1, 'structs of 1 client'],
     [1, '1 struct'],
