@@ -79,7 +79,7 @@ export class MeshWaker implements Waker {
     return { node, claim: kinds.wakesAt(node, kindOfId(id)) ? claim : undefined };
   }
 
-  /** Also resolves with undefined if the agent is no orphan any more. */
+  /** Also resolves with undefined if the agent is no longer an orphan. */
   async find(id: AgentId, search: Search, { node: first, ...wish }: Wish = {}): Promise<Spot | undefined> {
     const { clock } = this.#parts;
     let { refused } = search;

@@ -207,7 +207,7 @@ async function rerun(parts: HandleParts, id: string, options: RerunOptions): Pro
   accepted(await client.repeat(command, patience), {
     ...sentences,
     NOT_PERMITTED: whyNot,
-    ALREADY_EXISTS: () => `Run '${as}' already exists, and is no rerun of '${id}'. Use another id.`,
+    ALREADY_EXISTS: () => `Run '${as}' already exists, and is not a rerun of '${id}'. Use another id.`,
   });
   return as;
 }

@@ -25,7 +25,7 @@ const maxSessions = 10_000;
 const maxPage = 256;
 
 const session = whole();
-/** That of the client's process. Only in format 6. */
+/** The epoch of the client's process. Only format 6 accepts it. */
 const epoch = v.optional(whole());
 
 const nameCommand = v.variant('kind', [
