@@ -13,7 +13,8 @@ import { join } from 'node:path';
  */
 const rule = (name, comment, from, to) => ({ name, comment, severity: 'error', from, to });
 
-const entries = ['index', 'admin', 'certificates', 'conformance', 'testing'];
+const { exports } = JSON.parse(readFileSync(join(import.meta.dirname, 'package.json'), 'utf8'));
+const entries = Object.values(exports).flatMap((targets) => /[^/]+(?=\.ts$)/.exec(targets['quorate-source']) ?? []);
 const entry = `(${entries.join('|')})\\.ts$`;
 const layers = (...names) => `^src/(${names.join('|')})/`;
 /** The public entry points of the package. Lower layers must not import them. */
@@ -72,7 +73,7 @@ export default {
     },
     rule(
       'public-types-stand-alone',
-      'Users do not have valibot: it is bundled. Write the type out, and check it in another file.',
+      'Valibot is no part of the public interface. Write the type out, and check it in another file.',
       { path: `^src/(${publicTypes.map((file) => file.replaceAll('.', '\\.')).join('|')})$` },
       { path: 'node_modules/valibot/' },
     ),
@@ -135,13 +136,13 @@ export default {
       'libp2p-only-in-p2p',
       'Code outside src/p2p must use the Network interface.',
       { path: '^src/', pathNot: '^src/(browser/)?p2p/' },
-      { path: 'node_modules/(libp2p|@libp2p|@chainsafe|it-[a-z-]+)/' },
+      { path: 'node_modules/(libp2p|@libp2p|@chainsafe|it-(?!pipe/)[a-z-]+)/' },
     ),
     rule(
       'yjs-only-in-crdt',
-      'Code outside src/crdt must use the Feeds interface.',
-      { path: '^src/', pathNot: '^src/crdt/' },
-      { path: 'node_modules/(yjs|lib0)/' },
+      'Only shared documents are Yjs documents to their users. Other code must use the Feeds interface.',
+      { path: '^src/', pathNot: '^src/(crdt|protocols/documents)/' },
+      { path: 'node_modules/(yjs|lib0|y-protocols)/' },
     ),
     rule(
       'arguments-only-in-cli',
@@ -175,7 +176,7 @@ export default {
     ),
     rule(
       'no-tools-at-run-time',
-      'Everything that src/ imports is bundled and published (decision record 27).',
+      'Users install everything that src/ imports (decision record 27).',
       { path: '^src/' },
       {
         path: 'node_modules/(@arethetypeswrong|@biomejs|dependency-cruiser|esbuild|fast-check|knip|publint|tinybench|typescript|vitest)/',

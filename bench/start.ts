@@ -3,13 +3,13 @@
  *
  *   npm run bench -- start [--json] -- --runs 15 --members 100 --joins 20
  *
- * It measures the published bundle, in separate processes. The reference is an empty Node.js program.
+ * It measures the published code, in separate processes. The reference is an empty Node.js program.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buildPrograms } from '../scripts/build.ts';
+import { buildPackageIn } from '../scripts/build.ts';
 import { benchArguments, quantile, report } from './harness.ts';
 
 const { json, runs, members, joins } = benchArguments({ runs: 15, members: 100, joins: 20 });
@@ -20,8 +20,7 @@ const write = (name: string, text: string): string => {
   writeFileSync(join(folder, name), text);
   return join(folder, name);
 };
-write('package.json', '{ "type": "module" }');
-await buildPrograms(join(folder, 'dist'));
+await buildPackageIn(folder);
 
 /** On exit, each program reports its resource usage and its number of loaded files on a separate pipe. */
 const meter = write(

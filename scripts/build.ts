@@ -1,57 +1,40 @@
 /**
- * `npm run build` writes dist/ for publishing. The JavaScript is bundled with its npm dependencies, in chunks that are
- * loaded on demand (see decision record 27). The compiler emits the types, one file for each source file.
+ * `npm run build` writes dist/ for publishing (see decision record 27). Our own code is bundled, in chunks that are
+ * loaded on demand, and imports its packages by name. Only the dashboard and the ready-made files for pages contain
+ * packages. The compiler emits the types, one file for each source file.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { isBuiltin } from 'node:module';
-import { basename, delimiter, join, relative, resolve } from 'node:path';
+import { tmpdir } from 'node:os';
+import { basename, delimiter, isAbsolute, join, relative, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { build, type Metafile, type Plugin } from 'esbuild';
+import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import manifest from '../package.json' with { type: 'json' };
 import { billOfMaterials } from './supply-chain.ts';
 
 const root = join(import.meta.dirname, '..');
 
-/** Commander and ws are CommonJS modules. They load Node.js modules with `require`, which ES modules lack. */
-const builtinsOfCommonJs: Plugin = {
-  name: 'builtins-of-commonjs',
-  setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^[\w:/]+$/ }, ({ kind, path }) =>
-      kind === 'require-call' && isBuiltin(path) ? { path, namespace: 'builtin' } : undefined,
-    );
-    onLoad({ filter: /.*/, namespace: 'builtin' }, ({ path }) => ({
-      contents: `module.exports = process.getBuiltinModule('${path}')`,
-    }));
-  },
-};
-
-/**
- * Yjs warns when a process loads it twice, because the documents of two copies are incompatible. Only Quorate sees
- * the documents of the bundled copy. So this plugin renames its marker, and an application can load its own Yjs.
- */
-const ownYjs: Plugin = {
-  name: 'own-yjs',
-  setup({ onLoad }) {
-    onLoad({ filter: /\/yjs\/dist\/yjs\.mjs$/ }, ({ path }) => {
-      const source = readFileSync(path, 'utf8');
-      const contents = source.replace("'__ $YJS$ __'", "'__ $YJS$ of quorate __'");
-      if (contents === source) throw new Error('Yjs has changed how it detects a second copy. Update this plugin.');
-      return { contents };
-    });
-  },
-};
-
-/**
- * A mesh must load the application's copy of the OpenTelemetry API (`src/node/telemetry/load-api.ts`).
- * `quorate up --metrics` uses a bundled copy.
- */
-const apiOfApplication: Plugin = {
-  name: 'api-of-application',
+/** Leaves each import of a package as it is. The application must have the package, so package.json must ask for it. */
+export const packagesByName: Plugin = {
+  name: 'packages-by-name',
   setup({ onResolve }) {
-    onResolve({ filter: /^@opentelemetry\/api$/ }, ({ kind, path }) =>
-      kind === 'dynamic-import' ? { path, external: true } : undefined,
-    );
+    const declared = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
+    onResolve({ filter: /^[^./]/ }, ({ kind, path }) => {
+      if (kind === 'entry-point' || isAbsolute(path)) return undefined;
+      if (isBuiltin(path) || declared.some((name) => `${path}/`.startsWith(`${name}/`)))
+        return { path, external: true };
+      return { errors: [{ text: `Users would not have ${path}. Add its package to "dependencies" in package.json.` }] };
+    });
   },
 };
 
@@ -80,7 +63,7 @@ const filesForBrowsers: Plugin = {
   },
 };
 
-/** Leaves out code that libp2p loads and Quorate never uses: Prometheus metrics and secp256k1 keys. */
+/** Makes the ready-made files smaller by code that libp2p loads and Quorate never uses: Prometheus metrics and secp256k1 keys. */
 const withoutUnused: Plugin = {
   name: 'without-unused',
   setup({ onLoad }) {
@@ -93,48 +76,82 @@ const withoutUnused: Plugin = {
   },
 };
 
-const pageEntries = { index: 'src/browser/index.ts', certificates: 'src/certificates.ts' };
+/** The source files of the `exports` in package.json that have this condition, by the name of their output. */
+function entriesFor(condition: 'default' | 'browser'): Record<string, string> {
+  const entries: Record<string, string> = {};
+  for (const targets of Object.values<string | Record<string, string>>(manifest.exports)) {
+    if (typeof targets === 'string' || targets[condition] === undefined) continue;
+    const file = join(root, targets['quorate-source'] as string);
+    const inPages = join(forBrowsers, relative(source, file));
+    entries[basename(targets[condition], '.js')] = condition === 'browser' && existsSync(inPages) ? inPages : file;
+  }
+  return entries;
+}
 
-/** Writes the browser bundle to `folder`. Returns its size in bytes, compressed as a web server would send it. */
+const browserOptions = {
+  absWorkingDir: root,
+  bundle: true,
+  splitting: true,
+  format: 'esm',
+  platform: 'browser',
+  target: 'es2024',
+  inject: [join(forBrowsers, 'builtins/globals.ts')],
+  // Some browsers lack the symbols that `using` needs. Any file may be the first to run, so each defines them.
+  banner: {
+    js: `Symbol.dispose??=Symbol.for('Symbol.dispose');Symbol.asyncDispose??=Symbol.for('Symbol.asyncDispose');`,
+  },
+  logLevel: 'warning',
+} satisfies BuildOptions;
+
+/**
+ * Writes the ready-made files for pages without a bundler to `folder`. Its `yjs.js` is the Yjs of the others. Returns
+ * their size in bytes, compressed as a web server would send them.
+ */
 export async function buildForBrowsers(
   folder: string,
-  entryPoints: Record<string, string> = pageEntries,
+  entryPoints: Record<string, string> = { ...entriesFor('browser'), yjs: 'yjs' },
 ): Promise<number> {
   const { metafile } = await build({
-    absWorkingDir: root,
+    ...browserOptions,
     entryPoints,
     outdir: folder,
-    bundle: true,
-    splitting: true,
     minify: true,
-    format: 'esm',
-    platform: 'browser',
-    target: 'es2024',
-    inject: ['src/browser/builtins/globals.ts'],
-    // Some browsers lack the symbols that `using` needs. Any file may be the first to run, so each defines them.
-    banner: {
-      js: `Symbol.dispose??=Symbol.for('Symbol.dispose');Symbol.asyncDispose??=Symbol.for('Symbol.asyncDispose');`,
-    },
-    legalComments: 'none',
-    plugins: [filesForBrowsers, withoutUnused, ownYjs],
+    legalComments: 'none', // The licences are in a file of their own.
+    plugins: [filesForBrowsers, withoutUnused],
     metafile: true,
-    logLevel: 'warning',
   });
   writeFileSync(join(folder, 'LICENSES.txt'), licences(metafile));
   const files = Object.keys(metafile.outputs);
   return files.reduce((sum, file) => sum + gzipSync(readFileSync(join(root, file))).length, 0);
 }
 
-/** Writes the bundle and the licences of its packages to `folder`, which then needs no node_modules. */
-export async function buildPrograms(folder: string): Promise<void> {
+/** Writes what the `browser` condition gives to the bundler of an application, which adds one copy of each package. */
+export async function buildForBundlers(folder: string): Promise<void> {
+  const plugins = [filesForBrowsers, packagesByName];
+  await build({ ...browserOptions, entryPoints: entriesFor('browser'), outdir: folder, plugins });
+}
+
+/**
+ * Bundles the page `entry` into `outdir` as an application would, but with `quorate` built from the sources.
+ */
+export async function bundleApplication(entry: string, outdir: string): Promise<void> {
+  const library = mkdtempSync(join(tmpdir(), 'quorate-for-bundlers-'));
+  try {
+    await buildForBundlers(library);
+    const alias = { quorate: join(library, 'index.js') };
+    const nodePaths = [join(root, 'node_modules')];
+    await build({ entryPoints: [entry], outdir, bundle: true, format: 'esm', alias, nodePaths, logLevel: 'warning' });
+  } finally {
+    rmSync(library, { recursive: true });
+  }
+}
+
+/** Writes the code for Node.js to `folder`. */
+async function buildPrograms(folder: string): Promise<void> {
   const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: {
-      index: 'src/index.ts',
-      admin: 'src/admin.ts',
-      certificates: 'src/certificates.ts',
-      conformance: 'src/conformance.ts',
-      testing: 'src/testing.ts',
+      ...entriesFor('default'),
       'cli/main': 'src/cli/main.ts',
       indexer: 'src/cli/demo/indexer.ts', // A separate process. Its parent expects it in the same folder.
     },
@@ -146,8 +163,7 @@ export async function buildPrograms(folder: string): Promise<void> {
     target: `node${manifest.engines.node.replace('>=', '')}`,
     sourcemap: true,
     sourcesContent: false, // src/ is published too.
-    legalComments: 'none', // The licences are in a file of their own.
-    plugins: [builtinsOfCommonJs, ownYjs, apiOfApplication],
+    plugins: [packagesByName],
     metafile: true,
     logLevel: 'warning',
   });
@@ -157,7 +173,13 @@ export async function buildPrograms(folder: string): Promise<void> {
     const escaped = (letter: string): string => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`;
     writeFileSync(join(root, file), source.replace(/[^\0-\x7f]/g, escaped));
   }
-  writeFileSync(join(folder, 'LICENSES.txt'), licences(metafile));
+}
+
+/** Makes `folder` a package that has the code for Node.js in `dist`, and the packages of this repository. */
+export async function buildPackageIn(folder: string): Promise<void> {
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'), 'junction');
+  await buildPrograms(join(folder, 'dist'));
 }
 
 /** Builds the dashboard (`--dashboard`), and returns its files by name. */
@@ -202,7 +224,9 @@ function licences({ outputs }: Metafile): string {
       .map((file) => readFileSync(join(root, folder, file), 'utf8').trim());
     // Some packages name their licence and leave its text out.
     if (texts.length === 0 && !license.includes('Apache-2.0')) throw new Error(`${name} has no licence file.`);
-    return [`${name} ${version} (${license})`, ...(texts.length === 0 ? ['See ../LICENSE.'] : texts)].join('\n\n');
+    return [`${name} ${version} (${license})`, ...(texts.length === 0 ? ['See the LICENSE of Quorate.'] : texts)].join(
+      '\n\n',
+    );
   });
   return `The files in this folder contain these packages:\n\n${entries.join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
 }
@@ -213,6 +237,7 @@ if (import.meta.main) {
   mkdirSync(dist);
   await buildPrograms(dist);
   await buildForBrowsers(join(dist, 'browser'));
+  await buildForBundlers(join(dist, 'for-bundlers'));
   mkdirSync(join(dist, 'page'));
   for (const [name, content] of Object.entries(await buildPage())) writeFileSync(join(dist, 'page', name), content);
   writeFileSync(join(dist, 'sbom.cdx.json'), billOfMaterials(bundled));

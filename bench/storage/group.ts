@@ -1,11 +1,11 @@
 /** The mesh of `bench/storage.ts`: validators in processes of their own, and this process as their client. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
-import { buildPrograms } from '../../scripts/build.ts';
+import { buildPackageIn } from '../../scripts/build.ts';
 import { ensureNodeKey } from '../../src/admin.ts';
 import { createMesh, type Mesh, type MeshOptions, type NodeId } from '../../src/index.ts';
 import { freePort } from '../harness.ts';
@@ -100,8 +100,7 @@ export class Group implements AsyncDisposable {
     });
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
     // The validators run what users install. The sources would cost seconds at each start, and memory.
-    await buildPrograms(join(folder, 'dist'));
-    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    await buildPackageIn(folder);
     buildSync({ entryPoints: [join(import.meta.dirname, 'validator.ts')], outdir: folder });
     await Promise.all(founders.map((one) => one.start(founders)));
     await founders[0]?.ask('commit');

@@ -5,9 +5,8 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, extname, join, normalize } from 'node:path';
-import { build } from 'esbuild';
 import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
-import { buildForBrowsers } from '../../scripts/build.ts';
+import { buildForBrowsers, bundleApplication } from '../../scripts/build.ts';
 import type * as Quorate from '../../src/index.ts';
 
 declare global {
@@ -108,8 +107,7 @@ export class Pages implements AsyncDisposable {
   async example(node: string): Promise<Page> {
     const outdir = join(this.#folder, 'example');
     cpSync(join(import.meta.dirname, '../../examples/browser'), outdir, { recursive: true });
-    const alias = { quorate: join(this.#folder, 'index.js') };
-    await build({ entryPoints: [join(outdir, 'page.ts')], bundle: true, format: 'esm', alias, outdir });
+    await bundleApplication(join(outdir, 'page.ts'), outdir);
     const page = await this.page();
     await page.goto(`${page.url()}example/index.html?node=${encodeURIComponent(node)}`);
     return page;

@@ -1,19 +1,22 @@
 import { expect, test } from 'vitest';
-import { supplyProblems } from '../../scripts/supply-chain.ts';
+import { installedPackages, supplyProblems } from '../../scripts/supply-chain.ts';
 
-const document = '| licence | packages |\n| --- | --- |\n| MIT | `a`, `@b/c` |\n';
 const a = { name: 'a', version: '1.0.0', license: 'MIT', integrity: 'sha512-AA==' };
-const c = { ...a, name: '@b/c' };
 
 test.each([
-  [[a, c], []],
-  [[a, c, { ...a, name: 'new' }], ['new (MIT) is shipped, but not listed']],
-  [
-    [{ ...a, license: 'SSPL-1.0' }, c],
-    ['a (SSPL-1.0) is shipped, but not listed', 'a (MIT) is listed, but not shipped'],
-  ],
-  [[{ ...a, hasInstallScript: true }, c], ['a has an install script']],
-  [[{ ...a, integrity: '' }, c], ['a has no checksum']],
-])('the build compares what it ships with the list (%#)', (packages, problems) => {
-  expect(supplyProblems(packages, document)).toEqual(problems);
+  [a, []],
+  [{ ...a, license: '(GPL-3.0 OR MIT)' }, []],
+  [{ ...a, license: 'MIT AND SSPL-1.0' }, ['a has a licence to review: MIT AND SSPL-1.0']],
+  [{ ...a, hasInstallScript: true }, ['a has an install script']],
+  [{ ...a, integrity: '' }, ['a has no checksum']],
+])('finds what should keep a package from users (%#)', (one, problems) => {
+  expect(supplyProblems([one])).toEqual(problems);
+});
+
+test('nothing is wrong with the packages that npm installs with Quorate', () => {
+  const packages = installedPackages();
+  const names = packages.map(({ name }) => name);
+  expect(names).toEqual(expect.arrayContaining(['libp2p', '@libp2p/peer-store', 'yjs']));
+  expect(names).not.toContain('vitest');
+  expect(supplyProblems(packages)).toEqual([]);
 });

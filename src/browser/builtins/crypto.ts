@@ -6,7 +6,7 @@ import { gcm } from '@noble/ciphers/aes.js';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { hmac } from '@noble/hashes/hmac.js';
 import { sha256 } from '@noble/hashes/sha2.js';
-import { Buffer } from 'buffer/';
+import { Buffer } from 'buffer/index.js';
 
 type Bytes = string | Uint8Array;
 type Encoding = 'buffer' | 'hex' | 'base64' | 'base64url' | undefined;

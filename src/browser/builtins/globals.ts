@@ -1,5 +1,5 @@
 /** The Node.js globals that the sources use. The build injects them into every file that references them. */
-import { Buffer } from 'buffer/';
+import { Buffer } from 'buffer/index.js';
 import { oldestNode } from '../../base/version.ts';
 import { createPublicKey } from './crypto.ts';
 
