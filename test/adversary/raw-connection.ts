@@ -5,6 +5,8 @@
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
+import { privateKeyFromRaw } from '@libp2p/crypto/keys';
+import { generateCertificate } from '@libp2p/tls/utils';
 import { createIdentity, type Identity } from '../../src/base/identity/identity.ts';
 import {
   decodeHelloFrame,
@@ -12,7 +14,6 @@ import {
   type HelloFrame,
   helloProtocol,
 } from '../../src/p2p/admission/handshake.ts';
-import { createCertificate } from '../../src/p2p/libp2p/certificate.ts';
 import { FrameParser } from '../../src/p2p/libp2p/frames.ts';
 import { frameFlags, frameTypes } from '../../src/p2p/libp2p/muxed-stream.ts';
 import { framed } from './raw-stream.ts';
@@ -52,12 +53,9 @@ export class RawConnection {
     const choice = Buffer.concat([header, line('/tls/1.0.0')]);
     socket.write(choice);
     for (let heard = 0; heard < choice.length; heard += socket.read()?.length ?? 0) await once(socket, 'readable');
-    const { certificate, privateKey } = createCertificate(identity);
-    const key = privateKey.export({ format: 'pem', type: 'pkcs8' });
     const tls = connectTls({
       socket,
-      cert: certificate,
-      key,
+      ...(await generateCertificate(privateKeyFromRaw(Buffer.concat([identity.seed, identity.publicKey])))),
       rejectUnauthorized: false,
       ALPNProtocols: ['/yamux/1.0.0'],
     });

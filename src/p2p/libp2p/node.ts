@@ -62,7 +62,7 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
       },
     ],
     ...(settings.protector === undefined ? {} : { connectionProtector: settings.protector }),
-    connectionEncrypters: encryptions(identity, clock),
+    connectionEncrypters: encryptions(clock),
     streamMuxers: [hardenedYamux({ clock, protocols })],
     connectionGater: { denyInboundEncryptedConnection: (peer) => settings.isBanned(peer) },
     // The monitor would ping each connection every 10 s on a new stream. The failure detector already probes.

@@ -1,113 +1,63 @@
 /**
- * libp2p's TLS (/tls/1.0.0) directly on the socket.
- *
- * libp2p's module puts a JavaScript stream between OpenSSL and the socket. Every record crosses it twice, and the bytes
- * it holds are lost when the connection closes. Its certificates are valid from one hour before their creation, so a
- * node whose clock is further ahead cannot connect. Here Node's TLS uses the socket directly, or the network key's
- * cipher on top of it. The wire format is the same.
+ * libp2p's TLS (/tls/1.0.0), put together from the parts that `@libp2p/tls` exports. Its own `tls()` keeps the socket
+ * and the certificates to itself, so no wrapper could add what certificate.ts adds.
  */
-import type { X509Certificate } from 'node:crypto';
-import type { Duplex } from 'node:stream';
+import { once } from 'node:events';
 import { connect, createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
-import type {
-  ConnectionEncrypter,
-  SecureConnectionOptions,
-  SecuredConnection,
-  StreamCloseEvent,
-  StreamMuxerFactory,
-  Upgrader,
-} from '@libp2p/interface';
-import { UnexpectedPeerError } from '@libp2p/interface';
-import { peerIdFromString } from '@libp2p/peer-id';
-import type { Identity } from '../../base/identity/identity.ts';
+import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
+import { PROTOCOL, type TLSComponents } from '@libp2p/tls';
+import { toMessageStream, toNodeDuplex, verifyPeerCertificate } from '@libp2p/tls/utils';
+import { asError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { createCertificate, nodeOfCertificate } from './certificate.ts';
-import { SocketConnection } from './connection.ts';
+import { createCertificate, whyRefused } from './certificate.ts';
 import { encrypterOf } from './encrypters.ts';
 
-interface TlsComponents {
-  readonly upgrader: Pick<Upgrader, 'getStreamMuxers'>;
-}
-
-export function directTls(identity: Identity, clock: Clock): (components: TlsComponents) => ConnectionEncrypter {
-  const { certificate, privateKey } = createCertificate(identity);
-  const secureContext = createSecureContext({
-    cert: certificate,
-    key: privateKey.export({ format: 'pem', type: 'pkcs8' }),
-    minVersion: 'TLSv1.3',
-    maxVersion: 'TLSv1.3',
-  });
-  return (components) =>
-    encrypterOf('/tls/1.0.0', async (way, connection, options = {}) => {
-      if (!(connection instanceof SocketConnection)) throw new Error('unreachable: there is no other transport');
-      const isServer = way === 'secureInbound';
-      const muxers = components.upgrader.getStreamMuxers();
-      return handshake({ connection, isServer, secureContext, muxers, clock, options });
+export function guardedTls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter {
+  return (components) => {
+    let context: Promise<SecureContext> | undefined;
+    return encrypterOf(PROTOCOL, async (way, connection, { signal, remotePeer: expected, ...options } = {}) => {
+      const { privateKey, upgrader } = components;
+      context ??= createCertificate(privateKey).then((pem) => createSecureContext({ ...pem, minVersion: 'TLSv1.3' }));
+      const muxers = options.skipStreamMuxerNegotiation === true ? undefined : upgrader.getStreamMuxers();
+      // ALPN chooses the muxer without an extra round trip. `libp2p` stands for none of them.
+      const offered = [...(muxers?.keys() ?? []), 'libp2p'];
+      const socket = openSocket(connection, way === 'secureInbound', await context, offered);
+      try {
+        await once(socket, 'secure', signal && { signal });
+        const certificate = socket.getPeerX509Certificate();
+        if (certificate === undefined) throw new Error('The peer sent no certificate.');
+        const refusal = whyRefused(certificate, clock.wallNow());
+        if (refusal !== undefined) throw new Error(refusal);
+        const remotePeer = await verifyPeerCertificate(certificate.raw, expected);
+        if (socket.destroyed) throw closedEarly();
+        const streamMuxer = muxers?.get(socket.alpnProtocol || 'libp2p');
+        return { remotePeer, connection: toMessageStream(connection, socket), ...(streamMuxer && { streamMuxer }) };
+      } catch (error) {
+        socket.destroy();
+        connection.abort(asError(error));
+        throw error;
+      }
     });
+  };
 }
 
-interface Handshake {
-  readonly connection: SocketConnection;
-  readonly isServer: boolean;
-  readonly secureContext: SecureContext;
-  readonly muxers: Map<string, StreamMuxerFactory>;
-  readonly clock: Clock;
-  readonly options: SecureConnectionOptions;
+/** Starts the handshake. Until it is complete, every end of the connection is an `error` of the socket. */
+function openSocket(
+  below: MessageStream,
+  isServer: boolean,
+  secureContext: SecureContext,
+  offered: string[],
+): TLSSocket {
+  if (below.status !== 'open') throw closedEarly();
+  const duplex = toNodeDuplex(below);
+  // No authority signs these certificates: the peer's own key does.
+  const shared = { secureContext, rejectUnauthorized: false, ALPNProtocols: offered };
+  const socket = isServer
+    ? new TLSSocket(duplex, { ...shared, isServer, requestCert: true })
+    : connect({ ...shared, socket: duplex });
+  const onClose = (): void => void socket.emit('error', closedEarly());
+  socket.once('close', onClose).once('secure', () => socket.off('close', onClose));
+  return socket.on('error', (error) => below.abort(error));
 }
 
-async function handshake(parameters: Handshake): Promise<SecuredConnection> {
-  const { connection, muxers, clock, options } = parameters;
-  const secured = await agreed(parameters);
-  const certificate = secured.getPeerX509Certificate();
-  const node = certificate === undefined ? undefined : nodeOfCertificate(certificate, clock.wallNow());
-  if (node === undefined) throw new Error(whyRefused(certificate, clock.wallNow()));
-  if (options.remotePeer !== undefined && options.remotePeer.toString() !== node) {
-    throw new UnexpectedPeerError(`Unexpected peer: ${node} answered.`);
-  }
-  const streamMuxer = typeof secured.alpnProtocol === 'string' ? muxers.get(secured.alpnProtocol) : undefined;
-  const remotePeer = peerIdFromString(node);
-  return streamMuxer === undefined ? { remotePeer, connection } : { remotePeer, connection, streamMuxer };
-}
-
-/** Resolves when both sides have agreed on their keys. A failure ends the connection. */
-function agreed({ connection, isServer, secureContext, muxers, options: { signal } }: Handshake): Promise<TLSSocket> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => connection.abort(new Error('The TLS handshake took too long.'));
-    const onClose = ({ error }: StreamCloseEvent): void => {
-      removeListeners();
-      reject(error ?? new Error('The connection closed within the TLS handshake.'));
-    };
-    const removeListeners = (): void => {
-      signal?.removeEventListener('abort', onAbort);
-      connection.removeEventListener('close', onClose);
-    };
-    signal?.addEventListener('abort', onAbort);
-    connection.addEventListener('close', onClose);
-    connection.useTls((base) => {
-      const secured = wrap(base, isServer, secureContext, [...muxers.keys()]);
-      return secured.once(isServer ? 'secure' : 'secureConnect', () => {
-        removeListeners();
-        resolve(secured);
-      });
-    });
-  });
-}
-
-/** Creates the TLS socket. It negotiates the muxer through ALPN, which needs no extra round trip. */
-function wrap(socket: Duplex, isServer: boolean, secureContext: SecureContext, muxers: string[]): TLSSocket {
-  if (!isServer) return connect({ socket, secureContext, rejectUnauthorized: false, ALPNProtocols: muxers });
-  return new TLSSocket(socket, {
-    secureContext,
-    rejectUnauthorized: false,
-    requestCert: true,
-    isServer: true,
-    ALPNCallback: ({ protocols }) => muxers.find((each) => protocols.includes(each)),
-  });
-}
-
-/** Explains a rejected certificate. Certificates cover all plausible times, so a date failure means a wrong clock. */
-function whyRefused(certificate: X509Certificate | undefined, now: number): string {
-  if (certificate === undefined || nodeOfCertificate(certificate, Date.parse(certificate.validFrom)) === undefined)
-    return 'The certificate of the peer does not prove its identity.';
-  return `The clock of this machine shows ${new Date(now).toISOString()}, but the certificate of the peer is valid from ${certificate.validFrom} to ${certificate.validTo}. Check the clocks of both machines.`;
-}
+const closedEarly = (): Error => new Error('The connection closed within the TLS handshake.');

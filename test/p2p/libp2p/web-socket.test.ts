@@ -2,8 +2,10 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { createServer } from 'node:tls';
+import { generateKeyPair } from '@libp2p/crypto/keys';
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
 import { noise } from '@libp2p/noise';
+import { generateCertificate } from '@libp2p/tls/utils';
 import { webSockets } from '@libp2p/websockets';
 import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
@@ -14,7 +16,6 @@ import { WebSocket, WebSocketServer } from 'ws';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { encodeHelloFrame, type HelloFrame, helloProtocol } from '../../../src/p2p/admission/handshake.ts';
-import { createCertificate } from '../../../src/p2p/libp2p/certificate.ts';
 import { encrypterOf } from '../../../src/p2p/libp2p/encrypters.ts';
 import { maxHeaderBytes, writeHeader } from '../../../src/p2p/libp2p/frames.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
@@ -127,9 +128,7 @@ describe('a node that listens for WebSockets', () => {
 
   it('is reached through a proxy that speaks TLS', async () => {
     const { network, port } = await start();
-    const { certificate, privateKey } = createCertificate(createIdentity());
-    const key = privateKey.export({ format: 'pem', type: 'pkcs8' });
-    const proxy = createServer({ cert: certificate, key }, (visitor) => {
+    const proxy = createServer(await generateCertificate(await generateKeyPair('Ed25519')), (visitor) => {
       const inner = connect(port, '127.0.0.1');
       visitor.pipe(inner).pipe(visitor);
       for (const socket of [visitor, inner]) socket.on('error', () => visitor.destroy());
