@@ -1,11 +1,12 @@
 /**
- * `npm run newest [-- CHECKS]` runs `npm test` with the newest versions that the ranges in package.json allow. It works
- * on a copy, so the versions installed here stay as they are.
+ * `npm run newest [-- CHECKS]` runs `npm test` with the newest versions that the ranges in package.json allow, and
+ * `npm run lowest` with the lowest of `dependencies`. Both work on a copy, so the versions installed here stay.
  */
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import manifest from '../package.json' with { type: 'json' };
 
 const root = join(import.meta.dirname, '..');
 const leftOut = ['.git', 'dist', 'node_modules', 'package-lock.json'];
@@ -13,12 +14,18 @@ const copy = mkdtempSync(join(tmpdir(), 'quorate-newest-'));
 const npm = (...args: readonly string[]): void => {
   execFileSync('npm', args, { cwd: copy, stdio: 'inherit' });
 };
+const checks = process.argv.slice(2).filter((word) => word !== '--lowest');
 
 try {
   cpSync(root, copy, { recursive: true, filter: (path) => !leftOut.includes(basename(path)) });
+  if (process.argv.includes('--lowest')) {
+    const lowest = Object.entries(manifest.dependencies).map(([name, range]) => [name, range.replace(/^[~^]/, '')]);
+    const pinned = { ...manifest, dependencies: Object.fromEntries(lowest) };
+    writeFileSync(join(copy, 'package.json'), `${JSON.stringify(pinned, null, 2)}\n`);
+  }
   npm('install', '--no-audit', '--no-fund');
   npm('ls', '--depth=0');
-  npm('test', '--', ...process.argv.slice(2));
+  npm('test', '--', ...checks);
 } finally {
   rmSync(copy, { recursive: true, force: true });
 }
