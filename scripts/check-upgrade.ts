@@ -1,7 +1,7 @@
 /**
  * `npm run check:upgrade -- OLD NEW`: installs OLD, and kills a node of it that has used everything which is stored. Then
  * it installs NEW and checks that it continues with that data. A version is anything that `npm install` accepts, such as
- * `quorate@latest` or the path of a tarball.
+ * a git URL or the path of a tarball.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { byDefault, type Place } from '../test/releases/stored.ts';
 
 const [old, next, ...more] = process.argv.slice(2).map((given) => (existsSync(given) ? resolve(given) : given));
 if (old === undefined || next === undefined || more.length > 0) {
-  console.error('Name two versions: npm run check:upgrade -- quorate@latest quorate-1.1.0.tgz');
+  console.error('Name two versions: npm run check:upgrade -- quorate-1.0.0.tgz quorate-1.1.0.tgz');
   process.exit(2);
 }
 

@@ -5,7 +5,8 @@ import { directOnes } from '../../base/identity/relayed-address.ts';
 /** Returns the command that starts this program on this machine. */
 export function invocation(script: string | undefined = process.argv[1], env: NodeJS.ProcessEnv = process.env): string {
   if (script !== undefined && basename(script) === 'main.ts') return 'npm run -s quorate --'; // In a clone.
-  return env['npm_command'] === 'exec' ? 'npx quorate' : 'quorate';
+  // Without `--no`, npx would download a package of that name in a folder that does not have it.
+  return env['npm_command'] === 'exec' ? 'npx --no -- quorate' : 'quorate';
 }
 
 /** The mesh, zone and mode of a node. */

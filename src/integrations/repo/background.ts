@@ -93,8 +93,10 @@ export class Background {
     const isAlike = isDeepStrictEqual(old, joining);
     if (before !== undefined && running?.client !== undefined) {
       const { client } = running;
-      if (isAlike && client.greeting.version === version)
+      if (isAlike && client.greeting.version === version) {
+        this.#keep(before); // The hook script may be of an earlier release, or name a program that is gone.
         return { client, endpoint: this.#endpoint(before), joining, isNew: false };
+      }
       client.close();
     }
     if (running !== undefined) await endProcess(running.pid);

@@ -3,7 +3,6 @@
  * starts in a few milliseconds. The script contains the port and the start command, so the hook settings stay the same
  * when those change.
  */
-import { version } from '../../base/version.ts';
 import { quote } from '../../control/shell/join-line.ts';
 
 /**
@@ -21,15 +20,21 @@ input=$(cat)
 ask() {
   printf %s "$input" | curl -sf --noproxy '*' -m 5 -H ${quote(`@${header}`)} --data-binary @- "http://127.0.0.1:${port}/hook/$1&pid=$2"
 }
+is_here() { [ -x ${node} ] && [ -e ${program} ]; }
 start() {
   cd "$4" || return
-  # The program may have been in a worktree that was deleted.
-  if [ -x ${node} ] && [ -e ${program} ]; then ${node} ${program} repo; else npx --yes quorate@${version} repo; fi
+  if is_here; then ${node} ${program} repo; else quorate repo; fi
 }
 ask "$@" && exit
 case $3 in
   edit) ${say('quorate does not answer, so nobody checks whether another agent edits this file.')} ;;
   start)
+    # The program may have been in a worktree that was deleted. Another installed one will do. None is downloaded.
+    is_here || PATH="$4/node_modules/.bin:$PATH"
+    if ! is_here && ! command -v quorate >/dev/null; then
+      ${say('quorate is no longer installed, so nobody checks who edits which file. Install it again, and run quorate repo.')}
+      exit
+    fi
     # This file may then have another port.
     { start "$@" </dev/null; printf %s "$input" | sh "$0" "$1" "$2"; } >/dev/null 2>&1 &
     ${say('quorate was not running. It starts now, and then checks again who edits which file. If you read this each time, run quorate repo: it says why.')} ;;

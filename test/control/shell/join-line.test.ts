@@ -13,7 +13,7 @@ const facts = {
 describe('the line with which others join', () => {
   it('names the way this program was started', () => {
     expect(invocation('/x/src/cli/main.ts', {})).toBe('npm run -s quorate --');
-    expect(invocation('/x/node_modules/.bin/quorate', { npm_command: 'exec' })).toBe('npx quorate');
+    expect(invocation('/x/node_modules/.bin/quorate', { npm_command: 'exec' })).toBe('npx --no -- quorate');
     expect(invocation('/usr/bin/quorate', {})).toBe('quorate');
   });
 

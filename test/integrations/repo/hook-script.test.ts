@@ -1,7 +1,7 @@
 /** The script that coding agents run at their hooks, as a shell runs it. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -31,7 +31,8 @@ afterEach(() => {
 });
 
 async function run(...mode: string[]): Promise<string> {
-  const path = `${folder}:${process.env['PATH']}`;
+  const others = process.env['PATH']?.split(':').filter((one) => !existsSync(join(one, 'quorate'))) ?? [];
+  const path = [folder, ...others].join(':');
   const env = { ...process.env, PATH: path, http_proxy: 'http://127.0.0.1:1', all_proxy: 'http://127.0.0.1:1' };
   const ran = promisify(execFile)('sh', [join(folder, 'hook'), 'claude?in=%2Fapp', '42', ...mode], { env });
   ran.child.stdin?.end('{"text":"50 % \\\\n $HOME"}');
@@ -43,22 +44,35 @@ it('asks with the process id of the agent, and by no proxy', async () => {
   expect(asked).toEqual([['Bearer sesame', '/hook/claude?in=%2Fapp&pid=42', '{"text":"50 % \\\\n $HOME"}']]);
 });
 
-it('starts what does not run, also when the program was deleted with its worktree, and then names the session', async () => {
-  const { port } = server.address() as AddressInfo;
+/** Writes the script of a program that was deleted with its worktree, and whose process does not run. */
+function loseProgram(): void {
   const [, program] = process.argv;
   process.argv[1] = join(folder, 'gone/quorate');
   writeFileSync(join(folder, 'hook'), hookScript(1, join(folder, 'header')));
   process.argv[1] = program as string;
-  writeFileSync(join(folder, 'next'), hookScript(port, join(folder, 'header')));
-  const npx = `#!/bin/sh\ncp ../next ../hook\npwd > ../started\necho "$@" >> ../started\n`;
-  writeFileSync(join(folder, 'npx'), npx, { mode: 0o700 });
-  mkdirSync(join(folder, 'app'));
-  asked.length = 0;
-  expect(JSON.parse(await run('start', join(folder, 'app'))).systemMessage).toContain('It starts now');
-  await expect
-    .poll(() => asked, { timeout: 30_000 })
-    .toEqual([['Bearer sesame', '/hook/claude?in=%2Fapp&pid=42', expect.any(String)]]);
-  expect(readFileSync(join(folder, 'started'), 'utf8')).toMatch(/\/app\n--yes quorate@\S+ repo\n$/);
+  mkdirSync(join(folder, 'app/node_modules/.bin'), { recursive: true });
+}
+
+it.each(['app/node_modules/.bin', '.'])(
+  'starts what does not run with the quorate in %s if its own is gone, and then names the session',
+  async (where) => {
+    loseProgram();
+    writeFileSync(join(folder, 'next'), hookScript((server.address() as AddressInfo).port, join(folder, 'header')));
+    const other = `#!/bin/sh\ncp ../next ../hook\npwd > ../started\necho "$@" >> ../started\n`;
+    writeFileSync(join(folder, where, 'quorate'), other, { mode: 0o700 });
+    asked.length = 0;
+    expect(JSON.parse(await run('start', join(folder, 'app'))).systemMessage).toContain('It starts now');
+    await expect
+      .poll(() => asked, { timeout: 30_000 })
+      .toEqual([['Bearer sesame', '/hook/claude?in=%2Fapp&pid=42', expect.any(String)]]);
+    expect(readFileSync(join(folder, 'started'), 'utf8')).toMatch(/\/app\nrepo\n$/);
+  },
+);
+
+it('says so if no quorate is installed any more, and downloads none', async () => {
+  loseProgram();
+  expect(JSON.parse(await run('start', join(folder, 'app'))).systemMessage).toContain('no longer installed');
+  expect(readFileSync(join(folder, 'hook'), 'utf8')).not.toMatch(/\bnp[mx] /);
 });
 
 it('tells the user of an edit that nobody checks', async () => {
