@@ -52,6 +52,11 @@ const quick: Rows = [
       command: ['depcruise', '--config', '.dependency-cruiser.mjs', ...importedFolders],
     },
     { name: 'dead-code', what: 'knip: files, exports, dependencies', command: ['knip'] },
+    {
+      name: 'dependencies',
+      what: 'knip: users install only what src imports',
+      command: ['knip', '--production', '--include', 'dependencies'],
+    },
   ],
   [
     {

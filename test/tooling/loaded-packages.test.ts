@@ -1,0 +1,88 @@
+/** Parts load on demand. One static import in a shared chunk of the build would load its package for everybody. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { buildPackageIn, packagesByName } from '../../scripts/build.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'quorate-loaded-'));
+const cli = join(folder, 'dist/cli/main.js');
+const env = { ...process.env, QUORATE_STATE_DIR: '', QUORATE_RUNTIME_DIR: join(folder, 'run') };
+const recorder = `const urls = [];
+require('node:module').registerHooks({ load: (url, context, next) => (urls.push(url), next(url, context)) });
+process.on('exit', () => require('node:fs').writeFileSync('loaded.json', JSON.stringify(urls)));`;
+
+beforeAll(async () => {
+  await buildPackageIn(folder);
+  mkdirSync(env.QUORATE_RUNTIME_DIR, { mode: 0o700 });
+  writeFileSync(join(folder, 'recorder.cjs'), recorder);
+});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+async function packagesOf(...args: string[]): Promise<string[]> {
+  await promisify(execFile)(process.execPath, ['--require', './recorder.cjs', ...args], { cwd: folder, env });
+  const urls: string[] = JSON.parse(readFileSync(join(folder, 'loaded.json'), 'utf8'));
+  return [...new Set(urls.flatMap((url) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(url)?.[1] ?? []))].sort();
+}
+
+const program = (entry: string, body: string): string[] => [
+  ...['--input-type=module', '--eval'],
+  `import * as quorate from './dist/${entry}.js'; ${body}`,
+];
+const onlyOnDemand = /libp2p|^@modelcontextprotocol|^@opentelemetry|^@peculiar|^(ws|zod|croner|y-protocols)$/;
+
+it('a mesh of one process loads no libp2p, and nothing of other features that it does not use', async () => {
+  const body = `const mesh = await quorate.createMesh();
+    await mesh.registry.register('echo', (text) => text);
+    await mesh.call('echo', 'hello');
+    await mesh.coordination.counter('calls').add(1);
+    await mesh.stop();`;
+  const packages = await packagesOf(...program('index', body));
+  expect(packages).toContain('valibot');
+  expect(packages.filter((name) => onlyOnDemand.test(name))).toEqual([]);
+});
+
+it.each(['admin', 'certificates', 'testing'])('quorate/%s loads none of that either', async (entry) => {
+  expect((await packagesOf(...program(entry, ''))).filter((name) => onlyOnDemand.test(name))).toEqual([]);
+});
+
+it('a node of a cluster loads libp2p, and neither MCP nor OpenTelemetry', async () => {
+  const body = `await (await quorate.createMesh({ mode: 'cluster', listen: ['/ip4/127.0.0.1/tcp/0'] })).stop();`;
+  const packages = await packagesOf(...program('index', body));
+  expect(packages).toContain('libp2p');
+  expect(packages.filter((name) => /^@modelcontextprotocol|^@opentelemetry|^zod$/.test(name))).toEqual([]);
+});
+
+it('commands that only ask a node load three packages', async () => {
+  const node = spawn(process.execPath, [cli, 'up', '--listen', '127.0.0.1:0'], { env, stdio: 'ignore' });
+  const ended = once(node, 'exit');
+  onTestFinished(async () => {
+    node.kill('SIGKILL');
+    await ended;
+  });
+  const few = ['commander', 'multiformats', 'valibot'];
+  expect(await packagesOf(cli, '--help')).toEqual(few);
+  // `status` fails until the node is there.
+  const status = () => packagesOf(cli, 'status').catch((error) => (node.exitCode === null ? undefined : error));
+  await expect.poll(status, { interval: 500 }).toBeDefined();
+  for (const command of ['status', 'agents']) expect(await packagesOf(cli, command)).toEqual(few);
+});
+
+it('the build refuses a package that users would not have', async () => {
+  const importing = (name: string) =>
+    build({
+      stdin: { contents: `import '${name}';` },
+      bundle: true,
+      write: false,
+      plugins: [packagesByName],
+      logLevel: 'silent',
+    });
+  await importing('@noble/hashes/sha2.js');
+  for (const name of ['fast-check', 'yjs-of-others']) {
+    await expect(importing(name)).rejects.toThrow(`Users would not have ${name}.`);
+  }
+});
