@@ -1,11 +1,14 @@
 /**
  * Builds and packs the package, and checks it as users get it. publint checks the manifest, and arethetypeswrong the
- * types. Then npm installs the tarball in a new folder. Programs there import and require every entry point, compile
- * against the types, and are bundled into one file. They run on the oldest and the newest supported Node.js, and get a
- * clear error on an older one. Last, npm installs the package from git, into a project and globally.
+ * types. Then npm installs the tarball in an application, with the versions that it would choose for a user. Programs
+ * there import and require every entry point, compile against the types, and are bundled into one file. They run on the
+ * oldest and the newest supported Node.js, and get a clear error on an older one. Last, npm installs the package from
+ * git, into a project and globally.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
+  appendFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -45,41 +48,105 @@ let tarball = '';
 
 // Under `npm run test:all` the build exists, and other checks are using it.
 if (process.env['QUORATE_TEST_BUILD'] !== '1') step('builds', () => void run('node', ['scripts/build.ts']));
-step('packs', () => {
-  const packed = run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder]);
+/** Returns the path of a tarball of the package in `from`. */
+function pack(from: string): string {
+  const packed = run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder], from);
   const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
-  tarball = join(folder, filename);
+  return join(folder, filename);
+}
+step('packs', () => {
+  tarball = pack(root);
 });
 step('publint', () => void run('publint', ['--strict', tarball]));
 step('arethetypeswrong', () => void run('attw', [tarball, '--profile', 'esm-only', '--no-emoji']));
-step('installs where `npm init` has been, and `npx quorate` answers', () => {
-  run('npm', ['init', '-y'], folder);
-  // What else npm would fetch is here already, so that nothing is asked of the registry.
-  const others = [...Object.keys(manifest.dependencies), '@types/node', 'undici-types'];
-  const here = others.map((name) => join(root, 'node_modules', name));
-  const quietly = ['--offline', '--install-links', '--ignore-scripts', '--no-audit', '--no-fund'];
-  run('npm', ['install', ...quietly, tarball, ...here], folder);
-  const version = run('npx', ['--offline', 'quorate', '--version'], folder).trim();
+
+/** Returns a tarball of libp2p with a change, such as a fix that a user cannot wait for. */
+function patchedLibp2p(): string {
+  const copy = join(folder, 'patched');
+  cpSync(join(root, 'node_modules/libp2p'), copy, { recursive: true });
+  appendFileSync(join(copy, 'dist/src/index.js'), '\nglobalThis.isPatched = true;\n');
+  return pack(copy);
+}
+
+/** The packages that Quorate shares with the application, each in the lowest version that it accepts. */
+const shared = Object.entries(manifest.peerDependencies).map(([name, range]) => [name, range.slice(1)] as const);
+const quorate = ['--no', '--', 'quorate'];
+
+step('installs in an application without a conflict, and its command answers', () => {
+  const { '@types/node': types } = manifest.devDependencies;
+  const dependencies = { quorate: `file:${tarball}`, '@types/node': types, ...Object.fromEntries(shared) };
+  const overrides = { libp2p: `file:${patchedLibp2p()}` };
+  const application = { name: 'application', version: '9.9.9', dependencies, overrides };
+  writeFileSync(join(folder, 'package.json'), JSON.stringify(application));
+  run(
+    'npm',
+    ['install', '--strict-peer-deps', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund'],
+    folder,
+  );
+  const version = run('npx', [...quorate, '--version'], folder).trim();
   if (version !== manifest.version) throw new Error(`quorate --version says ${version}, not ${manifest.version}`);
 });
 
-step('`npx quorate mcp` tells a coding agent its tools', () => {
+const installed = join(folder, 'node_modules', 'quorate');
+/** The files of the package, without the packages that npm has put inside it. */
+const filesOf = (path: string): string[] =>
+  readdirSync(path, { recursive: true, encoding: 'utf8' }).filter((file) => !file.startsWith('node_modules'));
+
+step('`npm ls` shows the packages, as does the lock file that `npm audit` reads, and dist has no copy of them', () => {
+  const listed = JSON.parse(run('npm', ['ls', '--all', '--json'], folder)).dependencies.quorate.dependencies;
+  const locked = Object.keys(JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8')).packages);
+  for (const name of ['libp2p', '@libp2p/gossipsub', 'yjs', ...Object.keys(manifest.dependencies)]) {
+    const isLocked = locked.some((path) => path.endsWith(`node_modules/${name}`));
+    if (listed[name]?.version === undefined || !isLocked) throw new Error(`${name} is missing`);
+  }
+  const sources = filesOf(installed)
+    .filter((file) => file.endsWith('.js.map'))
+    .flatMap((file): string[] => JSON.parse(readFileSync(join(installed, file), 'utf8')).sources);
+  const copied = sources.find((source) => source.includes('node_modules'));
+  if (sources.length === 0 || copied !== undefined) throw new Error(`The source maps name ${copied ?? 'nothing'}`);
+});
+
+/** Runs a program in an application. Warnings are a fault too: a user can do nothing about them. */
+function expectOutput(expected: string | undefined, args: readonly string[], home = folder): void {
+  const how = { cwd: home, env: { ...env, QUORATE_STATE_DIR: join(home, 'state') }, timeout: 120_000 };
+  const { status, stdout, stderr } = spawnSync('node', args, { ...how, encoding: 'utf8' });
+  if (status !== 0 || stderr !== '' || stdout !== (expected ?? stdout))
+    throw new Error(`It ended with ${status}, and printed: ${stdout}${stderr}`);
+}
+const withMesh = (body: string): string[] => [
+  ...['--input-type=module', '--eval'],
+  `import { createMesh } from 'quorate';
+  const mesh = await createMesh({ mode: 'cluster', mesh: 'check', dataDir: 'data' });
+  ${body}
+  await mesh.stop();`,
+];
+
+step('an entry in `overrides` replaces the libp2p that a mesh runs', () => {
+  expectOutput('true\n', withMesh('console.log(globalThis.isPatched);'));
+});
+
+step(`uses the application's ${shared.map((one) => one.join(' ')).join(' and ')}`, () => {
+  for (const [name, version] of shared) {
+    const found = JSON.parse(run('npm', ['query', `#quorate > [name="${name}"]`], folder));
+    if (found.length !== 1 || found[0].version !== version) throw new Error(`It has ${name} ${found[0]?.version}`);
+  }
+  // Yjs complains if it is loaded twice.
+  expectOutput('', withMesh(`await import('yjs');`));
+});
+
+step('`quorate mcp` tells a coding agent its tools', () => {
   const clientInfo = { name: 'check', version: '1' };
   const asked = [
     { id: 0, method: 'initialize', params: { protocolVersion: '2025-11-25', capabilities: {}, clientInfo } },
     { id: 1, method: 'tools/list' },
   ];
   const input = asked.map((one) => `${JSON.stringify({ jsonrpc: '2.0', ...one })}\n`).join('');
-  const told = execFileSync('npx', ['--offline', 'quorate', 'mcp'], { cwd: folder, env, input, encoding: 'utf8' });
+  const told = execFileSync('npx', [...quorate, 'mcp'], { cwd: folder, env, input, encoding: 'utf8' });
   if (!told.includes('claim_files')) throw new Error(`It told: ${told}`);
 });
 
 step('the documents in it link only to files in it', () => {
-  const installed = join(folder, 'node_modules', 'quorate');
-  const documents = readdirSync(installed, { recursive: true, encoding: 'utf8' }).filter((file) =>
-    file.endsWith('.md'),
-  );
-  for (const document of documents) {
+  for (const document of filesOf(installed).filter((file) => file.endsWith('.md'))) {
     const text = readFileSync(join(installed, document), 'utf8');
     for (const [, target = ''] of text.matchAll(/\]\((?!https?:)([^)#\s]+)/g)) {
       if (!existsSync(join(installed, dirname(document), target))) throw new Error(`${document} links to ${target}`);
@@ -103,15 +170,16 @@ step('every entry point can be imported and required', () => {
   for (const program of ['use.mjs', 'use.cjs']) run('node', [program], folder);
 });
 
-step('the first program of README.md runs in that folder, and goes on where it ended', () => {
-  const [, program = ''] = /```js build\.mjs\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
-  writeFileSync(join(folder, 'build.mjs'), program);
-  const state = { ...env, QUORATE_STATE_DIR: join(folder, 'state') };
-  for (const expected of ['build 1\n', 'build 2\n']) {
-    const { stdout, stderr } = spawnSync('node', ['build.mjs'], { cwd: folder, env: state, encoding: 'utf8' });
-    if (stdout !== expected || stderr !== '') throw new Error(`It printed: ${stdout}${stderr}`);
+/** Runs each program of README.md that has a file name. The first must go on where it ended. */
+function runReadme(home: string): void {
+  const readme = readFileSync(join(root, 'README.md'), 'utf8');
+  for (const [, name = '', program = ''] of readme.matchAll(/```[jt]s (\S+)\n(.*?)```/gs)) {
+    writeFileSync(join(home, name), program);
+    if (name !== 'build.mjs') expectOutput(undefined, [name], home);
   }
-});
+  for (const expected of ['build 1\n', 'build 2\n']) expectOutput(expected, ['build.mjs'], home);
+}
+step('the programs of README.md run in that application', () => runReadme(folder));
 
 step('stack traces name lines of the sources', () => {
   const program = `require('quorate').createMesh({ zone: 1 }).catch((error) => console.log(error.stack));`;
@@ -169,7 +237,6 @@ function runMember(node: string, file: string): void {
     env,
     encoding: 'utf8',
   });
-  // Warnings are a fault too: a user can do nothing about them.
   if (stdout.trim() !== manifest.version || stderr !== '') throw new Error(`${file} printed: ${stdout}${stderr}`);
 }
 writeFileSync(join(folder, 'member.mjs'), member);
@@ -181,15 +248,24 @@ step('runs as one bundled file, and knows its own version there', () => {
   ] as const) {
     const outfile = join(folder, 'bundle', `app.${suffix}`);
     buildSync({ entryPoints: [join(folder, 'member.mjs')], bundle: true, platform: 'node', format, outfile });
-    writeFileSync(join(folder, 'package.json'), '{ "name": "application", "version": "9.9.9" }');
     runMember(process.execPath, outfile);
   }
 });
 
-step('is bundled for a page, with nothing of Node.js', () => {
+step('is bundled for a page, with nothing of Node.js, and with the Yjs of the page', () => {
   const entry = join(folder, 'page.ts');
   writeFileSync(entry, "import { createMesh } from 'quorate';\ncreateMesh({ mode: 'cluster' });\n");
-  buildSync({ entryPoints: [entry], bundle: true, format: 'esm', outfile: join(folder, 'bundle', 'page.js') });
+  const outfile = join(folder, 'bundle', 'page.js');
+  const { metafile } = buildSync({
+    entryPoints: [entry],
+    bundle: true,
+    format: 'esm',
+    outfile,
+    metafile: true,
+    absWorkingDir: folder,
+  });
+  const copies = Object.keys(metafile.inputs).filter((file) => /\/yjs\/|quorate\/dist\/browser/.test(file));
+  if (copies.join() !== 'node_modules/yjs/dist/yjs.mjs') throw new Error(`Its Yjs is in ${copies.join(', ')}`);
   const settings = ['--strict', '--skipLibCheck', 'false', '--types', '', '--lib', 'es2024,esnext.disposable,dom'];
   run('tsc', ['--noEmit', '--module', 'esnext', '--moduleResolution', 'bundler', ...settings, entry], folder);
 });
@@ -224,7 +300,7 @@ const oldNode = nodeOf(tooOld);
 if (oldNode !== undefined) {
   step(`says on Node.js ${tooOld} what it needs`, () => {
     const expected = `Quorate needs Node.js ${oldest} or newer, and this is ${tooOld}.`;
-    const { stderr } = spawnSync(oldNode, [join(folder, 'node_modules', 'quorate', manifest.bin.quorate)], {
+    const { stderr } = spawnSync(oldNode, [join(installed, manifest.bin.quorate)], {
       encoding: 'utf8',
     });
     if (stderr.trim() !== expected) throw new Error(`quorate said: ${stderr}`);
@@ -256,20 +332,20 @@ function installFromGit(node: string, ...how: readonly string[]): string {
   return home;
 }
 
-function expectAsPacked(installed: string, command: string): void {
-  const filesOf = (path: string): string[] => readdirSync(path, { recursive: true, encoding: 'utf8' });
-  const found = new Set(filesOf(installed));
-  const missing = filesOf(join(folder, 'node_modules', 'quorate')).filter((file) => !found.has(file));
+function expectAsPacked(fromGit: string, command: string): void {
+  const found = new Set(filesOf(fromGit));
+  const missing = filesOf(installed).filter((file) => !found.has(file));
   if (missing.length > 0) throw new Error(`${missing.length} files of the tarball are missing, such as ${missing[0]}`);
   const version = run(command, ['--version'], folder).trim();
   if (version !== manifest.version) throw new Error(`quorate --version says ${version}, not ${manifest.version}`);
 }
 
-step('installs from git with the files of the tarball, and import and command work', () => {
+step('installs from git with the files of the tarball, and import, command and the programs of README.md work', () => {
   const home = installFromGit(process.execPath);
   expectAsPacked(join(home, 'node_modules', 'quorate'), join(home, 'node_modules', '.bin', 'quorate'));
   writeFileSync(join(home, 'use.mjs'), imports);
   run('node', ['use.mjs'], home);
+  runReadme(home);
 });
 
 step(`installs from git globally${oldNode === undefined ? '' : `, also if npm runs on Node.js ${tooOld}`}`, () => {
