@@ -11,7 +11,7 @@
  * the peer leaves half open is aborted.
  */
 
-import type { StreamCloseEvent } from '@libp2p/interface';
+import type { Stream, StreamCloseEvent } from '@libp2p/interface';
 import { asError, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
@@ -21,7 +21,7 @@ import { channelEnded, frameTooLong } from '../network-errors.ts';
 import type { FrameRoom } from './frame-room.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { FrameParser, smallFrameBytes } from './frames.ts';
-import type { MuxedStream } from './muxed-stream.ts';
+import { readBytes } from './muxed-stream.ts';
 
 /** `send` returns false above this many queued bytes. An estimate: a few round trips of data on a fast network. */
 const highWaterBytes = 1_048_576;
@@ -53,7 +53,7 @@ export interface ChannelHooks {
 export class Libp2pChannel implements Channel {
   readonly peer: NodeId;
   readonly protocol: string;
-  readonly #stream: MuxedStream;
+  readonly #stream: Stream;
   readonly #maxFrameBytes: number;
   readonly #hooks: ChannelHooks;
   readonly #parser: FrameParser;
@@ -82,7 +82,7 @@ export class Libp2pChannel implements Channel {
   #end: { readonly error: Error | undefined } | undefined;
   #endReported = false;
 
-  constructor(stream: MuxedStream, peer: NodeId, maxFrameBytes: number, hooks: ChannelHooks) {
+  constructor(stream: Stream, peer: NodeId, maxFrameBytes: number, hooks: ChannelHooks) {
     this.#stream = stream;
     this.peer = peer;
     this.protocol = stream.protocol;
@@ -97,7 +97,7 @@ export class Libp2pChannel implements Channel {
     stream.addEventListener('close', (event) => this.#guard(() => this.#onStreamClose(event)));
     // The peer may have closed its side before this channel was created.
     this.#remoteClosedWrite = stream.remoteWriteStatus === 'closed';
-    stream.readDirectly((data) => this.#guard(() => this.#onChunk(data)));
+    readBytes(stream, (data) => this.#guard(() => this.#onChunk(data)));
     if (stream.status !== 'open') this.#ended(this.#lost());
     else if (stream.readableEnded) this.#onReadableEnd();
   }

@@ -4,7 +4,7 @@
  * Invariant. The buffered bytes plus the bytes that the peer may still send never exceed the window.
  * Small chunks are merged, so the buffer uses about as much memory as it holds data.
  */
-import type { Logger, MessageStreamDirection } from '@libp2p/interface';
+import type { Logger, MessageStreamDirection, Stream } from '@libp2p/interface';
 import { AbstractStream, type SendResult } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
 import type { Allowance } from '../limits/allowance.ts';
@@ -33,6 +33,12 @@ export interface StreamPort {
   write(type: number, flags: number, stream: number, length: number, data?: Uint8ArrayList): boolean;
   /** Returns whether one more stream of the connection may have a large window. */
   allowsLargeWindow(): boolean;
+}
+
+/** Passes the bytes of any stream to `read`. A transport may bring streams of its own, as QUIC does. */
+export function readBytes(stream: Stream, read: (bytes: Uint8Array) => void): void {
+  if (stream instanceof MuxedStream) stream.readDirectly(read);
+  else stream.addEventListener('message', ({ data }) => read(data.subarray()));
 }
 
 export class MuxedStream extends AbstractStream {
@@ -134,6 +140,11 @@ export class MuxedStream extends AbstractStream {
     this.#sendWindow -= sentBytes;
     const part = sentBytes === data.byteLength ? data : data.sublist(0, sentBytes);
     return { sentBytes, canSendMore: this.#write(frameTypes.data, 0, sentBytes, part) };
+  }
+
+  /** Opens or accepts the stream, unless another frame has done so. */
+  greet(): void {
+    if (this.#greeting !== 0 && this.status === 'open') this.#write(frameTypes.window, 0, 0);
   }
 
   async sendCloseWrite(): Promise<void> {

@@ -1,5 +1,6 @@
 /**
  * Yamux (github.com/hashicorp/yamux, spec.md) on libp2p's base classes, for peers that may be hostile.
+ * test/p2p/libp2p/stock-yamux.test.ts shows why `@libp2p/yamux` is not used.
  *
  * Intuition. A frame is a 12-byte header, followed by data if it has any. Frames are not reassembled: data is passed
  * to its stream as it arrives, and only a partial header is buffered.
@@ -8,8 +9,16 @@
  * send only a little data. After admission, a connection buffers at most `maxStreams` windows in each direction, even
  * if the data arrives in small chunks. Streams opened faster than `streamsPerSecond` (sessions.ts) are delayed.
  * A peer that violates the protocol, or floods it with frames that have no effect, is disconnected.
+ * After a GoAway frame in either direction, no stream is opened. Open ones may finish, unless it reports an error.
  */
-import type { MessageStream, Stream, StreamMuxerFactory } from '@libp2p/interface';
+import {
+  type AbortOptions,
+  type MessageStream,
+  MuxerClosedError,
+  type Stream,
+  type StreamMuxer,
+  type StreamMuxerFactory,
+} from '@libp2p/interface';
 import { AbstractStreamMuxer } from '@libp2p/utils';
 import { Uint8ArrayList } from 'uint8arraylist';
 import type { Clock } from '../../base/runtime/clock.ts';
@@ -20,6 +29,7 @@ import { ProtocolChoice } from './protocol-choice.ts';
 
 const protocol = '/yamux/1.0.0';
 const headerBytes = 12;
+const goAwayCodes = { normal: 0, protocolError: 1, internalError: 2 } as const;
 /** Streams each way. An honest peer has 64 for agents at most (further ones share one), and about twenty others. */
 const maxStreams = 128;
 /** Streams with a large window: 8 MiB together. */
@@ -40,11 +50,18 @@ export class MuxerViolation extends Error {}
 
 export interface MuxerSettings {
   readonly clock: Clock;
-  /** Returns the protocols that a peer may open streams for. A stranger gets a restricted list. */
-  protocols(isStranger: boolean): readonly string[];
+  /**
+   * Returns the protocols that a peer may open streams for. A stranger gets a restricted list.
+   * Default: streams are passed on before their protocol is negotiated.
+   */
+  readonly protocols?: (isStranger: boolean) => readonly string[];
+  /** Streams each way. Default 128. */
+  readonly maxStreams?: number;
 }
 
-export function hardenedYamux(settings: MuxerSettings): () => StreamMuxerFactory {
+type HardenedMuxer = StreamMuxer & Pick<StreamPort, 'letIn' | 'heardAt'>;
+
+export function hardenedYamux(settings: MuxerSettings): () => StreamMuxerFactory<HardenedMuxer> {
   return () => ({ protocol, createStreamMuxer: (connection) => new Muxer(connection, settings) });
 }
 
@@ -58,6 +75,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   readonly #settings: MuxerSettings;
   readonly #clock: Clock;
   readonly #isDialler: boolean;
+  readonly #maxStreams: number;
   readonly #byNumber = new Map<number, MuxedStream>();
   /** Inbound streams whose protocol has not been negotiated yet. */
   readonly #choices = new Map<MuxedStream, ProtocolChoice>();
@@ -66,6 +84,10 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   #next: number;
   /** Undefined until the peer is admitted. */
   #openings: Allowance | undefined;
+  #hasPeerGoneAway = false;
+  #hasGoneAway = false;
+  /** After a graceful close, frames are still read, because the peer has yet to end its side of each stream. */
+  #isReading = true;
   #strangerBytes = 0;
   #strangerPieces = 0;
   /** The start of a header whose rest has not arrived. */
@@ -83,7 +105,14 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     this.#isDialler = connection.direction === 'outbound';
     this.#next = this.#isDialler ? 1 : 2;
     this.#idle = new Allowance(clock, idleFramesPerSecond, idleFrameBurst);
+    this.#maxStreams = settings.maxStreams ?? maxStreams;
     this.heardAt = clock.now();
+    // The base class wakes only the streams that libp2p has been given.
+    connection.addEventListener('drain', () => {
+      for (const stream of this.#byNumber.values()) {
+        if (stream.writableNeedsDrain && !this.streams.includes(stream)) stream.onMuxerDrain();
+      }
+    });
   }
 
   letIn(openings: Allowance): void {
@@ -104,7 +133,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     }
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     let at = 0;
-    while (at < bytes.length && this.status === 'open') {
+    while (at < bytes.length && this.#isReading) {
       if (this.#missing > 0) at = this.#onBody(bytes, at);
       else if (at + headerBytes <= bytes.length) {
         this.#onHeader(view.getUint32(at), view.getUint32(at + 4), view.getUint32(at + 8));
@@ -145,7 +174,8 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
         if (flags & frameFlags.open) this.write(frameTypes.ping, frameFlags.accept, 0, length);
         return;
       case frameTypes.goAway:
-        return; // The end of the connection follows.
+        this.#onGoAway(length);
+        return;
       default:
         throw new MuxerViolation('a frame of unknown type or version');
     }
@@ -167,7 +197,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
       stream.receive(bytes);
       return;
     }
-    const heard = choice.hear(bytes, this.#settings.protocols(this.#openings === undefined));
+    const heard = choice.hear(bytes, this.#settings.protocols?.(this.#openings === undefined) ?? []);
     if (heard === undefined) throw new MuxerViolation('no protocol asked for');
     stream.send(heard.answer);
     if (heard.protocol === undefined) return;
@@ -193,12 +223,15 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     if (number === 0 || (number % 2 === 1) === this.#isDialler || this.#byNumber.has(number)) {
       throw new MuxerViolation('a stream with a number that is not free');
     }
-    if (this.#count('inbound') >= (this.#openings === undefined ? maxStrangerStreams : maxStreams)) {
+    const most = this.#openings === undefined ? maxStrangerStreams : this.#maxStreams;
+    if (this.status !== 'open' || this.#count('inbound') >= most) {
       this.#countIdle();
       this.write(frameTypes.window, frameFlags.reset, number, 0);
       return;
     }
-    this.#choices.set(this.#add(number, 'inbound'), new ProtocolChoice());
+    const stream = this.#add(number, 'inbound');
+    if (this.#settings.protocols === undefined) this.#announce(stream);
+    else this.#choices.set(stream, new ProtocolChoice());
   }
 
   /** Passes an inbound stream to libp2p once the rate limit allows. Until then its data is buffered in its window. */
@@ -212,10 +245,15 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
   // Streams.
 
   onCreateStream(): MuxedStream {
-    if (this.#count('outbound') >= maxStreams) throw new Error(`More than ${maxStreams} streams on one connection.`);
+    if (this.#hasPeerGoneAway) throw new MuxerClosedError('The peer is closing the connection.');
+    const most = this.#maxStreams;
+    if (this.#count('outbound') >= most) throw new Error(`More than ${most} streams on one connection.`);
     const number = this.#next;
     this.#next += 2;
-    return this.#add(number, 'outbound');
+    const stream = this.#add(number, 'outbound');
+    // Usually the first data opens the stream before this runs, which saves a packet.
+    queueMicrotask(() => process.nextTick(() => stream.greet()));
+    return stream;
   }
 
   #add(number: number, direction: 'inbound' | 'outbound'): MuxedStream {
@@ -239,6 +277,46 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
     let large = 0;
     for (const stream of this.#byNumber.values()) if (stream.hasLargeWindow) large += 1;
     return large < maxLargeWindows;
+  }
+
+  // Ending.
+
+  #onGoAway(code: number): void {
+    this.#countIdle();
+    this.#hasPeerGoneAway = true;
+    if (code === goAwayCodes.normal) return;
+    this.#hasGoneAway = true; // Nobody is left to read an answer.
+    const why = code === goAwayCodes.protocolError ? 'a protocol error' : 'an error of its own';
+    throw new Error(`The peer ended the connection because of ${why}.`);
+  }
+
+  /** GoAway is sent last, because `@libp2p/yamux` drops what follows it. */
+  override async close(options?: AbortOptions): Promise<void> {
+    if (this.status !== 'open') return;
+    await super.close(options);
+    this.#goAway(goAwayCodes.normal);
+  }
+
+  /** GoAway is sent first, because the owner of a stream may abort the connection as soon as the stream ends. */
+  override abort(error: Error): void {
+    this.#isReading = false;
+    this.#goAway(error instanceof MuxerViolation ? goAwayCodes.protocolError : goAwayCodes.internalError);
+    super.abort(error);
+  }
+
+  override onTransportClosed(error?: Error): void {
+    this.#isReading = false;
+    super.onTransportClosed(error);
+  }
+
+  #goAway(code: number): void {
+    if (this.#hasGoneAway) return;
+    this.#hasGoneAway = true;
+    try {
+      this.write(frameTypes.goAway, 0, 0, code);
+    } catch (error) {
+      this.log.error('could not send GoAway - %e', error); // The connection has failed, and is ending anyway.
+    }
   }
 
   // Writing.

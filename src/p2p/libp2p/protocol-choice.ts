@@ -3,15 +3,18 @@
  *
  * libp2p's implementation reads any number of names in one turn of the event loop, with a dozen promises each. So 60 kB
  * of empty names block a node for three seconds. An honest opener proposes one protocol, or a few versions of it.
+ * test/p2p/libp2p/protocol-choice.test.ts shows the fault.
  */
 const header = lineOf('/multistream/1.0.0');
 const unknown = lineOf('na');
 const encryptions = ['/tls/1.0.0', '/noise'];
-const maxNames = 4;
-/** The longest line, including its length prefix and newline. */
-const maxLineBytes = 127;
+/** An application may try many versions of its own protocol. */
+const maxStreamProposals = 16;
+const maxEncryptionProposals = 4;
+/** The longest line, with its newline, that libp2p accepts. Its length prefix has at most two bytes. */
+const maxLineBytes = 1_024;
 
-/** Encodes a line: its length, the text, and a newline. */
+/** Encodes a short line: its length, the text, and a newline. */
 function lineOf(text: string): Buffer {
   return Buffer.concat([Buffer.of(text.length + 1), Buffer.from(`${text}\n`)]);
 }
@@ -27,16 +30,28 @@ export interface Heard {
 
 export class ProtocolChoice {
   #bytes = Buffer.alloc(0);
-  #names = 0;
+  #proposalsLeft: number;
   #greeted = false;
+
+  constructor(maxProposals = maxStreamProposals) {
+    this.#proposalsLeft = maxProposals;
+  }
 
   /** Consumes the opener's next bytes. Returns undefined if no honest opener would send them. */
   hear(bytes: Uint8Array, known: readonly string[]): Heard | undefined {
     const answers: Uint8Array[] = [];
     this.#bytes = Buffer.concat([this.#bytes, bytes]);
-    for (let line = this.#take(); line !== undefined; line = this.#take()) {
-      const text = line.toString('latin1', 1, line.length - 1);
-      if (line[line.length - 1] !== 0x0a) return undefined;
+    for (;;) {
+      const [first = 0, second = 0] = this.#bytes;
+      const start = first < 0x80 ? 1 : 2;
+      if (this.#bytes.length < start) break;
+      const length = start === 1 ? first : first - 0x80 + second * 0x80;
+      if (length === 0 || length > (this.#greeted ? maxLineBytes : header.length - 1)) return undefined;
+      if (this.#bytes.length < start + length) break;
+      const line = this.#bytes.subarray(0, start + length);
+      this.#bytes = this.#bytes.subarray(line.length);
+      if (line.at(-1) !== 0x0a) return undefined;
+      const text = line.toString('utf8', start, line.length - 1);
       if (!this.#greeted) {
         if (!line.equals(header)) return undefined;
         this.#greeted = true;
@@ -44,22 +59,12 @@ export class ProtocolChoice {
       } else if (known.includes(text)) {
         return { answer: Buffer.concat([...answers, line]), protocol: text, rest: this.#bytes };
       } else {
-        this.#names += 1;
-        if (this.#names === maxNames) return undefined;
+        this.#proposalsLeft -= 1;
+        if (this.#proposalsLeft === 0) return undefined;
         answers.push(unknown);
       }
     }
-    if ((this.#bytes[0] ?? 1) > maxLineBytes || this.#bytes[0] === 0) return undefined;
     return { answer: Buffer.concat(answers), protocol: undefined, rest: new Uint8Array(0) };
-  }
-
-  /** Removes and returns the next complete line. */
-  #take(): Buffer | undefined {
-    const length = 1 + (this.#bytes[0] ?? 0);
-    if (length === 1 || length > maxLineBytes || this.#bytes.length < length) return undefined;
-    const line = this.#bytes.subarray(0, length);
-    this.#bytes = this.#bytes.subarray(length);
-    return line;
   }
 }
 
@@ -68,7 +73,7 @@ export class ProtocolChoice {
  * once the peer names a supported encryption, false for input that no honest peer sends, and undefined until then.
  */
 export function judgeEncryption(): (bytes: Uint8Array) => boolean | undefined {
-  const choice = new ProtocolChoice();
+  const choice = new ProtocolChoice(maxEncryptionProposals);
   return (bytes) => {
     const heard = choice.hear(bytes, encryptions);
     if (heard === undefined) return false;

@@ -1,13 +1,14 @@
-import type { MessageStream, Stream, StreamMuxer, StreamMuxerFactory } from '@libp2p/interface';
+import type { AbortOptions, Stream, StreamMuxerFactory } from '@libp2p/interface';
 import { multiaddrConnectionPair } from '@libp2p/utils';
 import { yamux } from '@libp2p/yamux';
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { realClock } from '../../../src/base/runtime/clock.ts';
 import { MuxedStream } from '../../../src/p2p/libp2p/muxed-stream.ts';
 import { asMuxed, hardenedYamux, MuxerViolation } from '../../../src/p2p/libp2p/muxer.ts';
 import { Allowance } from '../../../src/p2p/limits/allowance.ts';
 import { pollUntil } from '../../mesh/poll.ts';
+import { data, fedByHand, frame, goAway, ping, window } from './yamux-wire.ts';
 
 const ours = hardenedYamux({ clock: realClock, protocols: () => ['echo'] })();
 const libp2ps = yamux()() as StreamMuxerFactory;
@@ -64,51 +65,11 @@ describe.each([
   });
 });
 
-const data = { type: 0, open: 1, reset: 8 };
-const window = 1;
-const ping = 2;
-
-function frame(type: number, flags: number, stream: number, length: number, body = new Uint8Array(0)): Buffer {
-  const header = Buffer.alloc(12);
-  header[1] = type;
-  header.writeUInt16BE(flags, 2);
-  header.writeUInt32BE(stream, 4);
-  header.writeUInt32BE(length, 8);
-  return Buffer.concat([header, body]);
-}
-
 /** Opens a stream of a protocol, and says more on it. */
 const opening = (stream: number, more = new Uint8Array(0)): Buffer =>
   frame(data.type, data.open, stream, choice.length + more.length, Buffer.concat([choice, more]));
 
-/** A listener's muxer, and what a peer may send it by hand. */
-function underAttack(): {
-  readonly streams: Stream[];
-  readonly muxer: StreamMuxer;
-  readonly connection: MessageStream;
-  readonly answers: () => Buffer;
-  feed(bytes: Uint8Array): void;
-  readonly ended: () => Error | undefined;
-} {
-  const [peer, connection] = multiaddrConnectionPair();
-  const muxer = ours.createStreamMuxer(connection);
-  const streams: Stream[] = [];
-  muxer.addEventListener('stream', ({ detail }) => streams.push(detail));
-  const answers: Uint8Array[] = [];
-  peer.addEventListener('message', ({ data: bytes }) => answers.push(bytes.slice()));
-  let error: Error | undefined;
-  connection.addEventListener('close', (event) => {
-    error = event.error;
-  });
-  return {
-    streams,
-    muxer,
-    connection,
-    answers: () => Buffer.concat(answers),
-    feed: (bytes) => void connection.dispatchEvent(new MessageEvent('message', { data: bytes })),
-    ended: () => error,
-  };
-}
+const underAttack = () => fedByHand(ours);
 
 describe('the muxer of a hostile peer', () => {
   it('gives a stranger a few streams and little room, and resets the others', async () => {
@@ -170,6 +131,7 @@ describe('the muxer of a hostile peer', () => {
     for (const idle of [
       frame(ping, data.open, 0, 7),
       frame(window, 0, 1, 0),
+      frame(goAway, 0, 0, 0),
       frame(data.type, 0, 99, 1, Uint8Array.of(1)),
     ]) {
       const { streams, feed, ended } = underAttack();
@@ -213,5 +175,75 @@ describe('the muxer of a hostile peer', () => {
     stream.resume();
     expect(heard.map(({ length }) => length)).toEqual([50_000]);
     expect(heard[0]?.every((byte, at) => byte === (at & 255))).toBe(true);
+  });
+});
+
+it('goes on negotiating a protocol after the connection was full', async () => {
+  const { streams, feed, answers, connection } = underAttack();
+  const send = vi.spyOn(connection, 'send').mockReturnValueOnce(false);
+  feed(frame(data.type, data.open, 1, 20, choice.subarray(0, 20)));
+  connection.safeDispatchEvent('drain');
+  feed(frame(data.type, 0, 1, 6, choice.subarray(20)));
+  expect([streams.length, send.mock.calls.length]).toEqual([1, 2]);
+  await pollUntil(() => answers().includes('echo'));
+});
+
+describe('GoAway', () => {
+  it('from the peer refuses new streams, and lets open ones finish', async () => {
+    const { streams, muxer, feed, answers, ended } = underAttack();
+    feed(opening(1));
+    feed(Buffer.concat([frame(goAway, 0, 0, 0), frame(data.type, 0, 1, 4, Buffer.from('late'))]));
+    await expect(muxer.createStream()).rejects.toMatchObject({ name: 'MuxerClosedError' });
+    const stream = asMuxed(streams[0] as Stream);
+    stream.readDirectly((bytes) => stream.send(bytes));
+    await pollUntil(() => answers().includes('late'));
+    expect(ended()).toBeUndefined();
+  });
+
+  it.each([
+    [1, 'a protocol error'],
+    [2, 'an error of its own'],
+  ])('with code %i ends the connection and its streams', (code, why) => {
+    const { streams, feed, ended } = underAttack();
+    feed(opening(1));
+    feed(frame(goAway, 0, 0, code));
+    expect(ended()).toEqual(new Error(`The peer ended the connection because of ${why}.`));
+    expect(streams[0]?.status).toBe('aborted');
+  });
+
+  it('is sent once on a close, after the data and the end of each stream; then new streams are reset', async () => {
+    const { streams, muxer, feed, answers } = underAttack();
+    feed(opening(1));
+    streams[0]?.send(new Uint8Array(300_000));
+    const closing = muxer.close();
+    feed(frame(window, 0, 1, 100_000));
+    await closing;
+    feed(opening(3));
+    muxer.abort(new Error('late'));
+    const last = Buffer.concat([frame(window, 4, 1, 0), frame(goAway, 0, 0, 0), frame(window, data.reset, 3, 0)]);
+    await pollUntil(() => answers().includes(last));
+    expect(answers().length).toBeGreaterThan(300_000);
+    expect(answers().subarray(-last.length)).toEqual(last);
+    expect(streams).toHaveLength(1);
+  });
+
+  it('says whose fault an abort is', async () => {
+    const [violated, failed] = [underAttack(), underAttack()];
+    violated.feed(frame(7, 0, 0, 0));
+    failed.muxer.abort(new Error('no memory'));
+    await pollUntil(() => violated.answers().length > 0 && failed.answers().length > 0);
+    expect([violated.answers(), failed.answers()]).toEqual([frame(goAway, 0, 0, 1), frame(goAway, 0, 0, 2)]);
+  });
+
+  it('is understood by libp2p’s Yamux, and the other way round', async () => {
+    const pair = () => {
+      const [out, into] = multiaddrConnectionPair();
+      return { own: ours.createStreamMuxer(out), stock: yamux({ enableKeepAlive: false })().createStreamMuxer(into) };
+    };
+    const [first, second] = [pair(), pair()];
+    await first.own.close();
+    await pollUntil(() => first.stock.status === 'closed');
+    await second.stock.close({ reason: 2 } as AbortOptions);
+    await pollUntil(() => second.own.status === 'closed');
   });
 });
