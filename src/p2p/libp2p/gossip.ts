@@ -1,49 +1,43 @@
 /**
- * Broadcasts over gossipsub, with settings for a mesh of many small nodes and these workarounds:
+ * Broadcasts over gossipsub, among members only. It runs on libp2p's own components, and is guarded from outside:
  *
- * - Gossipsub is notified of a peer when the peer is admitted, not when libp2p's identify has run. So nothing is
- *   exchanged with a peer that is not admitted, and no connection needs a signed peer record.
- * - Gossipsub queues everything that a peer sends, in chunks of any size. This module passes it only whole packets,
- *   at a limited rate. Backpressure holds the rest at the peer.
- * - A peer's gossip streams can break: through an oversized message, a full buffer, or a second connection closing.
- *   Gossipsub then drops the peer permanently, although it is still connected. A periodic sweep attaches it again.
- *   If that does not help, the sweep closes the connection so that a new one is made.
- * - Gossipsub's `publish` resolves with no recipients if a message is too large, so the topic's limit is checked here.
+ * - The registrar's topologies learn of a member when it is admitted. Identify would take a round trip more, and
+ *   earlier nodes do not answer it. A filter hides the other peers that identify reports, and a middleware refuses
+ *   their streams.
+ * - Gossipsub queues everything that a peer sends. The middleware limits that (gossip-packets.ts).
+ * - A gossip stream can break: through a bad packet, a full buffer, or a second connection closing. Gossipsub never
+ *   opens it again, although the peer is still connected. A periodic sweep attaches the peer again. If that does not
+ *   help, the sweep closes the connection so that a new one is made.
  * - Gossipsub expires message ids, backoffs and scores by the wall clock. When that clock is set back, nothing expires
  *   until it has caught up. So the sweep then replaces the service. Restarting it would keep the ids of own messages.
+ *
+ * test/p2p/libp2p/stock-gossipsub.test.ts shows the last three faults.
  */
 import { type GossipSub, gossipsub, TopicValidatorResult } from '@libp2p/gossipsub';
 import {
   type Connection,
   type Startable,
   type Stream,
-  type StreamHandler,
-  StreamMessageEvent,
+  type StreamMiddleware,
   start,
   stop,
+  type Topology,
+  type TopologyFilter,
 } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
-import { Uint8ArrayList } from 'uint8arraylist';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Timer } from '../../base/runtime/clock.ts';
-import { type Allowance, Allowances } from '../limits/allowance.ts';
+import { Allowances } from '../limits/allowance.ts';
 import { misbehaviourBanMs, Reputation } from '../limits/reputation.ts';
 import type { Verdict } from '../network.ts';
 import { stopped, topicFor } from '../network-errors.ts';
-import { FrameParser, maxHeaderBytes, plainBytes, writeHeader } from './frames.ts';
-import { gossipOptions, maxPacketBytes } from './gossip-options.ts';
-import { asMuxed } from './muxer.ts';
+import { plainBytes } from './frames.ts';
+import { gossipOptions } from './gossip-options.ts';
+import { PacketStream, packetBurst, packetsPerSecond } from './gossip-packets.ts';
 import type { Sessions } from './sessions.ts';
 
 /** No topic may allow longer messages: larger state travels on channels. */
 const maxMessageBytes = 262_144;
-/**
- * The rate and burst of packets that one peer may send. A large packet counts once per `usualPacketBytes`.
- * This is a few times what a neighbour forwards in a busy mesh. Reading at this rate costs a fifth of a core.
- */
-const packetsPerSecond = 4_000;
-const packetBurst = 8_000;
-const usualPacketBytes = 1_024;
 /** The interval between checks for peers without working gossip streams. */
 const sweepMs = 5_000;
 /** The connection is closed when this many sweeps in a row find a peer missing. The second sweep reattaches it. */
@@ -68,8 +62,6 @@ export interface GossipPort {
 
 /** The components that libp2p passes to the service. */
 export type GossipComponents = Parameters<ReturnType<typeof gossipsub>>[0];
-type Registrar = GossipComponents['registrar'];
-type Topology = Parameters<Registrar['register']>[1];
 
 export class Gossip {
   readonly #port: GossipPort;
@@ -77,8 +69,6 @@ export class Gossip {
   readonly #reputation: Reputation;
   readonly #packets: Allowances;
   #missing = new Map<NodeId, number>();
-  /** Gossipsub's callbacks for peers that connect and disconnect. */
-  #topology: Topology | undefined;
   #components: GossipComponents | undefined;
   #service: GossipSub | undefined;
   #replacing: Promise<void> | undefined;
@@ -102,18 +92,17 @@ export class Gossip {
 
   /** Starts gossiping with the admitted peer of this connection. */
   attach(connection: Connection): void {
-    void this.#topology?.onConnect?.(connection.remotePeer, connection);
+    for (const topology of this.#topologies()) void topology.onConnect?.(connection.remotePeer, connection);
   }
 
   /** Stops gossiping with a peer that has disconnected. */
   forget(peer: NodeId): void {
-    void this.#topology?.onDisconnect?.(peerIdFromString(peer));
+    for (const topology of this.#topologies()) void topology.onDisconnect?.(peerIdFromString(peer));
   }
 
   /** Makes the service for libp2p's configuration. It starts and stops the gossipsub that is current. */
-  create({ privateKey, peerId, peerStore, connectionManager, logger, registrar }: GossipComponents): Startable {
-    const shared = { privateKey, peerId, peerStore, connectionManager, logger };
-    this.#components = { ...shared, registrar: this.#registrar(registrar) };
+  create(components: GossipComponents): Startable {
+    this.#components = components;
     return {
       start: () => this.#startService(),
       stop: async () => {
@@ -124,7 +113,9 @@ export class Gossip {
   }
 
   async #startService(): Promise<void> {
-    const service = gossipsub(gossipOptions([...this.#topics.keys()]))(this.#components as GossipComponents);
+    const components = this.#components as GossipComponents;
+    const service = gossipsub(gossipOptions([...this.#topics.keys()]))(components);
+    for (const protocol of service.protocols) components.registrar.use(protocol, [this.#guard]);
     await start(service);
     for (const [topic, settings] of this.#topics) {
       service.topicValidators.set(topic, async (from, message) => {
@@ -134,6 +125,7 @@ export class Gossip {
       service.subscribe(topic);
     }
     this.#service = service;
+    for (const topology of this.#topologies()) topology.filter = this.#nonMembers;
     this.#wallAheadMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -159,58 +151,33 @@ export class Gossip {
     return this.#wallAheadMs - aheadMs;
   }
 
-  /** Returns a registrar for gossipsub. Libp2p's own would also report peers that are not admitted. */
-  #registrar(registrar: Registrar): Registrar {
-    const own: Partial<Registrar> = {
-      handle: (protocol, handler, settings) =>
-        registrar.handle(protocol, (stream, connection) => this.#onStream(handler, stream, connection), settings),
-      unhandle: (protocol) => registrar.unhandle(protocol),
-      register: async (protocol, topology) => {
-        this.#topology = topology; // The same for each version of the protocol.
-        return protocol;
-      },
-      unregister: () => {
-        this.#topology = undefined;
-      },
-    };
-    return own as Registrar;
+  /** Gossipsub's callbacks for peers that connect and disconnect. They are the same for each version of its protocol. */
+  #topologies(): Topology[] {
+    const protocol = this.#service?.protocols[0];
+    return protocol === undefined ? [] : (this.#components?.registrar.getTopologies(protocol) ?? []);
   }
 
-  #onStream(handler: StreamHandler, stream: Stream, connection: Connection): void {
-    const peer = connection.remotePeer.toString() as NodeId;
-    if (!this.#port.sessions.isConnected(peer)) {
-      stream.abort(new Error('The connection is ending.'));
-      return;
-    }
-    void handler(stream, connection);
-    this.#readPackets(stream, peer);
-  }
+  /** The registrar reports the arrival of peers that are not in this filter, and the departure of those that are. */
+  readonly #nonMembers: TopologyFilter = {
+    has: (peer) => !this.#port.sessions.isConnected(peer.toString() as NodeId),
+    add: () => undefined,
+    remove: () => undefined,
+  };
 
-  #readPackets(stream: Stream, peer: NodeId): void {
-    const allowance = this.#packets.of(peer);
-    const parser = new FrameParser(maxPacketBytes, (packet) => {
-      const header = new Uint8Array(maxHeaderBytes);
-      const length = writeHeader(header, 0, packet.length);
-      this.#watchClock();
-      allowance.take(Math.max(1, packet.length / usualPacketBytes));
-      stream.dispatchEvent(new StreamMessageEvent(new Uint8ArrayList(header.subarray(0, length), packet)));
+  /** Runs for each gossip stream of either direction. Libp2p aborts the stream if this throws. */
+  readonly #guard: StreamMiddleware = (stream, connection, next) => {
+    const { sessions, clock } = this.#port;
+    const session = sessions.of(connection);
+    if (session?.admitted !== true) throw new Error('Gossip is for members only.');
+    if (stream.direction === 'outbound') return next(stream, connection);
+    const packets = new PacketStream(stream, {
+      clock,
+      allowance: this.#packets.of(session.peer),
+      onPacket: () => this.#watchClock(),
+      onViolation: (reason) => this.#port.violated(session.peer, `gossip: packet ${reason}`),
     });
-    asMuxed(stream).readDirectly((bytes) => {
-      const violation = parser.push(bytes);
-      if (violation !== undefined) {
-        this.#port.violated(peer, `gossip: packet ${violation}`);
-        stream.abort(new Error('Not a valid gossip packet.'));
-      } else if (allowance.left < 0) this.#rest(stream, allowance);
-    });
-  }
-
-  /** Pauses the stream until the allowance has refilled enough for a tenth of a second of packets. */
-  #rest(stream: Stream, allowance: Allowance): void {
-    stream.pause();
-    this.#port.clock.after(allowance.waitFor(packetsPerSecond / 10), () => {
-      if (stream.readStatus === 'paused') stream.resume();
-    });
-  }
+    return next(packets, connection);
+  };
 
   start(): void {
     this.#isRunning = true;
