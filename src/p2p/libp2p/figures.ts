@@ -1,6 +1,7 @@
 /**
- * Exports libp2p's metrics to OpenTelemetry. libp2p's own package for this is not used. It finds the SDK through a
- * global that may have another version, reads every frame a second time, and uses names that Prometheus warns about.
+ * Exports libp2p's metrics to OpenTelemetry. libp2p's own package for this is not used. It writes only to the global
+ * meter provider, not to that of a mesh, and goes on after the node has stopped.
+ * test/p2p/libp2p/stock-metrics.test.ts shows both.
  */
 import type { Metrics } from '@libp2p/interface';
 import type { Meter, ObservableCallback } from '@opentelemetry/api';
