@@ -1,14 +1,17 @@
 /**
- * A `Channel` as iterables of frames, with backpressure in both directions. The channel is paused when the local reader
+ * A `Channel` as a source and a sink for `it-pipe`, with backpressure in both. The channel is paused when the reader
  * falls behind, and the writer waits for `drained` when the peer falls behind.
  *
  * A channel cannot be half-closed, so it stays open after the last frame is written. The protocol on top decides
  * when both sides are done, and its driver closes the channel.
  */
+import { pipe } from 'it-pipe';
 import type { Channel } from '../network.ts';
 
 /** The channel is paused when more than this is buffered for the reader. An estimate: a few round trips of data. */
 const readAheadBytes = 262_144;
+/** The approximate memory overhead of one buffered frame. Without it, empty frames would never pause the channel. */
+const keptFrameBytes = 128;
 
 export interface FrameDuplex {
   /** The peer's frames. Can be iterated once. Throws if the channel ends with an error. */
@@ -21,13 +24,22 @@ export interface FrameDuplex {
 export function channelDuplex(channel: Channel): FrameDuplex {
   const inbox = new Inbox(channel);
   channel.listen({ onFrame: (frame) => inbox.push(frame), onClose: (error) => inbox.end(error) });
-  return {
-    source: inbox.frames(),
-    async sink(frames) {
-      for await (const frame of frames) {
-        if (!channel.send(frame)) await channel.drained();
-      }
-    },
+  return { source: inbox.frames(), sink: channelSink(channel) };
+}
+
+/** The sending half alone, for a channel that has another listener. */
+export function channelSink(channel: Channel): FrameDuplex['sink'] {
+  return async (frames) => {
+    for await (const frame of frames) {
+      if (!channel.send(frame)) await channel.drained();
+    }
+  };
+}
+
+/** A stage of a pipeline that maps each item. It takes the next item only when the next stage asks for one. */
+export function mapping<A, B>(map: (item: A) => B | Promise<B>): (source: AsyncIterable<A>) => AsyncGenerator<B> {
+  return async function* (source) {
+    for await (const item of source) yield map(item);
   };
 }
 
@@ -47,7 +59,7 @@ class Inbox {
   push(frame: Uint8Array): void {
     if (this.#abandoned) return;
     this.#frames.push(frame);
-    this.#bytes += frame.length;
+    this.#bytes += frame.length + keptFrameBytes;
     if (this.#bytes > readAheadBytes && !this.#paused) {
       this.#paused = true;
       this.#channel.pause();
@@ -85,7 +97,7 @@ class Inbox {
   }
 
   #took(frame: Uint8Array): void {
-    this.#bytes -= frame.length;
+    this.#bytes -= frame.length + keptFrameBytes;
     if (this.#bytes <= readAheadBytes) this.#resume();
   }
 
@@ -112,9 +124,5 @@ export interface Conversation<Said, Heard> {
  */
 export async function converse<Said, Heard>(channel: Channel, parts: Conversation<Said, Heard>): Promise<void> {
   const { source, sink } = channelDuplex(channel);
-  await Promise.all([sink(mapped(parts.speak, parts.encode)), parts.hear(mapped(source, parts.decode))]);
-}
-
-async function* mapped<A, B>(source: AsyncIterable<A>, map: (item: A) => B): AsyncGenerator<B, void, undefined> {
-  for await (const item of source) yield map(item);
+  await Promise.all([pipe(parts.speak, mapping(parts.encode), sink), pipe(source, mapping(parts.decode), parts.hear)]);
 }

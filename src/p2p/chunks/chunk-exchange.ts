@@ -5,12 +5,15 @@
  * Each source has its own channel to a peer. Serving is paced here, and is not charged to the peer's `InboundBudget`:
  * a node that reads much still gets its commands through.
  */
+import { pipe } from 'it-pipe';
+import { pushable } from 'it-pushable';
 import { keepNewest } from '../../base/collections/newest.ts';
 import { stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { Pacer } from '../../base/runtime/pacer.ts';
 import type { Sliced } from '../../base/runtime/sliced.ts';
+import { channelSink, mapping } from '../channels/channel-duplex.ts';
 import type { Channel, Network } from '../network.ts';
 import { ChunkFetch } from './chunk-fetch.ts';
 import { ChunkLink } from './chunk-link.ts';
@@ -38,7 +41,7 @@ export interface FetchOptions {
   readonly peers: readonly NodeId[];
   /** Called once for each chunk, after it was checked, in any order. If it throws, the fetch rejects. */
   readonly onChunk: (hash: Hash, chunk: Uint8Array) => void;
-  /** Called when a peer answers that it does not have a chunk. */
+  /** Called when a peer answers that it does not have a chunk. If it throws, the fetch rejects. */
   readonly onLacking?: ((peer: NodeId) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -127,37 +130,30 @@ export class ChunkExchange {
       channel.abort(stopped());
       return;
     }
-    const asked: Hash[] = [];
-    let isServing = false;
-    const serve = async (): Promise<void> => {
-      isServing = true;
-      try {
-        while (asked.length > 0 && !channel.closed) {
-          await this.#pacer.run(this.#answer(channel, asked));
-          await channel.drained().catch(() => undefined); // It rejects if the channel closes, which ends the loop.
-        }
-      } catch (error) {
-        this.#parts.onError(error, 'serving chunks');
-        channel.abort(new Error('A chunk could not be read.'));
-      }
-      isServing = false;
-    };
+    const asked = pushable<Hash>({ objectMode: true });
     this.#served.add(channel);
     channel.listen({
       onFrame: (frame) => {
         const hashes = decodeRequest(frame);
-        if (hashes === undefined || asked.push(...hashes) > maxWindow) channel.abort(new Error('A bad request.'));
-        else if (!isServing) void serve();
+        if (hashes === undefined || asked.readableLength + hashes.length > maxWindow) {
+          channel.abort(new Error('A bad request.'));
+        } else for (const hash of hashes) asked.push(hash);
       },
-      onClose: () => this.#served.delete(channel),
+      onClose: () => {
+        this.#served.delete(channel);
+        asked.end();
+      },
+    });
+    const read = mapping((hash: Hash) => this.#pacer.run(this.#read(hash, channel.peer)));
+    pipe(asked, read, mapping(encodeAnswer), channelSink(channel)).catch((error: unknown) => {
+      if (channel.closed) return; // The peer has left, and the sink has rejected.
+      this.#parts.onError(error, 'serving chunks');
+      channel.abort(new Error('A chunk could not be read.'));
     });
   }
 
-  /** Answers until nothing more is asked, or the channel is full. */
-  *#answer(channel: Channel, asked: Hash[]): Sliced<void> {
-    for (let hash = asked.shift(); hash !== undefined && !channel.closed; hash = asked.shift()) {
-      if (!channel.send(encodeAnswer(this.#parts.read(hash, channel.peer)))) return;
-      yield;
-    }
+  *#read(hash: Hash, peer: NodeId): Sliced<Uint8Array | undefined> {
+    yield; // Others that are being served have their turn first.
+    return this.#parts.read(hash, peer);
   }
 }

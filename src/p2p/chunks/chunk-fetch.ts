@@ -64,10 +64,7 @@ export class ChunkFetch {
         while (hash !== undefined && !this.#left.has(hash)) hash = order.pop();
         return hash;
       },
-      onAnswer: (hash, chunk) => {
-        if (chunk === undefined) this.#parts.onLacking?.(peer);
-        else this.#take(hash, chunk);
-      },
+      onAnswer: (hash, chunk) => this.#take(peer, hash, chunk),
       onEnd: () => {
         this.#open -= 1;
         if (turn === this.#asked || this.#open === 0) this.#askNext();
@@ -87,10 +84,10 @@ export class ChunkFetch {
     });
   }
 
-  #take(hash: Hash, chunk: Uint8Array): void {
-    if (!this.#left.delete(hash)) return;
+  #take(peer: NodeId, hash: Hash, chunk: Uint8Array | undefined): void {
     try {
-      this.#parts.onChunk(hash, chunk);
+      if (chunk === undefined) this.#parts.onLacking?.(peer);
+      else if (this.#left.delete(hash)) this.#parts.onChunk(hash, chunk);
     } catch (error) {
       this.fail(error);
     }

@@ -5,11 +5,13 @@
  * while answers come about as fast as on an idle link, and shrinks when they queue up, in the network or for a
  * processor. This is the idea of LEDBAT (RFC 6817). Requests take turns, so a small one never waits for a large one.
  */
+import { pipe } from 'it-pipe';
+import { pushable } from 'it-pushable';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { Alarm } from '../../base/runtime/alarm.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { OutboundChannel, type OutboundChannelOptions } from '../channels/outbound-channel.ts';
-import type { Channel } from '../network.ts';
+import { channelDuplex, mapping } from '../channels/channel-duplex.ts';
+import { type OutboundChannelOptions, reach } from '../channels/outbound-channel.ts';
 import { decodeAnswer, encodeRequest, type Hash, maxWindow } from './frames.ts';
 
 /** The delay that a transfer may add to the link, in milliseconds. */
@@ -43,11 +45,18 @@ interface Request {
   readonly sentAt: number;
 }
 
+interface Answer {
+  readonly request: Request;
+  readonly chunk: Uint8Array | undefined;
+}
+
 export class ChunkLink {
   /** The number of answers so far. */
   answers = 0;
   readonly #parts: LinkParts;
-  readonly #channel: OutboundChannel;
+  /** The window bounds this queue. */
+  readonly #requests = pushable<Hash[]>({ objectMode: true });
+  readonly #ending = new AbortController();
   readonly #alarm: Alarm;
   /** The asks that may have more hashes, in the order of their turns. */
   readonly #turns = new Set<Ask>();
@@ -57,19 +66,13 @@ export class ChunkLink {
   #window = firstWindow;
   /** The shortest round trip since the link was last idle, in milliseconds. */
   #baseMs = Number.POSITIVE_INFINITY;
-  #hasEnded = false;
 
   constructor(parts: LinkParts) {
     this.#parts = parts;
-    this.#alarm = new Alarm(parts.clock, () => this.end(this.#inFlight.length > 0));
-    this.#channel = new OutboundChannel({
-      ...parts,
-      maxQueuedBytes: Number.POSITIVE_INFINITY, // The window bounds it.
-      drops: 'new',
-      onFrame: (frame, channel) => this.#onAnswer(frame, channel),
-      onUnreachable: () => this.end(true),
-      onClosed: () => this.end(this.#inFlight.length > 0),
-    });
+    // Whatever ends the pipelines, the peer has failed if it still owes an answer. The fetch then asks another.
+    const end = (): void => this.end(this.#inFlight.length > 0);
+    this.#alarm = new Alarm(parts.clock, end);
+    this.#run().then(end, end);
   }
 
   get isBusy(): boolean {
@@ -87,10 +90,10 @@ export class ChunkLink {
   }
 
   end(hasFailed: boolean): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
+    if (this.#ending.signal.aborted) return;
+    this.#ending.abort(new Error('No more chunks are wanted from this peer.'));
+    this.#requests.end();
     this.#alarm.cancel();
-    this.#channel.abort(new Error('No more chunks are wanted from this peer.'));
     this.#parts.onEnd(hasFailed);
     const asks = [...this.#owed.keys()];
     this.#owed.clear();
@@ -100,7 +103,7 @@ export class ChunkLink {
 
   /** Fills the window once half of it is free, so that a request has many hashes. */
   #request(): void {
-    if (this.#hasEnded || this.#inFlight.length > this.#window / 2) return;
+    if (this.#ending.signal.aborted || this.#inFlight.length > this.#window / 2) return;
     const sentAt = this.#parts.clock.now();
     const hashes: Hash[] = [];
     const spent: Ask[] = [];
@@ -117,28 +120,49 @@ export class ChunkLink {
       this.#inFlight.push({ ask, hash, sentAt });
       hashes.push(hash);
     }
-    if (hashes.length > 0) this.#channel.send(encodeRequest(hashes));
+    if (hashes.length > 0) this.#requests.push(hashes);
     if (this.#inFlight.length === 0) this.#alarm.set(sentAt + idleMs);
     for (const ask of spent) this.#endIfAnswered(ask);
   }
 
-  #onAnswer(frame: Uint8Array, channel: Channel): void {
-    if (this.#hasEnded) return;
-    const request = this.#inFlight.shift();
-    const answer = request && decodeAnswer(frame, request.hash);
-    if (request === undefined || answer === 'wrong') {
-      channel.abort(new Error('This chunk was not asked for.'));
-      this.end(true);
-      return;
+  /** Sends requests, and verifies and stores the answers, until the channel ends. */
+  async #run(): Promise<void> {
+    const { peer, protocol, network, ensureConnected } = this.#parts;
+    const { signal } = this.#ending;
+    const channel = await (ensureConnected === undefined
+      ? network.open(peer, protocol, { signal })
+      : reach({ peer, protocol, network, ensureConnected }, signal));
+    if (signal.aborted) return channel.abort(signal.reason);
+    signal.addEventListener('abort', () => channel.abort(signal.reason));
+    const { source, sink } = channelDuplex(channel);
+    const verify = mapping((frame: Uint8Array) => this.#verify(frame));
+    await Promise.race([
+      pipe(this.#requests, mapping(encodeRequest), sink),
+      pipe(source, verify, (answers) => this.#store(answers)),
+    ]);
+  }
+
+  #verify(frame: Uint8Array): Answer {
+    const [request] = this.#inFlight;
+    const chunk = request && decodeAnswer(frame, request.hash);
+    if (request !== undefined && chunk !== 'wrong') return { request, chunk: chunk === 'absent' ? undefined : chunk };
+    this.end(true);
+    throw new Error('This chunk was not asked for.');
+  }
+
+  async #store(answers: AsyncIterable<Answer>): Promise<void> {
+    for await (const { request, chunk } of answers) {
+      if (this.#ending.signal.aborted) return;
+      const now = this.#parts.clock.now();
+      this.#inFlight.shift();
+      this.answers += 1;
+      this.#alarm.set(now + unansweredMs);
+      this.#adapt(now - request.sentAt);
+      this.#owe(request.ask, -1);
+      request.ask.onAnswer(request.hash, chunk);
+      this.#request();
+      this.#endIfAnswered(request.ask);
     }
-    const now = this.#parts.clock.now();
-    this.answers += 1;
-    this.#alarm.set(now + unansweredMs);
-    this.#adapt(now - request.sentAt);
-    this.#owe(request.ask, -1);
-    request.ask.onAnswer(request.hash, answer === 'absent' ? undefined : answer);
-    this.#request();
-    this.#endIfAnswered(request.ask);
   }
 
   /** Doubles or halves the window in each round trip. A window that is not used does not grow. */

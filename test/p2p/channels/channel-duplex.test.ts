@@ -104,6 +104,13 @@ describe('channelDuplex', () => {
     expect(channel.pauses).toBe(1);
   });
 
+  it('pauses the channel for empty frames too', () => {
+    const channel = new TestChannel();
+    channelDuplex(channel);
+    for (let i = 0; i < 3_000; i++) channel.receiver?.onFrame(new Uint8Array(0));
+    expect(channel.paused).toBe(true);
+  });
+
   it('leaves a channel that nobody reads any more unpaused, and keeps nothing of it', async () => {
     const channel = new TestChannel();
     const { source } = channelDuplex(channel);
