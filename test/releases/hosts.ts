@@ -7,7 +7,7 @@ import { ensureNodeKey } from '../../src/admin.ts';
 import { temporaryFolder } from './folders.ts';
 import { RemoteNode } from './remote-node.ts';
 
-async function freeAddress(): Promise<string> {
+export async function freeAddress(): Promise<string> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
