@@ -1,5 +1,5 @@
 /**
- * Decodes the output of `PayloadWriter`, received from peers that may be malicious. Any input either yields a value or
+ * Decodes CBOR that was received from peers that may be malicious. Any input either yields a value or
  * throws `MalformedFrame`, which the boundary catches.
  *
  * Time and memory are linear in the length of the frame. Declared lengths are checked before allocating, nesting is
@@ -12,8 +12,10 @@ import { isUtf8 } from 'node:buffer';
 import { maxDepth, type Value } from '../value.ts';
 import { dateOfSeconds, halfFloat } from './canonical-forms.ts';
 import { extendedMark, gettersField, type Raise, rebateFor, tags, weightOfError } from './extensions.ts';
+import { KeyCache } from './key-cache.ts';
 import { collide } from './map-keys.ts';
 import { defineField, emptyDictionary, isNumbered, makeSparse } from './numbered-fields.ts';
+import { dateOfText, hintTags } from './other-forms.ts';
 
 /** The bytes violate the protocol. The channel on which they arrived must be aborted. */
 export class MalformedFrame extends Error {
@@ -42,60 +44,21 @@ export interface Reading {
   readonly trusted?: boolean;
   /** The value is a user's, and may have extensions. */
   readonly raise?: Raise;
+  /**
+   * Also reads the forms that no node writes, such as indefinite lengths. Released nodes refuse them, so this is only
+   * for bytes that are neither agreed on, stored nor passed on.
+   */
+  readonly anyForm?: boolean;
 }
 
 /** No byte counts as more items. */
 const itemsPerByte = 32;
 const shortKey = 32;
-const keyCacheSize = 1024;
-/** After this many new field names in one message, its objects are created in dictionary mode (`emptyDictionary`). */
-const manyNames = 1_000;
+/** In a head, it stands for an indefinite length, and `stop` then ends the content. */
+const indefinite = 31;
+const stop = 0xff;
 /** The replacement character. Decoding produces it for invalid UTF-8, but valid text may also contain it. */
 const replacement = '\ufffd';
-
-/**
- * A small direct-mapped cache of field names, agent ids and methods, which repeat across messages. It avoids creating
- * and interning the same string again. It holds at most 1,024 strings of up to 32 bytes.
- */
-class KeyCache {
-  readonly #keys = new Array<string>(keyCacheSize).fill('');
-  /** The names in the current message that missed the cache, up to `manyNames`. */
-  readonly #fresh = new Set<string>();
-
-  /** Resets the per-message state. */
-  begin(): void {
-    if (this.#fresh.size > 0) this.#fresh.clear();
-  }
-
-  get areMany(): boolean {
-    return this.#fresh.size >= manyNames;
-  }
-
-  count(name: string): void {
-    if (!this.areMany && !isNumbered(name)) this.#fresh.add(name);
-  }
-
-  /** Returns the string at that position, or undefined if it is not ASCII. */
-  read(bytes: Buffer, at: number, length: number): string | undefined {
-    let hash = length;
-    for (let index = 0; index < length; index++) {
-      const byte = bytes[at + index] as number;
-      if (byte > 0x7f) return undefined;
-      hash = (Math.imul(hash, 31) + byte) | 0;
-    }
-    const slot = (hash ^ (hash >>> 10)) & (keyCacheSize - 1);
-    const known = this.#keys[slot] as string;
-    if (known.length === length) {
-      let index = 0;
-      while (index < length && known.charCodeAt(index) === bytes[at + index]) index++;
-      if (index === length) return known;
-    }
-    const key = bytes.toString('latin1', at, at + length);
-    this.#keys[slot] = key;
-    this.count(key);
-    return key;
-  }
-}
 
 const names = new KeyCache();
 
@@ -108,6 +71,7 @@ export class PayloadReader {
   #objects = 0;
   #heavyBytes = 0;
   #trusted = false;
+  #anyForm = false;
   #raise: Raise | undefined;
   #isExtended = false;
   #isMessage = false;
@@ -116,7 +80,9 @@ export class PayloadReader {
   #rebate = 0;
 
   /** Starts reading a frame. A reader handles one frame at a time. */
-  begin(frame: Uint8Array, { items = maxItems, objects = items, trusted = false, raise }: Reading = {}): void {
+  begin(frame: Uint8Array, reading: Reading = {}): void {
+    const { items = maxItems, objects = items, trusted = false, raise, anyForm = false } = reading;
+    this.#anyForm = anyForm;
     this.#raise = raise;
     this.#isMessage = items === maxItems;
     this.#numbers = 0;
@@ -228,15 +194,31 @@ export class PayloadReader {
     throw new MalformedFrame('Indefinite lengths and reserved values are not used.');
   }
 
+  /** Reads the number of entries of a list or map, each of at least `bytes`. Infinity stands for an indefinite one. */
+  #count(minor: number, bytes: number): number {
+    if (minor === indefinite && this.#anyForm) return Number.POSITIVE_INFINITY;
+    const count = this.#argument(minor);
+    this.#need(count * bytes);
+    return count;
+  }
+
+  /** Whether there is another entry after `read` of them. */
+  #hasMore(read: number, count: number): boolean {
+    if (count !== Number.POSITIVE_INFINITY) return read < count;
+    if (this.#bytes[this.#at] !== stop) return true;
+    this.#at++;
+    return false;
+  }
+
   #item(depth: number): Value {
     if (--this.#items < 0) throw tooMany();
     const initial = this.u8();
     const minor = initial & 31;
     switch (initial >> 5) {
       case 0:
-        return this.#argument(minor);
+        return this.#isBig(minor) ? this.#big(depth + 1) : this.#argument(minor);
       case 1:
-        return -1 - this.#argument(minor);
+        return this.#isBig(minor) ? -1n - this.#big(depth + 1) : -1 - this.#argument(minor);
       case 2: {
         if (--this.#objects < 0) throw tooMany();
         const bytes = this.#byteString(minor);
@@ -261,7 +243,44 @@ export class PayloadReader {
     }
   }
 
+  /** Whether the integer that follows is too large for a number. */
+  #isBig(minor: number): boolean {
+    return minor === 27 && this.#anyForm && this.remaining >= 8 && this.#bytes.readUInt32BE(this.#at) > 0x1f_ffff;
+  }
+
+  #big(depth: number): bigint {
+    this.#enter(depth); // It is written with a tag, which is a level.
+    this.#at += 8;
+    return this.#bytes.readBigUInt64BE(this.#at - 8);
+  }
+
+  /** Joins the pieces of a byte string or text of indefinite length. Each counts as an item. */
+  #joined(major: 2 | 3): Buffer {
+    const bounds: number[] = [];
+    let total = 0;
+    while (this.#hasMore(0, Number.POSITIVE_INFINITY)) {
+      if (--this.#items < 0) throw tooMany();
+      const initial = this.u8();
+      if (initial >> 5 !== major) throw new MalformedFrame('A piece of a string is of another type.');
+      const length = this.#argument(initial & 31);
+      this.#need(length);
+      if (major === 3 && length > 0 && (this.#bytes[this.#at] as number) >> 6 === 2) {
+        throw new MalformedFrame('A piece of a text begins within a character.');
+      }
+      bounds.push(this.#at, this.#at + length);
+      this.#at += length;
+      total += length;
+    }
+    const joined = Buffer.allocUnsafe(total);
+    for (let index = 0, at = 0; index < bounds.length; index += 2) {
+      at += this.#bytes.copy(joined, at, bounds[index], bounds[index + 1]);
+    }
+    if (major === 3 && !isUtf8(joined)) throw new MalformedFrame('A text is not UTF-8.');
+    return joined;
+  }
+
   #byteString(minor: number): Uint8Array {
+    if (minor === indefinite && this.#anyForm) return new Uint8Array(this.#joined(2));
     const length = this.#argument(minor);
     this.#need(length);
     const at = this.#at;
@@ -271,6 +290,7 @@ export class PayloadReader {
   }
 
   #string(minor: number): string {
+    if (minor === indefinite && this.#anyForm) return this.#joined(3).toString('utf8');
     const length = this.#argument(minor);
     this.#need(length);
     if (length > 24) return this.#utf8(length);
@@ -287,13 +307,12 @@ export class PayloadReader {
   }
 
   #array(minor: number, depth: number): Value[] {
-    const length = this.#argument(minor);
-    this.#need(length);
+    const count = this.#count(minor, 1);
     this.#enter(depth);
     const list: Value[] = [];
     if (this.#isExtended && this.#isMessage)
-      for (let index = 0; index < length; index++) list.push(this.#counted(this.#item(depth)));
-    else for (let index = 0; index < length; index++) list.push(this.#item(depth));
+      while (this.#hasMore(list.length, count)) list.push(this.#counted(this.#item(depth)));
+    else while (this.#hasMore(list.length, count)) list.push(this.#item(depth));
     return list;
   }
 
@@ -306,17 +325,25 @@ export class PayloadReader {
   }
 
   #record(minor: number, depth: number): Value {
-    const length = this.#argument(minor);
-    this.#need(length * 2);
+    const count = this.#count(minor, 2);
     this.#enter(depth);
     this.#heavyBytes += sizeOf.record;
     let record: Record<string, Value> = {};
     let numbered = false;
-    for (let index = 0; index < length; index++) {
+    let index = 0;
+    for (; this.#hasMore(index, count); index++) {
       const initial = this.u8();
-      const key = initial >> 5 === 3 ? this.#name(this.#argument(initial & 31)) : this.#oddName(initial);
+      const isPlain = initial >> 5 === 3 && !(this.#anyForm && (initial & 31) === indefinite);
+      const key = isPlain ? this.#name(this.#argument(initial & 31)) : this.#oddKey(initial, depth);
+      if (typeof key !== 'string') {
+        // It is a Map after all. Its keys count as items.
+        if (Object.keys(record).length !== index) throw new MalformedFrame('A field comes twice.');
+        this.#items -= index;
+        return this.#map(count, depth, [...Object.keys(record), key], [...Object.values(record), this.#item(depth)]);
+      }
       if (key === '__proto__') {
-        if (!this.#isExtended) throw new MalformedFrame('A field is named __proto__.');
+        const isAllowed = this.#isExtended || (this.#anyForm && this.#raise !== undefined);
+        if (!isAllowed) throw new MalformedFrame('A field is named __proto__.');
         defineField(record, key, this.#item(depth));
         continue;
       }
@@ -328,11 +355,19 @@ export class PayloadReader {
       record[key] = this.#item(depth);
     }
     const keys = Object.keys(record);
-    if (keys.length !== length) throw new MalformedFrame('A field comes twice.');
+    if (keys.length !== index) throw new MalformedFrame('A field comes twice.');
     return this.#raise !== undefined && keys.includes(gettersField) ? this.#raise.instance(record) : record;
   }
 
-  #oddName(initial: number): string {
+  #oddKey(initial: number, depth: number): Value {
+    if (this.#anyForm) {
+      this.#at--;
+      const key = this.#item(depth);
+      if (typeof key !== 'string') return key;
+      this.#items++; // The name of a field is no item.
+      names.count(key);
+      return key;
+    }
     const isText = this.#isExtended && initial >> 5 === 6 && this.#argument(initial & 31) === tags.text;
     if (!isText) throw new MalformedFrame('A field name is not a string.');
     const name = this.#utf16();
@@ -367,7 +402,17 @@ export class PayloadReader {
     if (tag === tags.text && this.#isExtended) return this.#utf16();
     this.#enter(depth);
     if (tag === tags.error && this.#isExtended && this.#raise !== undefined) return this.#error(this.#raise, depth);
-    if (tag === 259) return this.#map(depth);
+    if (tag === 259) {
+      const initial = this.u8();
+      if (initial >> 5 !== 5) throw new MalformedFrame('Tag 259 is not on a map.');
+      return this.#map(this.#count(initial & 31, 2), depth, [], []);
+    }
+    if (this.#anyForm && hintTags.has(tag)) return this.#item(depth);
+    if (this.#anyForm && tag === 0) {
+      const date = dateOfText(this.#item(depth));
+      if (date === undefined) throw new MalformedFrame('A date is not a text of RFC 3339.');
+      return date;
+    }
     if (tag === 1) {
       const seconds = this.#item(depth);
       if (typeof seconds !== 'number') throw new MalformedFrame('A date is not a number.');
@@ -381,22 +426,17 @@ export class PayloadReader {
     return tag === 2 ? magnitude : -1n - magnitude;
   }
 
-  #map(depth: number): Map<Value, Value> {
-    const initial = this.u8();
-    if (initial >> 5 !== 5) throw new MalformedFrame('Tag 259 is not on a map.');
-    const length = this.#argument(initial & 31);
-    this.#need(length * 2);
+  /** Reads the rest of a Map, after the entries in `keys` and `values`. */
+  #map(count: number, depth: number, keys: Value[], values: Value[]): Map<Value, Value> {
     this.#heavyBytes += sizeOf.map;
-    const keys: Value[] = [];
-    const values: Value[] = [];
-    for (let index = 0; index < length; index++) {
+    while (this.#hasMore(keys.length, count)) {
       keys.push(this.#item(depth));
       values.push(this.#item(depth));
     }
     if (!this.#trusted && collide(keys)) throw new MalformedFrame('The keys of a map are made to collide.');
     const map = new Map<Value, Value>();
     for (const [index, key] of keys.entries()) map.set(key, values[index]);
-    if (map.size !== length) throw new MalformedFrame('A key comes twice.');
+    if (map.size !== keys.length) throw new MalformedFrame('A key comes twice.');
     return map;
   }
 

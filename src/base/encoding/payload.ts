@@ -16,3 +16,6 @@ export const encodeMessage = (value: unknown, limit: number): Uint8Array => enco
 
 /** Decodes `bytes`, or returns the reason why they are invalid. Never throws for invalid input. */
 export const decodePayload = (bytes: Uint8Array): ReturnType<typeof decodeValue> => decoded(bytes);
+
+/** Like `decodePayload`, in every form of CBOR. Only for a peer's frame whose bytes go no further than this node. */
+export const decodeAnyForm = (frame: Uint8Array): ReturnType<typeof decodeValue> => decoded(frame, { anyForm: true });

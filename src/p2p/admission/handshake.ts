@@ -12,7 +12,8 @@
  */
 import * as v from 'valibot';
 import { sameBytes } from '../../base/encoding/byte-fields.ts';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Value } from '../../base/value.ts';
 
@@ -92,7 +93,7 @@ export function encodeHelloFrame(frame: HelloFrame): Uint8Array {
 /** Decodes a frame. Returns undefined if `bytes` is not a valid frame. */
 export function decodeHelloFrame(bytes: Uint8Array): HelloFrame | undefined {
   if (bytes.length > maxHelloBytes) return undefined;
-  const decoded = decodeValue(bytes);
+  const decoded = decodeAnyForm(bytes);
   if (!decoded.ok || !Array.isArray(decoded.value)) return undefined;
   const [number, first, second] = decoded.value as readonly Value[];
   switch (number) {

@@ -14,7 +14,8 @@
 import { tryGetNetConfig } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { asError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { relayedAddress, relayOf } from '../../base/identity/relayed-address.ts';
@@ -243,7 +244,7 @@ function begin(channel: Channel, onHead: (head: Head) => Promise<ChannelReceiver
         receiver.onFrame(frame);
         return;
       }
-      const decoded = decodeValue(frame);
+      const decoded = decodeAnyForm(frame);
       const head = v.safeParse(headShape, decoded.ok ? decoded.value : undefined);
       if (!head.success) {
         channel.abort(new Error('Not a request for a connection.'));

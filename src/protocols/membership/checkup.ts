@@ -6,7 +6,8 @@
  * gains nothing by asking.
  */
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { isQuorateError, messageOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { directOnes } from '../../base/identity/relayed-address.ts';
@@ -100,7 +101,7 @@ async function ask(network: Network, clock: Clock, peer: NodeId): Promise<Checku
   let clockAheadMs: number | undefined;
   channel.listen({
     onFrame(frame) {
-      const decoded = decodeValue(frame);
+      const decoded = decodeAnyForm(frame);
       const answer = decoded.ok && decoded.value;
       if (clockAheadMs === undefined && v.is(timeShape, answer)) {
         // Assume that the answer was written halfway through the round trip.

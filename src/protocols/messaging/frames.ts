@@ -108,7 +108,8 @@ const flag = { method: 1, key: 2, from: 4, trace: 8, forwarded: 16, claim: 32, h
 /** A shared writer and reader are safe, because each frame is encoded or decoded synchronously. */
 const writer = new PayloadWriter();
 const reader = new PayloadReader();
-const withExtensions = { lower, raise };
+const withExtensions = { lower, raise, anyForm: true };
+const withoutExtensions = { anyForm: true };
 
 /** The frames whose values have extensions. */
 export const extendedFrames = new WeakSet<Uint8Array>();
@@ -314,7 +315,10 @@ const isAnywhere = (): boolean => true;
 export function decodeFrame(bytes: Uint8Array, isHere: (agent: AgentId) => boolean = isAnywhere): Frame | undefined {
   try {
     // The fields of an error are read here, so they must have no getters that throw.
-    reader.begin(bytes, bytes[0] === frameType.error || bytes[0] === frameType.failed ? undefined : withExtensions);
+    reader.begin(
+      bytes,
+      bytes[0] === frameType.error || bytes[0] === frameType.failed ? withoutExtensions : withExtensions,
+    );
     return readFrame(isHere);
   } catch (error) {
     if (error instanceof MalformedFrame) return undefined;

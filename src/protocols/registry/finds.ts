@@ -6,7 +6,8 @@
  * there. So the answering node can hide an agent, but cannot invent one.
  */
 import * as v from 'valibot';
-import { decodeValue, encodeValue } from '../../base/encoding/codec.ts';
+import { encodeValue } from '../../base/encoding/codec.ts';
+import { decodeAnyForm } from '../../base/encoding/payload.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import type { Clock, Rng, Timer } from '../../base/runtime/clock.ts';
@@ -81,7 +82,7 @@ export function answerFinds(parts: AnsweringParts): void {
 }
 
 function parse<T>(schema: v.GenericSchema<unknown, T>, frame: Uint8Array): T | undefined {
-  const decoded = decodeValue(frame);
+  const decoded = decodeAnyForm(frame);
   const parsed = decoded.ok ? v.safeParse(schema, decoded.value) : undefined;
   return parsed?.success === true ? parsed.output : undefined;
 }

@@ -6,7 +6,7 @@ import { isNodeId } from '../../../base/identity/node-id.ts';
 import { type Clock, every } from '../../../base/runtime/clock.ts';
 import { PeerChannels } from '../../../p2p/channels/peer-channels.ts';
 import type { Network } from '../../../p2p/network.ts';
-import { decodedAs } from '../machine/shapes.ts';
+import { frameAs } from '../machine/shapes.ts';
 import type { GroupFinder } from './finder.ts';
 import { Founding, type FoundingStatus, type ListedAddress } from './founding.ts';
 
@@ -97,7 +97,7 @@ export class FoundingDriver {
 
   #onFrame(from: NodeId, bytes: Uint8Array): void {
     const { finder, list, clock, onMalformed } = this.#parts;
-    const frame = decodedAs(frames, bytes, maxFrameBytes);
+    const frame = frameAs(frames, bytes, maxFrameBytes);
     const now = clock.now();
     if (frame === undefined) onMalformed(from);
     else if (this.#stopSteps === undefined) return;

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { encodePayload } from '../../../base/encoding/payload.ts';
 import { maxAnswerBytes, maxCommandBytes } from '../machine/limits.ts';
-import { bytes, bytesOf, decodedAs, whole } from '../machine/shapes.ts';
+import { bytes, bytesOf, frameAs, whole } from '../machine/shapes.ts';
 import { maxDefinitionBytes } from './definition.ts';
 
 export const groupProtocol = '/quorate/coordination/1';
@@ -59,4 +59,4 @@ export type GroupFrame = v.InferOutput<typeof frames>;
 
 export const encodeGroupFrame = (frame: GroupFrame): Uint8Array => encodePayload(frame, maxGroupFrameBytes);
 export const decodeGroupFrame = (encoded: Uint8Array): GroupFrame | undefined =>
-  decodedAs(frames, encoded, maxGroupFrameBytes);
+  frameAs(frames, encoded, maxGroupFrameBytes);

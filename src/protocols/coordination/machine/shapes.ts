@@ -1,7 +1,7 @@
 /** Schemas that several reducers share. Every replica must accept the same input, so a change is a protocol change. */
 
 import * as v from 'valibot';
-import { decodePayload } from '../../../base/encoding/payload.ts';
+import { decodeAnyForm, decodePayload } from '../../../base/encoding/payload.ts';
 import { decodeInert } from '../../../base/encoding/same-value.ts';
 import { referenceIn } from '../../../base/encoding/value-reference.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
@@ -70,8 +70,12 @@ export function decodedAs<S extends v.GenericSchema>(
   schema: S,
   encoded: Uint8Array,
   most: number,
+  decode = decodePayload,
 ): v.InferOutput<S> | undefined {
-  const decoded = encoded.length <= most ? decodePayload(encoded) : undefined;
+  const decoded = encoded.length <= most ? decode(encoded) : undefined;
   const parsed = v.safeParse(schema, decoded?.ok ? decoded.value : undefined, { abortEarly: true });
   return parsed.success ? parsed.output : undefined;
 }
+
+/** Like `decodedAs`, for a peer's frame. Not for reducers: it also reads forms of CBOR that released nodes refuse. */
+export const frameAs: typeof decodedAs = (schema, frame, most) => decodedAs(schema, frame, most, decodeAnyForm);

@@ -14,7 +14,7 @@ import type { Hash } from '../../../storage/chunk-store.ts';
 import type { Group } from '../../pbft/group.ts';
 import { quorum } from '../../pbft/quorum.ts';
 import { maxAnswerBytes, maxQueryBytes } from '../machine/limits.ts';
-import { decodedAs } from '../machine/shapes.ts';
+import { frameAs } from '../machine/shapes.ts';
 import { keyOf, maxUploads, type UploadOptions, type ValueCarrier } from './carrier.ts';
 import type { CutValue } from './chunk-tree.ts';
 import { decodeValueFrame, encodeValueFrame, type ValueFrame, valueFrameBytes, valuesProtocol } from './frames.ts';
@@ -130,7 +130,7 @@ export class GroupValues implements ValueCarrier {
   async #known(values: readonly ValueReference[], signal: AbortSignal): Promise<boolean[] | undefined> {
     try {
       const answer = await this.#parts.query(encodePayload({ kind: 'values.known', values }, maxQueryBytes), signal);
-      return decodedAs(knownAnswer, answer, maxAnswerBytes)?.[0];
+      return frameAs(knownAnswer, answer, maxAnswerBytes)?.[0];
     } catch (error) {
       if (error instanceof QuorateError) return undefined; // There is no quorum now. The keeper asks again.
       throw error;

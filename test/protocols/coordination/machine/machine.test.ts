@@ -5,8 +5,13 @@ import { encodeValue } from '../../../../src/base/encoding/codec.ts';
 import { decodePayload, encodePayload } from '../../../../src/base/encoding/payload.ts';
 import { createIdentity } from '../../../../src/base/identity/identity.ts';
 import { createMachine } from '../../../../src/node/files/format-5/machine.ts';
-import type { CoordinationMachine } from '../../../../src/protocols/coordination/machine/machine.ts';
-import { orderedRead, tickCommand } from '../../../../src/protocols/coordination/machine/machine.ts';
+import {
+  CoordinationMachine,
+  orderedRead,
+  tickCommand,
+} from '../../../../src/protocols/coordination/machine/machine.ts';
+import { RowTree } from '../../../../src/storage/tree/row-tree.ts';
+import { allReducers } from './everything.ts';
 
 const clients = [1, 2, 3].map((seed) => createIdentity(new Uint8Array(32).fill(seed)).id);
 const fresh = (): CoordinationMachine => createMachine(() => true, []);
@@ -51,6 +56,19 @@ describe('the machine', () => {
       expect(machine.settled(garbage)).toBeUndefined();
     }
     expect(machine.snapshot()).toEqual(before);
+  });
+
+  test.each([
+    ['5', fresh],
+    ['6', () => new CoordinationMachine(allReducers(), 2 ** 24, { tree: new RowTree(), quotaBytes: 2 ** 24 })],
+  ])('refuses the forms of CBOR that a released validator refuses, in format %s', (_, create) => {
+    const machine = create();
+    const add = bytes({ kind: 'counter.add', name: 'c', amount: 5 });
+    const set = (...value: number[]) => bytes({ kind: 'map.set', name: 'm', key: 'k', value: Uint8Array.from(value) });
+    const isRefused = (command: Uint8Array) =>
+      (answerOf(apply(machine, command, 0)) as [unknown])[0] === 'INVALID_ARGUMENT';
+    expect([add, set(0x80)].map(isRefused)).toEqual([false, false]);
+    expect([Uint8Array.of(0xbf, ...add.subarray(1), 0xff), set(0x9f, 0xff)].map(isRefused)).toEqual([true, true]);
   });
 
   test('refuses a command that is too long before it reads it', () => {

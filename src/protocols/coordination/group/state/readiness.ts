@@ -6,7 +6,7 @@ import { type Clock, pause } from '../../../../base/runtime/clock.ts';
 import { untilAborted } from '../../../../base/runtime/waiting.ts';
 import { reach } from '../../../../p2p/channels/outbound-channel.ts';
 import type { Channel, Network } from '../../../../p2p/network.ts';
-import { decodedAs, whole } from '../../machine/shapes.ts';
+import { frameAs, whole } from '../../machine/shapes.ts';
 
 const readinessProtocol = '/quorate/readiness/1';
 const maxFrameBytes = 8_192;
@@ -62,7 +62,7 @@ export class ReadinessExchange {
       channel = await reach({ peer, protocol: this.#protocol, network, ensureConnected }, signal);
       const arrived = Promise.withResolvers<Readiness | undefined>();
       channel.listen({
-        onFrame: (frame) => arrived.resolve(decodedAs(answer, frame, maxFrameBytes)),
+        onFrame: (frame) => arrived.resolve(frameAs(answer, frame, maxFrameBytes)),
         onClose: () => arrived.resolve(undefined),
       });
       channel.send(encodePayload(asked, maxFrameBytes));
@@ -83,7 +83,7 @@ export class ReadinessExchange {
     let isAsked = false;
     channel.listen({
       onFrame: (frame) => {
-        const asked = isAsked ? undefined : decodedAs(question, frame, maxFrameBytes);
+        const asked = isAsked ? undefined : frameAs(question, frame, maxFrameBytes);
         isAsked = true;
         if (asked === undefined) channel.abort(new Error('A bad question.'));
         else void this.#reply(channel, asked);

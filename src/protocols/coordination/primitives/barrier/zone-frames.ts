@@ -1,7 +1,7 @@
 /** The barrier messages between the nodes of a zone. Decoding never throws. */
 import * as v from 'valibot';
 import { encodePayload } from '../../../../base/encoding/payload.ts';
-import { bytes, decodedAs, whole } from '../../machine/shapes.ts';
+import { bytes, frameAs, whole } from '../../machine/shapes.ts';
 import { atSchema, nonceSchema, outcomeSchema, signatureSchema, tryEntries } from './commands.ts';
 import { maxParticipants, nameSchema } from './terms.ts';
 
@@ -40,4 +40,4 @@ export type OverFrame = Extract<ZoneFrame, { t: 'over' }>;
 
 export const encodeZoneFrame = (frame: ZoneFrame): Uint8Array => encodePayload(frame, maxZoneMessageBytes);
 export const decodeZoneFrame = (encoded: Uint8Array): ZoneFrame | undefined =>
-  decodedAs(frameSchema, encoded, maxZoneMessageBytes);
+  frameAs(frameSchema, encoded, maxZoneMessageBytes);
