@@ -25,8 +25,3 @@ export class EventEmitter {
     for (const listener of [...(this.#listeners.get(type) ?? [])]) listener(...(given as never[]));
   }
 }
-
-/** Used only by TCP listeners, which a page does not have. */
-export const once = (): never => {
-  throw new Error('unreachable: a page does not listen');
-};

@@ -1,30 +1,15 @@
 /**
- * A connection that can be encrypted in place: libp2p reads and writes the same object before and after.
- * It also records the details that explain a failure, because libp2p mostly reports a timeout or "stream closed".
+ * A transport's connection as libp2p's upgrader gets it. It counts the bytes, checks the first ones, and records the
+ * details that explain a failure, because libp2p mostly reports a timeout or "stream closed".
  */
-import type { Socket } from 'node:net';
-import type { Duplex } from 'node:stream';
-import type { Connection, Logger, MessageStreamDirection } from '@libp2p/interface';
-import { AbstractMultiaddrConnection, type SendResult } from '@libp2p/utils';
-import type { Multiaddr } from '@multiformats/multiaddr';
+import type { AbortOptions, Connection, MultiaddrConnection } from '@libp2p/interface';
+import { AbstractMultiaddrConnection, type SendResult, tryGetNetConfig } from '@libp2p/utils';
 import type { Uint8ArrayList } from 'uint8arraylist';
-import { MessageSocket } from './message-socket.ts';
+import { asError } from '../../base/errors.ts';
+import { multistreamHeader, nonceBytes, type Opening, openingOf } from './opening.ts';
 
-/** The chunks of a write up to this length are merged, so that they need one TLS write and one system call. */
-const joinedUpTo = 65_536;
-
-/** The underlying byte stream: a TCP socket, or an object that behaves like one. */
-export type ByteSocket = Duplex &
-  Pick<Socket, 'bytesRead' | 'bytesWritten' | 'destroySoon'> & {
-    readonly remoteAddress?: string | undefined;
-    resetAndDestroy(): unknown;
-  };
-
-export interface ConnectionSettings {
-  readonly direction: MessageStreamDirection;
-  readonly remoteAddr: Multiaddr;
-  readonly log: Logger;
-}
+/** Longer writes are passed on in parts, because WebSockets and relays limit the length of a message. */
+const maxMessageSize = 65_536;
 
 /** A cipher below libp2p's own encryption. All bytes of a connection pass through it. */
 export interface Cipher {
@@ -32,61 +17,83 @@ export interface Cipher {
   encrypt(data: Uint8Array): Uint8Array;
 }
 
-/** Finds the socket of a connection that libp2p has upgraded. Both share the same `timeline` object. */
-const byTimeline = new WeakMap<object, SocketConnection>();
+/** What the socket below a connection knows better than the connection. */
+export interface Wire {
+  /** Includes the bytes of a message that is not complete yet. */
+  readonly bytesRead: number;
+  /** The address that a name resolved to. */
+  readonly remoteAddress?: string | undefined;
+}
 
-export class SocketConnection extends AbstractMultiaddrConnection {
-  readonly base: ByteSocket;
+export const wires = new WeakMap<MultiaddrConnection, Wire>();
+/** Finds the guard of a connection that libp2p has upgraded. Both share the same `timeline` object. */
+const byTimeline = new WeakMap<object, GuardedConnection>();
+
+export class GuardedConnection extends AbstractMultiaddrConnection {
   /** The first bytes that the peer sent, up to the length of a nonce. */
   first: Uint8Array = new Uint8Array(0);
   /** The peer's first bytes, plain or decrypted, are not the start of a libp2p connection. */
   wrongKey = false;
   /** The peer did not prove the identity that the dialled address names. */
   wrongPeer = false;
-  /** All bytes pass through a cipher below that of libp2p. */
-  hasCipher = false;
-  /** The socket that is read, written and closed: `base`, or the TLS socket on top of it. */
-  #socket: ByteSocket;
+  bytesRead = 0;
+  bytesWritten = 0;
+  /** How the peer has opened the connection. Resolves with undefined if the connection ends first. */
+  readonly opening: Promise<Opening | undefined>;
+  readonly #opened = Promise.withResolvers<Opening | undefined>();
+  readonly #expected: Opening | undefined;
+  readonly #below: MultiaddrConnection;
+  readonly #wire: Wire | undefined;
+  #drains = 0;
   #cipher: Cipher | undefined;
   #isHonest: (data: Uint8Array) => boolean = () => true;
 
-  constructor(base: ByteSocket, settings: ConnectionSettings) {
-    super({ ...settings, inactivityTimeout: 0 });
-    this.base = base;
-    this.#socket = base;
-    this.#use(base);
-    base.once('end', () => this.onTransportClosed());
-    base.once('close', (hadError?: boolean) => {
-      this.#socket.destroy();
-      if (hadError === true) this.abort(new Error('The TCP connection failed.'));
-      else this.onTransportClosed();
-    });
+  /** Ends the connection if the peer's opening is not `expected`. Undefined accepts both. */
+  constructor(below: MultiaddrConnection, expected: Opening | undefined) {
+    const { remoteAddr, direction, log, inactivityTimeout } = below;
+    super({ remoteAddr, direction, log, inactivityTimeout, maxMessageSize });
+    this.opening = this.#opened.promise;
+    this.#expected = expected;
+    this.#below = below;
+    this.#wire = wires.get(below);
     byTimeline.set(this.timeline, this);
+    this.addEventListener('close', () => this.#opened.resolve(undefined));
+    below.addEventListener('message', ({ data }) => this.#receive(data.subarray()));
+    below.addEventListener('drain', () => {
+      this.#drains += 1;
+      this.safeDispatchEvent('drain');
+    });
+    below.addEventListener('close', ({ error, local }) => {
+      if (!below.readableEnded) below.resume(); // Takes over what has not been read.
+      if (error === undefined) this.onTransportClosed();
+      else if (local === true) this.abort(error);
+      else this.onRemoteReset();
+    });
   }
 
-  /** Changes whenever the peer sends bytes or accepts bytes that are buffered here. */
+  /**
+   * Changes whenever the peer sends bytes or accepts bytes that had to wait.
+   * Other writes do not count, because the kernel accepts them on a dead connection until its buffer is full.
+   */
   get progress(): number {
-    const { writableLength, bytesWritten } = this.#socket;
-    // The kernel accepts writes on a dead connection until its buffer is full, so writes count only under backpressure.
-    return this.base.bytesRead + (writableLength > 0 ? bytesWritten - writableLength : 0);
+    return (this.#wire ?? this).bytesRead + this.#drains;
+  }
+
+  /** The host at the other end, or undefined for a relayed connection. */
+  get remoteHost(): string | undefined {
+    return this.#wire?.remoteAddress ?? tryGetNetConfig(this.remoteAddr)?.host;
+  }
+
+  get hasCipher(): boolean {
+    return this.#cipher !== undefined;
   }
 
   /** Passes all further data through `cipher`, including bytes that are already buffered. */
   useCipher(cipher: Cipher): void {
+    const early = this.readBuffer.slice();
+    this.readBuffer.consume(early.length);
     this.#cipher = cipher;
-    this.hasCipher = true;
-    this.onData(cipher.decrypt(this.#takeEarly()));
-  }
-
-  /** Switches to TLS on top of the socket and its cipher, if any. Bytes that are already buffered are passed to TLS. */
-  useTls(wrap: (below: Duplex) => Socket): void {
-    this.base.removeAllListeners('data');
-    this.base.pause();
-    const early = this.#takeEarly();
-    const below = this.#cipher === undefined ? this.base : ciphered(this.base, this.#cipher);
-    this.#cipher = undefined;
-    if (early.length > 0) below.unshift(early);
-    this.#use(wrap(below));
+    this.onData(cipher.decrypt(early));
   }
 
   /** Passes all buffered and future input to `isHonest`, and aborts the connection if it returns false. */
@@ -101,111 +108,90 @@ export class SocketConnection extends AbstractMultiaddrConnection {
     return isHonest;
   }
 
-  #takeEarly(): Uint8Array {
-    const early = this.readBuffer.slice();
-    this.readBuffer.consume(early.length);
-    return early;
+  #receive(data: Uint8Array): void {
+    this.bytesRead += data.length;
+    if (this.first.length < nonceBytes) this.#lookAtOpening(data);
+    const plain = this.#cipher?.decrypt(data) ?? data;
+    if (this.#check(plain)) this.onData(plain);
   }
 
-  #use(socket: ByteSocket): void {
-    this.#socket = socket;
-    socket.on('data', (data) => {
-      const plain = this.#cipher?.decrypt(data) ?? data;
-      if (this.#check(plain)) this.onData(plain);
-    });
-    socket.on('drain', () => this.safeDispatchEvent('drain'));
-    socket.on('error', (error) => this.abort(error));
+  #lookAtOpening(data: Uint8Array): void {
+    this.first = Buffer.concat([this.first, data.subarray(0, nonceBytes - this.first.length)]);
+    const opening = openingOf(this.first);
+    if (opening === undefined) return;
+    this.#opened.resolve(opening);
+    if (opening === (this.#expected ?? opening) || this.status !== 'open') return;
+    this.wrongKey = true;
+    // The peer may be waiting for this node's first bytes. The header shows it that this node has no key.
+    if (opening === 'nonce' && this.direction === 'inbound') this.#below.send(multistreamHeader);
+    // Close first: a reset could make the peer discard the bytes that tell it what is wrong.
+    this.#below.close().catch((error: unknown) => this.#below.abort(asError(error)));
+    this.abort(new Error('Only one side of the connection uses a network key.'));
   }
 
   sendData(data: Uint8ArrayList): SendResult {
-    const sentBytes = data.byteLength;
-    if (this.#cipher !== undefined) {
-      return { sentBytes, canSendMore: this.#socket.write(this.#cipher.encrypt(data.subarray())) };
-    }
-    if (sentBytes <= joinedUpTo) return { sentBytes, canSendMore: this.#socket.write(data.subarray()) };
-    this.#socket.cork();
-    let canSendMore = true;
-    for (const piece of data) canSendMore = this.#socket.write(piece);
-    this.#socket.uncork();
-    return { sentBytes, canSendMore };
+    // One piece needs one system call, or one message.
+    const bytes = data.subarray();
+    this.bytesWritten += bytes.length;
+    return { sentBytes: bytes.length, canSendMore: this.#below.send(this.#cipher?.encrypt(bytes) ?? bytes) };
   }
 
-  async sendClose(): Promise<void> {
-    if (this.base.destroyed) return;
-    const closed = new Promise<void>((resolve) => this.base.once('close', () => resolve()));
-    this.#socket.destroySoon();
-    await closed;
+  sendClose(options?: AbortOptions): Promise<void> {
+    return this.#below.close(options);
   }
 
-  /**
-   * Aborts the connection, through the TLS socket if there is one. Resetting the TCP socket while TLS still uses it
-   * causes a segmentation fault (seen with Node 20 and 24).
-   */
-  sendReset(): void {
-    if (this.#socket === this.base && !this.base.writableEnded) this.base.resetAndDestroy();
-    else this.#socket.destroy();
+  sendReset(error: Error): void {
+    this.#below.abort(error);
   }
 
   sendPause(): void {
-    this.#socket.pause();
+    if (!this.#below.readableEnded) this.#below.pause();
   }
 
   sendResume(): void {
-    this.#socket.resume();
-  }
-
-  /** Destroys the socket, as a process exit would. */
-  destroy(): void {
-    this.#socket.destroy();
+    if (this.readStatus === 'readable' && !this.#below.readableEnded) this.#below.resume();
   }
 }
 
-/** Returns a stream that encrypts what is written to `socket` and decrypts what is read from it. */
-function ciphered(socket: ByteSocket, cipher: Cipher): Duplex {
-  const plain = new MessageSocket({
-    send: (bytes, sent) => void socket.write(cipher.encrypt(bytes), sent),
-    pause: () => void socket.pause(),
-    resume: () => void socket.resume(),
-    end: (ended) => void socket.end(ended),
-    cut: () => void socket.destroy(),
-  });
-  socket.on('data', (bytes) => plain.receive(cipher.decrypt(bytes)));
-  socket.once('end', () => plain.receiveEnd());
-  return plain;
-}
+type Upgraded = Pick<Connection, 'timeline' | 'remoteAddr'>;
 
-/** Returns `Network.progress` for one connection. */
-export function progressOf({ timeline }: Pick<Connection, 'timeline'>): number {
+/** Returns `Network.progress` for one connection. A transport with its own encryption does not show its bytes. */
+export function progressOf({ timeline }: Upgraded): number {
   return byTimeline.get(timeline)?.progress ?? 0;
 }
 
 /** Returns the host at the other end, or undefined for a relayed connection. */
-export function remoteHostOf({ timeline }: Pick<Connection, 'timeline'>): string | undefined {
-  return byTimeline.get(timeline)?.base.remoteAddress;
+export function remoteHostOf({ timeline, remoteAddr }: Upgraded): string | undefined {
+  return byTimeline.get(timeline)?.remoteHost ?? tryGetNetConfig(remoteAddr)?.host;
+}
+
+/** Returns whether the peer has proved the network key by completing its handshake through the key's cipher. */
+export function provedKeyByPnet({ timeline }: Upgraded): boolean {
+  return byTimeline.get(timeline)?.hasCipher === true;
 }
 
 /** Counts the bytes over all connections of a network, open and closed. */
 export class ConnectionLedger {
-  readonly #open = new Set<SocketConnection>();
+  readonly #open = new Set<GuardedConnection>();
   readonly #closed = { bytesWritten: 0, bytesRead: 0 };
 
-  add(connection: SocketConnection): void {
+  add(connection: GuardedConnection): void {
     this.#open.add(connection);
-    connection.base.once('close', () => {
-      this.#open.delete(connection);
-      this.#closed.bytesWritten += connection.base.bytesWritten;
-      this.#closed.bytesRead += connection.base.bytesRead;
+    connection.addEventListener('close', () => {
+      if (!this.#open.delete(connection)) return;
+      this.#closed.bytesWritten += connection.bytesWritten;
+      this.#closed.bytesRead += connection.bytesRead;
     });
   }
 
   total(what: 'bytesWritten' | 'bytesRead'): number {
     let total = this.#closed[what];
-    for (const { base } of this.#open) total += base[what];
+    for (const connection of this.#open) total += connection[what];
     return total;
   }
 
-  /** Destroys every connection, as a process exit would. */
+  /** Ends every connection at once, as a process exit would. */
   destroyAll(): void {
-    for (const connection of [...this.#open]) connection.destroy();
+    for (const connection of [...this.#open]) connection.abort(new Error('This node has stopped.'));
   }
 }

@@ -3,8 +3,8 @@ import { InvalidPeerIdError } from '@libp2p/interface';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
 import { ownAddress, refused, unanswered, unreachable } from '../network-errors.ts';
-import type { SocketConnection } from './connection.ts';
-import { nonceBytes } from './network-key.ts';
+import type { GuardedConnection } from './connection.ts';
+import { nonceBytes } from './opening.ts';
 import { DialFailure } from './transport.ts';
 
 export interface DialCircumstances {
@@ -44,17 +44,17 @@ export function dialError(error: unknown, circumstances: DialCircumstances): Quo
 }
 
 /** Describes why an inbound connection failed, for the log. */
-export function inboundFailure(error: unknown, connection: SocketConnection | undefined, keyed: boolean): string {
+export function inboundFailure(error: unknown, connection: GuardedConnection | undefined, keyed: boolean): string {
   if (connection === undefined) return `a connection that was not accepted (${messageOf(error)})`;
   if (keysDiffer(connection, keyed)) return 'WRONG_NETWORK_KEY: a connection with another network key, or without one';
   if (connection.wrongKey) return 'a connection that does not speak libp2p';
   return `a connection that could not be secured (${messageOf(error)})`;
 }
 
-function keysDiffer({ wrongKey, first, base, hasCipher }: SocketConnection, keyed: boolean): boolean {
+function keysDiffer({ wrongKey, first, bytesRead, hasCipher }: GuardedConnection, keyed: boolean): boolean {
   if (wrongKey) return !looksLikeText(first) || keyed;
   // The nonces were exchanged, and then the peer disconnected after this node's first encrypted bytes.
-  return hasCipher && base.bytesRead === nonceBytes;
+  return hasCipher && bytesRead === nonceBytes;
 }
 
 /** Returns whether all bytes are printable. A random 24-byte nonce almost never is. */

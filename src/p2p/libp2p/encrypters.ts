@@ -1,7 +1,7 @@
 /** Wrappers around libp2p's connection encrypters. */
 import type { ConnectionEncrypter, MessageStream, SecureConnectionOptions, SecuredConnection } from '@libp2p/interface';
 import { UnexpectedPeerError } from '@libp2p/interface';
-import { SocketConnection } from './connection.ts';
+import { GuardedConnection } from './connection.ts';
 
 /** A factory that libp2p calls with its components. */
 type Encryption<Components> = (components: Components) => ConnectionEncrypter;
@@ -59,7 +59,7 @@ export function notingWrongPeer<Components>(create: Encryption<Components>): Enc
         return await encrypter[way](connection, options);
       } catch (error) {
         const isWrongPeer = error instanceof Error && error.name === UnexpectedPeerError.name;
-        if (isWrongPeer && connection instanceof SocketConnection) connection.wrongPeer = true;
+        if (isWrongPeer && connection instanceof GuardedConnection) connection.wrongPeer = true;
         throw error;
       }
     });

@@ -3,7 +3,7 @@
  * a wrong key.
  *
  * `@libp2p/pnet` is not used because its cipher leaks memory with every message, after one message above 640 KB
- * or after 5,000 connections.
+ * or after 5,000 connections, which any stranger can make. test/p2p/libp2p/stock-faults.test.ts shows it.
  *
  * Pnet only exchanges two nonces and then encrypts. With a different key the other side reads garbage, and fails only
  * with a timeout. But every libp2p connection starts with the multistream-select header, in both directions.
@@ -19,25 +19,14 @@ import { byteStream } from '@libp2p/utils';
 import { xsalsa20 } from '@noble/ciphers/salsa.js';
 import { QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import { SocketConnection } from './connection.ts';
+import { GuardedConnection } from './connection.ts';
+import { multistreamHeader, nonceBytes, openingOf } from './opening.ts';
 import { judgeEncryption } from './protocol-choice.ts';
 
-/** Length prefix, name and newline of `/multistream/1.0.0`, with which libp2p opens every conversation. */
-export const multistreamHeader = new TextEncoder().encode('\x13/multistream/1.0.0\n');
-/** What pnet sends first: 24 random bytes. */
-export const nonceBytes = 24;
 /** The cipher works on blocks, and has a number of 32 bits for each. */
 const blockBytes = 64;
 const maxCipherBytes = blockBytes * (2 ** 32 - 2);
 const nothing: Uint8Array = new Uint8Array(0);
-
-/** Returns whether `bytes` match the start of the header, as far as they go. Returns undefined if they are empty. */
-export function startsLikeHeader(bytes: Uint8Array): boolean | undefined {
-  if (bytes.length === 0) return undefined;
-  const length = Math.min(bytes.length, multistreamHeader.length);
-  for (let at = 0; at < length; at++) if (bytes[at] !== multistreamHeader[at]) return false;
-  return true;
-}
 
 /** Throws `INVALID_OPTIONS` for anything but 64 hexadecimal digits. */
 export function checkNetworkKey(networkKey: string): void {
@@ -60,7 +49,7 @@ export function protectorOf(networkKey: string): () => ConnectionProtector {
   const key = Buffer.from(networkKey, 'hex');
   return () => ({
     async protect(connection, options) {
-      if (!(connection instanceof SocketConnection)) throw new Error('unreachable: there is no other transport');
+      if (!(connection instanceof GuardedConnection)) throw new Error('unreachable: every transport is guarded');
       const nonce = randomBytes(nonceBytes);
       const stream = byteStream(connection);
       const [theirs] = await Promise.all([
@@ -80,7 +69,7 @@ export function protectorOf(networkKey: string): () => ConnectionProtector {
 type Transform = (data: Uint8Array) => Uint8Array;
 
 /** Returns a function that encrypts or decrypts a byte stream. Each call continues where the previous one ended. */
-function xSalsa20(connection: SocketConnection, key: Uint8Array, nonce: Uint8Array): Transform {
+function xSalsa20(connection: GuardedConnection, key: Uint8Array, nonce: Uint8Array): Transform {
   let position = 0;
   return (data) => {
     if (position + data.length > maxCipherBytes) {
@@ -97,7 +86,7 @@ function xSalsa20(connection: SocketConnection, key: Uint8Array, nonce: Uint8Arr
 }
 
 /** Wraps `decrypt` so that it aborts the connection if the first bytes do not come from a peer with the same key. */
-function checkingStart(connection: SocketConnection, decrypt: Transform): Transform {
+function checkingStart(connection: GuardedConnection, decrypt: Transform): Transform {
   const judge = connection.direction === 'inbound' ? judgeEncryption() : () => true;
   let start = nothing;
   let isChecked = false;
@@ -105,7 +94,7 @@ function checkingStart(connection: SocketConnection, decrypt: Transform): Transf
     const plain = decrypt(data);
     if (isChecked) return plain;
     start = Buffer.concat([start, plain]).subarray(0, multistreamHeader.length);
-    if (startsLikeHeader(start) === false) {
+    if (openingOf(start) === 'nonce') {
       connection.wrongKey = true;
       connection.abort(new QuorateError('WRONG_NETWORK_KEY', 'The peer has another network key.'));
       return nothing;

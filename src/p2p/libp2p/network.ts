@@ -21,7 +21,7 @@ import type {
 } from '../network.ts';
 import { notConnected, ownAddress, startedBefore, stopped } from '../network-errors.ts';
 import { reaches } from '../reach.ts';
-import { ConnectionLedger, progressOf, remoteHostOf, type SocketConnection } from './connection.ts';
+import { ConnectionLedger, type GuardedConnection, progressOf, remoteHostOf } from './connection.ts';
 import { inboundFailure } from './dial-error.ts';
 import { Dialer } from './dialer.ts';
 import { Gossip } from './gossip.ts';
@@ -31,8 +31,8 @@ import { createNode, type Node } from './node.ts';
 import { isCarrier, Relays, reachOfAddress } from './relays.ts';
 import type { Session } from './session.ts';
 import { Sessions } from './sessions.ts';
+import { knock } from './stock-transports.ts';
 import { isUnsupported, Streams } from './streams.ts';
-import { knock } from './transport.ts';
 
 export interface Libp2pNetworkOptions {
   readonly identity: Identity;
@@ -120,7 +120,6 @@ export class Libp2pNetwork implements Network {
       handle: (protocol, limits, onChannel) => this.#streams.handle(protocol, limits, onChannel),
       open: (peer, protocol, settings) => this.open(peer, protocol, settings),
       dial: (address, timeoutMs) => this.#dialer.connect(address, { timeoutMs }),
-      accept: (socket, remoteAddr) => this.#node?.accept(socket, remoteAddr),
       onChange: () => this.#events.emit('moved', {}),
     });
     this.#gossip = new Gossip({
@@ -164,10 +163,10 @@ export class Libp2pNetwork implements Network {
       transport: {
         ledger: this.#ledger,
         keyed: networkKey !== undefined,
-        relay: (address, signal) => this.#relays.connect(address.toString(), signal),
         onInbound: (remoteAddr, lose) => this.#gate.enter(remoteAddr, lose),
         onInboundFailure: (error, connection) => this.#onInboundFailure(error, connection),
       },
+      relays: this.#relays,
       protector: networkKey === undefined ? undefined : protectorOf(networkKey),
       isBanned: (peer) => this.#bans.has(peer.toString() as NodeId),
       meter: this.#options.meter,
@@ -338,14 +337,14 @@ export class Libp2pNetwork implements Network {
 
   // Connections.
 
-  #onInboundFailure(error: unknown, connection: SocketConnection | undefined): void {
+  #onInboundFailure(error: unknown, connection: GuardedConnection | undefined): void {
     if (this.#state !== 'started') return;
     if (this.#dialer.metOwnKey(error)) return;
     // A connection that sent nothing only checked whether a process listens here.
-    if (connection?.base.bytesRead === 0) return;
+    if (connection?.bytesRead === 0) return;
     this.#events.emit('refused', {
       reason: inboundFailure(error, connection, this.#options.networkKey !== undefined),
-      from: connection?.base.remoteAddress,
+      from: connection?.remoteHost,
     });
   }
 

@@ -1,6 +1,6 @@
 /** Creates the libp2p node of a network: its modules and settings, with the reason for each. */
 import { privateKeyFromRaw } from '@libp2p/crypto/keys';
-import type { Connection, ConnectionProtector, Libp2p, Logger, PeerId } from '@libp2p/interface';
+import type { Connection, ConnectionProtector, Libp2p, MultiaddrConnection, PeerId } from '@libp2p/interface';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { Meter } from '@opentelemetry/api';
 import { createLibp2p } from 'libp2p';
@@ -8,13 +8,16 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { helloProtocol } from '../admission/handshake.ts';
-import type { ByteSocket } from './connection.ts';
+import { connectTimeoutMs } from '../network.ts';
 import { withoutPeer } from './dialer.ts';
 import { encryptions } from './encryption.ts';
 import { Libp2pFigures } from './figures.ts';
 import type { Gossip, GossipComponents } from './gossip.ts';
 import { hardenedYamux } from './muxer.ts';
-import { SocketTransport, type TransportHooks } from './transport.ts';
+import { type RelayedConnections, relayTransport } from './relay-transport.ts';
+import { silent } from './silent-log.ts';
+import { tcpTransport, webSocketTransport } from './stock-transports.ts';
+import { type TransportFactory, TransportGuard, type TransportHooks } from './transport.ts';
 
 export interface NodeSettings {
   readonly identity: Identity;
@@ -23,6 +26,9 @@ export interface NodeSettings {
   readonly announce: readonly string[];
   readonly gossip: Gossip;
   readonly transport: TransportHooks;
+  readonly relays: RelayedConnections;
+  /** The application's own transports. */
+  readonly transports?: readonly TransportFactory[] | undefined;
   readonly protector: (() => ConnectionProtector) | undefined;
   isBanned(peer: PeerId): boolean;
   readonly meter: Meter | undefined;
@@ -36,8 +42,6 @@ export interface Node {
   start(): Promise<void>;
   /** Dials directly, bypassing libp2p's dial queue, which would return an existing connection. */
   dial(address: Multiaddr, signal: AbortSignal): Promise<Connection>;
-  /** Takes a connection that came through a relay. */
-  accept(socket: ByteSocket, remoteAddr: Multiaddr): void;
 }
 
 /** How long securing an inbound connection may take. Generous: a hundred nodes may be starting on this machine. */
@@ -47,7 +51,7 @@ const negotiationTimeoutMs = 10_000;
 
 export async function createNode(settings: NodeSettings): Promise<Node> {
   const { identity, clock, meter } = settings;
-  let transport!: SocketTransport;
+  const guard = new TransportGuard(settings.transport);
   const protocols = (isStranger: boolean): readonly string[] => (isStranger ? [helloProtocol] : libp2p.getProtocols());
   const libp2p: Libp2p = await createLibp2p({
     start: false,
@@ -56,15 +60,20 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
     logger: { forComponent: () => silent },
     ...(meter && { metrics: () => new Libp2pFigures(meter).metrics }),
     transports: [
-      (components) => {
-        transport = new SocketTransport(components, settings.transport);
-        return transport;
-      },
+      guard.guarded(tcpTransport, { connectTimeoutMs }),
+      // Pages and relayed nodes do not use pnet.
+      guard.guarded(webSocketTransport, { connectTimeoutMs, isPnetOptional: true }),
+      guard.guarded(relayTransport(settings.relays), { isPnetOptional: true }),
+      ...(settings.transports ?? []).map((transport) => guard.guarded(transport)),
     ],
     ...(settings.protector === undefined ? {} : { connectionProtector: settings.protector }),
     connectionEncrypters: encryptions(clock),
     streamMuxers: [hardenedYamux({ clock, protocols })],
-    connectionGater: { denyInboundEncryptedConnection: (peer) => settings.isBanned(peer) },
+    connectionGater: {
+      denyInboundEncryptedConnection: (peer) => settings.isBanned(peer),
+      denyInboundUpgradedConnection: hasEnded,
+      denyOutboundUpgradedConnection: hasEnded,
+    },
     // The monitor would ping each connection every 10 s on a new stream. The failure detector already probes.
     connectionMonitor: { enabled: false },
     connectionManager: {
@@ -85,22 +94,24 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
     libp2p,
     // `libp2p.getMultiaddrs` omits public addresses until they are verified from outside, by a service not used here.
     addresses: () => {
-      const addresses = announced.length > 0 ? announced : transport.listeningOn;
+      const addresses = announced.length > 0 ? announced : guard.listeningOn;
       return [...new Set(addresses.map((address) => `${withoutPeer(address)}/p2p/${identity.id}`))];
     },
     start: async () => {
       try {
         await libp2p.start();
       } catch (cause) {
-        throw listenError(settings.listen, transport.isPortInUse, cause);
+        throw listenError(settings.listen, guard.isPortInUse, cause);
       }
-      const cause = announced.length === 0 ? transport.listingError : undefined;
+      const cause = announced.length === 0 ? guard.listingError : undefined;
       if (cause !== undefined) throw unknownAddresses(settings.listen, cause);
     },
-    dial: (address, signal) => transport.connect(address, signal),
-    accept: (socket, remoteAddr) => void transport.accept(socket, remoteAddr, AbortSignal.timeout(upgradeTimeoutMs)),
+    dial: (address, signal) => guard.connect(address, signal),
   };
 }
+
+/** Libp2p would announce a connection that has ended during its handshake, and never announce its end. */
+const hasEnded = (_peer: PeerId, { status }: MultiaddrConnection): boolean => status !== 'open';
 
 function listenError(listen: readonly string[], isPortInUse: boolean, cause: unknown): QuorateError {
   const addresses = listen.join(', ');
@@ -116,11 +127,3 @@ function unknownAddresses(listen: readonly string[], cause: Error): QuorateError
   const text = `Cannot find the addresses of this node for ${listen.join(', ')}: the system cannot list its network interfaces (${cause.message}). Set announce (--announce) to the address that other nodes use, or listen on a specific address. Under systemd, you can instead add AF_NETLINK to RestrictAddressFamilies.`;
   return new QuorateError('INVALID_OPTIONS', text, { listen }, { cause });
 }
-
-/** Libp2p would format log lines for every frame. Errors reach `onError` and the `refused` event. */
-const silent: Logger = Object.assign(() => undefined, {
-  error: () => undefined,
-  trace: () => undefined,
-  enabled: false,
-  newScope: () => silent,
-});

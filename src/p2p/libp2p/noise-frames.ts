@@ -1,6 +1,6 @@
 /** Checks incoming Noise frames. Each has a two-byte length, followed by that many encrypted bytes. */
 import type { ConnectionEncrypter } from '@libp2p/interface';
-import { SocketConnection } from './connection.ts';
+import { GuardedConnection } from './connection.ts';
 import { encrypterOf } from './encrypters.ts';
 
 /** The overhead that encryption adds to each frame. A frame of this length is empty. */
@@ -41,7 +41,7 @@ export function withoutEmptyFrames<Components>(
   return (components) => {
     const encrypter = create(components);
     return encrypterOf(encrypter.protocol, (way, connection, options) => {
-      if (connection instanceof SocketConnection) connection.judge(judgeNoiseFrames());
+      if (connection instanceof GuardedConnection) connection.judge(judgeNoiseFrames());
       return encrypter[way](connection, options);
     });
   };

@@ -11,6 +11,7 @@
  * A node that can be dialled includes its addresses when it requests a connection. The target then dials it directly,
  * and the relay is not needed.
  */
+import type { MultiaddrConnection } from '@libp2p/interface';
 import { tryGetNetConfig } from '@libp2p/utils';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import * as v from 'valibot';
@@ -26,7 +27,7 @@ import type { Channel, ChannelReceiver, Network } from '../network.ts';
 import { notConnected, unanswered } from '../network-errors.ts';
 import { type Reach, reaches, reachOf } from '../reach.ts';
 import { remoteHostOf } from './connection.ts';
-import { MessageSocket } from './message-socket.ts';
+import { ChannelConnection, maxRelayedFrameBytes, type RelayedConnections } from './relay-transport.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
@@ -35,7 +36,7 @@ const relayProtocol = '/quorate/relay/1';
 const visitProtocol = '/quorate/visit/1';
 /** The most connections through one relay in each direction. Each is a stream of the connection to the relay. */
 const maxRelayed = 32;
-const limits = { maxFrameBytes: 65_536, maxInboundPerPeer: maxRelayed };
+const limits = { maxFrameBytes: maxRelayedFrameBytes, maxInboundPerPeer: maxRelayed };
 /** A node keeps two relays, so that it stays reachable while it replaces one. */
 const wantedRelays = 2;
 /** The most addresses in a request that the target may dial directly. */
@@ -70,13 +71,11 @@ export interface RelaysPort extends Pick<Network, 'self' | 'open' | 'handle'> {
   ownAddresses(): readonly string[];
   /** Connects to a node directly. */
   dial(address: string, timeoutMs: number): Promise<NodeId>;
-  /** Accepts a connection that arrives through a relay. */
-  accept(socket: MessageSocket, remoteAddr: Multiaddr): void;
   /** Called when this node's relays have changed. */
   onChange(): void;
 }
 
-export class Relays {
+export class Relays implements RelayedConnections {
   readonly #port: RelaysPort;
   #chosen: readonly NodeId[] = [];
   /**
@@ -86,6 +85,7 @@ export class Relays {
   readonly #passed = new Map<string, Channel>();
   readonly #dials: Allowances;
   readonly #visits: Allowances;
+  #accept: ((connection: MultiaddrConnection) => void) | undefined;
 
   /** Must be called before the network starts. */
   constructor(port: RelaysPort) {
@@ -121,33 +121,38 @@ export class Relays {
   }
 
   /** Connects to a node through a relay. Never resolves if that node dials back directly instead. */
-  async connect(address: string, signal: AbortSignal): Promise<MessageSocket> {
+  async connect(remoteAddr: Multiaddr, signal: AbortSignal): Promise<MultiaddrConnection> {
+    const address = remoteAddr.toString();
     const [relay, node] = [relayOf(address), address.slice(address.lastIndexOf('/') + 1)];
     if (relay === undefined || !isNodeId(node)) throw new Error('it does not name a relay and a node');
     const channel = await this.#port.open(relay, relayProtocol, { signal });
-    const socket = socketOn(channel);
+    const connection = new ChannelConnection(channel, 'outbound', remoteAddr);
     const answer = Promise.withResolvers<void>();
     let isThere = false;
     channel.listen({
       onFrame(frame) {
-        if (isThere) socket.receive(frame);
+        if (isThere) connection.onData(frame);
         isThere = true;
         answer.resolve();
       },
       onClose(error) {
         if (error !== undefined) answer.reject(error);
-        end(socket, error);
+        connection.onTransportClosed(error);
       },
     });
     const [, place = ''] = address.split('/p2p-circuit');
     channel.send(encodeHead([node, this.#addressesToDial(), place.startsWith('/p2p/') ? [] : [place]]));
     try {
       await untilAborted(answer.promise, signal);
-      return socket;
+      return connection;
     } catch (cause) {
-      socket.destroy();
+      connection.abort(asError(cause));
       throw unanswered(address, 'its relay does not reach it', cause);
     }
+  }
+
+  onArrival(accept: (connection: MultiaddrConnection) => void): void {
+    this.#accept = accept;
   }
 
   /** Returns this node's addresses of the widest scope, or none if it needs relays itself. */
@@ -194,10 +199,9 @@ export class Relays {
       return { onFrame: () => undefined, onClose: () => undefined };
     }
     channel.send(new Uint8Array(0));
-    const socket = socketOn(channel);
-    // The connection does not read before the next turn of the event loop, when the receiver is in place.
-    this.#port.accept(socket, multiaddr(relayedAddress(peer, visitor)));
-    return { onFrame: (frame) => socket.receive(frame), onClose: (error) => end(socket, error) };
+    const connection = new ChannelConnection(channel, 'inbound', multiaddr(relayedAddress(peer, visitor)));
+    this.#accept?.(connection);
+    return { onFrame: (frame) => connection.onData(frame), onClose: (error) => connection.onTransportClosed(error) };
   }
 
   /** Dials a node at addresses that `asker` supplied. Returns true if a connection was made. */
@@ -280,22 +284,4 @@ function passing(from: Channel, to: Channel, ended = (): void => undefined): Cha
       else to.abort(error);
     },
   };
-}
-
-function socketOn(channel: Channel): MessageSocket {
-  return new MessageSocket({
-    send(message, sent) {
-      if (channel.send(message)) sent();
-      else channel.drained().then(() => sent(), sent);
-    },
-    pause: () => channel.pause(),
-    resume: () => channel.resume(),
-    end: (ended) => void channel.close().then(ended, ended),
-    cut: () => channel.abort(new Error('The connection through the relay has ended.')),
-  });
-}
-
-function end(socket: MessageSocket, error: Error | undefined): void {
-  if (error === undefined) socket.receiveEnd();
-  else socket.destroy(error);
 }

@@ -6,11 +6,12 @@ import { once } from 'node:events';
 import { connect, createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
 import { PROTOCOL, type TLSComponents } from '@libp2p/tls';
-import { toMessageStream, toNodeDuplex, verifyPeerCertificate } from '@libp2p/tls/utils';
+import { toMessageStream, verifyPeerCertificate } from '@libp2p/tls/utils';
 import { asError } from '../../base/errors.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
 import { createCertificate, whyRefused } from './certificate.ts';
 import { encrypterOf } from './encrypters.ts';
+import { duplexOf } from './node-duplex.ts';
 
 export function guardedTls(clock: Clock): (components: TLSComponents) => ConnectionEncrypter {
   return (components) => {
@@ -49,7 +50,7 @@ function openSocket(
   offered: string[],
 ): TLSSocket {
   if (below.status !== 'open') throw closedEarly();
-  const duplex = toNodeDuplex(below);
+  const duplex = duplexOf(below);
   // No authority signs these certificates: the peer's own key does.
   const shared = { secureContext, rejectUnauthorized: false, ALPNProtocols: offered };
   const socket = isServer

@@ -1,35 +1,37 @@
-/** Quorate's libp2p transport. It dials and listens on TCP and WebSockets, and checks each connection's first bytes. */
-import { once } from 'node:events';
-import { connect, createServer, type Server, Socket } from 'node:net';
-import {
-  type ComponentLogger,
-  type Connection,
-  type CreateListenerOptions,
-  type DialTransportOptions,
-  type Listener,
-  type ListenerEvents,
-  type Transport,
-  TypedEventEmitter,
-  transportSymbol,
-  type Upgrader,
+/**
+ * The guard around every transport of a node: TCP, WebSockets, relays, and those that the application adds.
+ * A transport hands each new connection to libp2p's upgrader. The guard takes the upgrader's place, and so sees every
+ * connection first. It limits inbound ones, decides on pnet, and records why one failed.
+ */
+import type {
+  Connection,
+  DialTransportOptions,
+  Listener,
+  MultiaddrConnection,
+  Transport,
+  Upgrader,
+  UpgraderOptions,
 } from '@libp2p/interface';
-import { getNetConfig, getThinWaistAddresses, ipPortToMultiaddr } from '@libp2p/utils';
 import type { Multiaddr } from '@multiformats/multiaddr';
-import { TCP, WebSockets, WebSocketsSecure } from '@multiformats/multiaddr-matcher';
-import { asError, isQuorateError, messageOf } from '../../base/errors.ts';
+import type { Libp2pInit } from 'libp2p';
+import { asError, messageOf } from '../../base/errors.ts';
 import { relayOf } from '../../base/identity/relayed-address.ts';
-import { connectTimeoutMs } from '../network.ts';
-import { unanswered, undialable, unreachable } from '../network-errors.ts';
-import { lookupOthers } from '../own-address.ts';
-import { type ByteSocket, type ConnectionLedger, SocketConnection } from './connection.ts';
-import { multistreamHeader, nonceBytes, startsLikeHeader } from './network-key.ts';
+import { realClock } from '../../base/runtime/clock.ts';
+import { untilAborted, within } from '../../base/runtime/waiting.ts';
+import { undialable } from '../network-errors.ts';
+import { type ConnectionLedger, GuardedConnection } from './connection.ts';
+import type { Opening } from './opening.ts';
+import { beforeUpgrade, overriding } from './overriding.ts';
 import { judgeEncryption } from './protocol-choice.ts';
-import type { WebSocketAcceptor } from './web-socket.ts';
 
-/** How long a connection may take to close after a network key mismatch. */
-const farewellMs = 1_000;
-/** The size of the accept queue. It must hold a burst of nodes that start together. */
-const backlog = 1_024;
+export type TransportFactory = NonNullable<Libp2pInit['transports']>[number];
+
+export interface TransportRules {
+  /** Dials without pnet, and accepts peers with or without it. The hello proves the key (handshake.ts). */
+  readonly isPnetOptional?: boolean;
+  /** How long a dial may take until the transport has a connection. Default: as long as the whole dial. */
+  readonly connectTimeoutMs?: number;
+}
 
 export interface TransportHooks {
   readonly ledger: ConnectionLedger;
@@ -39,37 +41,47 @@ export interface TransportHooks {
    * Throws to refuse the connection now, or calls `lose` to refuse it later.
    */
   onInbound(remoteAddr: Multiaddr, lose: (reason: Error) => void): () => void;
-  /** Reaches a node through a relay. */
-  relay(address: Multiaddr, signal: AbortSignal): Promise<ByteSocket>;
   /** An inbound connection failed before it was secured. */
-  onInboundFailure(error: unknown, connection: SocketConnection | undefined): void;
+  onInboundFailure(error: unknown, connection: GuardedConnection | undefined): void;
 }
 
 /** The error of a failed dial, with its connection if there was one. */
 export class DialFailure extends Error {
-  readonly connection: SocketConnection | undefined;
+  readonly connection: GuardedConnection | undefined;
 
-  constructor(connection: SocketConnection | undefined, cause: unknown) {
+  constructor(connection: GuardedConnection | undefined, cause: unknown) {
     super(messageOf(cause), { cause });
     this.connection = connection;
   }
 }
 
-interface TransportComponents {
-  readonly upgrader: Upgrader;
-  readonly logger: ComponentLogger;
-}
+/** How long a listener may wait for its connections when it closes. A peer can keep one half open. */
+const farewellMs = 1_000;
 
-export class SocketTransport implements Transport {
-  readonly [transportSymbol] = true;
-  readonly [Symbol.toStringTag] = 'quorate';
-  readonly #components: TransportComponents;
+export class TransportGuard {
+  /** Whether a listener failed because its port is taken. Libp2p passes on only the text of that error. */
+  isPortInUse = false;
+  /** Why a listener has no addresses: the system has never listed the interfaces behind its wildcard address. */
+  listingError: Error | undefined;
   readonly #hooks: TransportHooks;
-  readonly #listeners: TcpListener[] = [];
+  readonly #transports: { readonly transport: Transport; readonly upgrader: Upgrader }[] = [];
+  readonly #listeners: Listener[] = [];
 
-  constructor(components: TransportComponents, hooks: TransportHooks) {
-    this.#components = components;
+  constructor(hooks: TransportHooks) {
     this.#hooks = hooks;
+  }
+
+  guarded(create: TransportFactory, rules: TransportRules = {}): TransportFactory {
+    return (components) => {
+      const inner = create(overriding(components, { upgrader: this.#upgrader(components.upgrader, rules) }));
+      const transport = overriding(inner, {
+        dial: (address, options) => this.#dial(inner, address, options, rules),
+        createListener: (options) =>
+          this.#listener(inner.createListener({ ...options, upgrader: this.#upgrader(options.upgrader, rules) })),
+      });
+      this.#transports.push({ transport, upgrader: components.upgrader });
+      return transport;
+    };
   }
 
   /** The current listen addresses. For a wildcard address, they follow the addresses of the host. */
@@ -77,247 +89,143 @@ export class SocketTransport implements Transport {
     return this.#listeners.flatMap((listener) => listener.getAddrs());
   }
 
-  /** Why a listener has no addresses: the system has never listed the interfaces behind its wildcard address. */
-  get listingError(): Error | undefined {
-    return this.#listeners.map((listener) => listener.listingError).find((error) => error !== undefined);
-  }
-
-  /** Whether a listener failed because its port is taken. Libp2p passes on only the text of that error. */
-  get isPortInUse(): boolean {
-    return this.#listeners.some((listener) => listener.isPortInUse);
-  }
-
-  /** Does not accept `/wss`: a proxy must provide TLS for WebSockets. */
-  listenFilter = (addresses: Multiaddr[]): Multiaddr[] =>
-    addresses.filter((address) => TCP.exactMatch(address) || WebSockets.exactMatch(address));
-  dialFilter = (addresses: Multiaddr[]): Multiaddr[] =>
-    addresses.filter((address) => TCP.exactMatch(address) || isWebSocket(address) || isRelayed(address));
-
   /** Makes a new connection, secured and multiplexed, although there may be others with the peer. */
   async connect(address: Multiaddr, signal: AbortSignal): Promise<Connection> {
-    if (this.dialFilter([address]).length === 0) throw undialable(address.toString());
-    return this.dial(address, { signal, upgrader: this.#components.upgrader });
-  }
-
-  async dial(address: Multiaddr, options: DialTransportOptions): Promise<Connection> {
-    const { signal, upgrader } = options;
-    let connection: SocketConnection | undefined;
+    const found = this.#transports.find(({ transport }) => transport.dialFilter([address]).length > 0);
+    if (found === undefined) throw undialable(address.toString());
+    let connection: GuardedConnection | undefined;
+    const options = beforeUpgrade({ signal, upgrader: found.upgrader }, (made) => {
+      if (made instanceof GuardedConnection) connection = made;
+    });
     try {
-      const socket = await this.#reach(address, signal);
-      connection = this.#connection(socket, 'outbound', address);
-      return await upgrader.upgradeOutbound(connection, { ...options, skipProtection: !isTcp(socket) });
+      return await found.transport.dial(address, options);
     } catch (error) {
-      connection?.abort(asError(error));
       throw new DialFailure(connection, error);
     }
   }
 
-  async #reach(address: Multiaddr, signal: AbortSignal): Promise<ByteSocket> {
-    if (isRelayed(address)) return this.#hooks.relay(address, signal);
-    if (!isWebSocket(address)) return connected(address, signal);
-    const { connectWebSocket } = await import('./web-socket.ts');
-    return connectWebSocket(address, signal);
+  async #dial(
+    transport: Transport,
+    address: Multiaddr,
+    options: DialTransportOptions,
+    rules: TransportRules,
+  ): Promise<Connection> {
+    const { connectTimeoutMs: ms } = rules;
+    options.signal.throwIfAborted();
+    // The transport gets a signal that ends with the dial. TCP would destroy a healthy socket if it aborted later.
+    const dialling = new AbortController();
+    const giveUp = (): void => dialling.abort(options.signal.reason);
+    options.signal.addEventListener('abort', giveUp);
+    const onLate = (): void => dialling.abort(new Error(`no answer within ${ms} ms`));
+    const timer = ms === undefined ? undefined : realClock.after(ms, onLate);
+    const stopTimer = (): void => timer?.cancel();
+    const guarded = { ...options, signal: dialling.signal, upgrader: this.#upgrader(options.upgrader, rules) };
+    try {
+      return await transport.dial(address, beforeUpgrade(guarded, stopTimer));
+    } catch (error) {
+      throw dialling.signal.aborted && !options.signal.aborted ? dialling.signal.reason : error;
+    } finally {
+      stopTimer();
+      options.signal.removeEventListener('abort', giveUp);
+    }
   }
 
-  createListener(_options: CreateListenerOptions): Listener {
-    const listener = new TcpListener((tcp, acceptor, signal) => {
-      const remoteAddr = remoteAddressOf(tcp);
-      if (remoteAddr === undefined)
-        tcp.destroy(); // The socket has already closed.
-      else void this.accept(tcp, remoteAddr, signal, acceptor && (() => acceptor.enter(tcp)));
+  #upgrader(upgrader: Upgrader, rules: TransportRules): Upgrader {
+    return overriding(upgrader, {
+      upgradeInbound: (raw: MultiaddrConnection, options: UpgraderOptions) =>
+        this.#upgradeInbound(upgrader, raw, options, rules),
+      upgradeOutbound: async (raw: MultiaddrConnection, options: UpgraderOptions) => {
+        const opening = this.#openingFor(options, rules) ?? 'header';
+        const connection = this.#guard(raw, options, opening);
+        try {
+          const skipProtection = connection === undefined || opening === 'header';
+          return await upgrader.upgradeOutbound(connection ?? raw, { ...options, skipProtection });
+        } catch (error) {
+          (connection ?? raw).abort(asError(error));
+          throw error;
+        }
+      },
     });
-    this.#listeners.push(listener);
-    return listener;
   }
 
-  /** Accepts an inbound connection. `prepare` first converts its socket, for example to a WebSocket. */
-  async accept(
-    base: ByteSocket,
-    remoteAddr: Multiaddr,
-    signal: AbortSignal,
-    prepare?: () => Promise<ByteSocket>,
+  async #upgradeInbound(
+    upgrader: Upgrader,
+    raw: MultiaddrConnection,
+    options: UpgraderOptions,
+    rules: TransportRules,
   ): Promise<void> {
-    let connection: SocketConnection | undefined;
+    const signal = upgrader.createInboundAbortSignal(options.signal);
+    let connection: GuardedConnection | undefined;
     let leave: (() => void) | undefined;
     try {
-      leave = this.#hooks.onInbound(remoteAddr, (reason) => {
-        if (connection === undefined) base.destroy();
-        else connection.abort(reason);
-      });
-      const socket = prepare === undefined ? base : await prepare();
-      connection = this.#connection(socket, 'inbound', remoteAddr);
-      await this.#components.upgrader.upgradeInbound(connection, { signal, skipProtection: !isTcp(socket) });
+      leave = this.#hooks.onInbound(raw.remoteAddr, (reason) => (connection ?? raw).abort(reason));
+      const expected = this.#openingFor(options, rules);
+      connection = this.#guard(raw, options, expected);
+      const opening = connection && (expected ?? (await untilAborted(connection.opening, signal)));
+      if (opening === 'header') connection?.judge(untilEncryption());
+      await upgrader.upgradeInbound(connection ?? raw, { ...options, signal, skipProtection: opening !== 'nonce' });
     } catch (error) {
       this.#hooks.onInboundFailure(error, connection);
-      if (connection === undefined) base.destroy();
-      else connection.abort(asError(error));
+      (connection ?? raw).abort(asError(error));
+      throw error;
     } finally {
+      signal.clear();
       leave?.();
     }
   }
 
-  #connection(socket: ByteSocket, direction: 'inbound' | 'outbound', remoteAddr: Multiaddr): SocketConnection {
-    const log = this.#components.logger.forComponent('quorate:transport');
-    const connection = new SocketConnection(socket, { direction, remoteAddr, log });
+  /** Returns how both sides must open a connection, or undefined if the dialler may choose. */
+  #openingFor({ skipProtection }: UpgraderOptions, { isPnetOptional }: TransportRules): Opening | undefined {
+    if (!this.#hooks.keyed || skipProtection === true) return 'header';
+    return isPnetOptional === true ? undefined : 'nonce';
+  }
+
+  /** Returns undefined for a transport with its own encryption, such as QUIC. Its bytes do not pass through here. */
+  #guard(raw: MultiaddrConnection, options: object, expected: Opening | undefined): GuardedConnection | undefined {
+    if ('skipEncryption' in options && options.skipEncryption === true) return undefined;
+    const connection = new GuardedConnection(raw, expected);
     // The bytes of a relayed connection are already counted on the connection to the relay.
-    if (!isRelayed(remoteAddr)) this.#hooks.ledger.add(connection);
-    const hasKey = this.#hooks.keyed && isTcp(socket);
-    if (isTcp(socket)) this.#watchKey(connection, socket);
-    if (direction === 'inbound' && !hasKey) watchEncryption(connection);
+    if (relayOf(raw.remoteAddr.toString()) === undefined) this.#hooks.ledger.add(connection);
     return connection;
   }
 
-  /** Ends a connection whose peer has a network key and this node has none, or the reverse. */
-  #watchKey(connection: SocketConnection, tcp: Socket): void {
-    const look = (chunk: Uint8Array): void => {
-      connection.first = Buffer.concat([connection.first, chunk]).subarray(0, nonceBytes);
-      if (connection.first.length >= nonceBytes) tcp.off('data', look);
-      if (!this.#isWrong(connection.first)) return;
-      connection.wrongKey = true;
-      tcp.off('data', look);
-      // The peer may be waiting for this node's first bytes. The header shows it that this node has no key.
-      if (!this.#hooks.keyed && connection.direction === 'inbound') tcp.write(multistreamHeader);
-      tcp.setTimeout(farewellMs, () => tcp.destroy());
-      tcp.end();
-    };
-    tcp.on('data', look);
+  #listener(inner: Listener): Listener {
+    let listed: Multiaddr[] = [];
+    let isClosing = false;
+    const listener = overriding(inner, {
+      listen: (address) =>
+        inner.listen(address).catch((error: unknown) => {
+          this.isPortInUse ||= /address already in use/i.test(messageOf(error));
+          throw error;
+        }),
+      // Never throws, because libp2p calls it from a timer, where an exception would crash the process.
+      getAddrs: () => {
+        try {
+          listed = inner.getAddrs();
+        } catch (error) {
+          // Listing the interfaces needs a free file descriptor and, on Linux, netlink. Keep the last known addresses.
+          if (listed.length === 0) this.listingError = asError(error);
+        }
+        return listed;
+      },
+      close: async () => {
+        isClosing = true;
+        await within(realClock, farewellMs, inner.close());
+      },
+    });
+    // Libp2p would handle this event a second later, with a timer that keeps a stopped process alive.
+    inner.addEventListener('close', (event) => isClosing && event.stopImmediatePropagation());
+    this.#listeners.push(listener);
+    return listener;
   }
-
-  /** Detects a key mismatch. A peer with a key starts with a nonce, any other with the header. */
-  #isWrong(first: Uint8Array): boolean {
-    const header = startsLikeHeader(first);
-    return this.#hooks.keyed ? header === true && first.length >= multistreamHeader.length : header === false;
-  }
 }
 
-/**
- * Returns whether the socket is plain TCP, where a network key encrypts all bytes. On other transports only the hello
- * proves the key (handshake.ts), because a browser page has no such cipher.
- */
-function isTcp(socket: ByteSocket): socket is Socket {
-  return socket instanceof Socket;
-}
-
-function isWebSocket(address: Multiaddr): boolean {
-  return WebSockets.exactMatch(address) || WebSocketsSecure.exactMatch(address);
-}
-
-function isRelayed(address: Multiaddr): boolean {
-  return relayOf(address.toString()) !== undefined;
-}
-
-/** Returns the address of the other end; undefined when the connection is over. */
-export function remoteAddressOf(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): Multiaddr | undefined {
-  const { remoteAddress, remotePort } = socket;
-  if (remoteAddress === undefined || remotePort === undefined) return undefined;
-  // Node.js appends the interface to a link-local address (fe80::1%eth0). A multiaddr does not allow that suffix.
-  return ipPortToMultiaddr(remoteAddress.replace(/%.*/, ''), remotePort);
-}
-
-/** Aborts the connection if the peer's encryption negotiation is not valid. */
-function watchEncryption(connection: SocketConnection): void {
+/** Returns a check of the peer's encryption negotiation, which accepts everything that follows it. */
+function untilEncryption(): (data: Uint8Array) => boolean {
   const judge = judgeEncryption();
-  const onData = (chunk: Uint8Array): void => {
-    const verdict = judge(chunk);
-    if (verdict !== undefined) connection.base.off('data', onData);
-    // After a network key mismatch, `#watchKey` closes the connection in a way that the peer can diagnose.
-    if (verdict === false && !connection.wrongKey) connection.abort(new Error('no encryption asked for'));
+  let verdict: boolean | undefined;
+  return (data) => {
+    verdict ??= judge(data);
+    return verdict !== false;
   };
-  connection.base.on('data', onData);
-}
-
-/** Checks that the address accepts TCP connections, and disconnects immediately. */
-export async function knock(address: Multiaddr, timeoutMs: number): Promise<void> {
-  const signal = AbortSignal.timeout(timeoutMs);
-  try {
-    (await connected(address, signal)).destroy();
-  } catch (error) {
-    if (isQuorateError(error)) throw error;
-    if (signal.aborted) throw unanswered(address.toString(), `no answer within ${timeoutMs} ms`);
-    throw unreachable(address.toString(), messageOf(error), error);
-  }
-}
-
-async function connected(address: Multiaddr, signal: AbortSignal): Promise<Socket> {
-  signal.throwIfAborted();
-  const { host, port } = getNetConfig(address);
-  const socket = connect({ host, port: port as number, lookup: lookupOthers, noDelay: true, keepAlive: true });
-  socket.setTimeout(connectTimeoutMs, () => socket.destroy(new Error(`no answer within ${connectTimeoutMs} ms`)));
-  try {
-    await once(socket, 'connect', { signal });
-  } catch (error) {
-    socket.destroy();
-    throw error;
-  }
-  // From here on the failure detector decides when a peer is gone: idle connections are normal.
-  socket.setTimeout(0);
-  return socket;
-}
-
-class TcpListener extends TypedEventEmitter<ListenerEvents> implements Listener {
-  readonly #server: Server;
-  readonly #sockets = new Set<Socket>();
-  isPortInUse = false;
-  readonly #stopped = new AbortController();
-  #address: Multiaddr | undefined;
-  /** The addresses that the system listed last. */
-  #listed: Multiaddr[] = [];
-  #listingError: Error | undefined;
-  /** Present when it listens for WebSockets. */
-  #acceptor: WebSocketAcceptor | undefined;
-
-  constructor(onSocket: (socket: Socket, acceptor: WebSocketAcceptor | undefined, signal: AbortSignal) => void) {
-    super();
-    this.#server = createServer({ noDelay: true, keepAlive: true }, (socket) => {
-      this.#sockets.add(socket);
-      socket.once('close', () => this.#sockets.delete(socket));
-      onSocket(socket, this.#acceptor, this.#stopped.signal);
-    });
-  }
-
-  async listen(address: Multiaddr): Promise<void> {
-    const { type, host, port } = getNetConfig(address);
-    if (isWebSocket(address)) this.#acceptor = new (await import('./web-socket.ts')).WebSocketAcceptor();
-    this.#stopped.signal.throwIfAborted();
-    // Workers of `node:cluster` share a port by default, so peers would reach one of them at random.
-    this.#server.listen({ host, port: port as number, ipv6Only: type === 'ip6', backlog, exclusive: true });
-    await once(this.#server, 'listening').catch((error: NodeJS.ErrnoException) => {
-      this.isPortInUse = error.code === 'EADDRINUSE';
-      throw error;
-    });
-    this.#server.on('error', (detail) => this.safeDispatchEvent('error', { detail }));
-    this.#address = address;
-    this.safeDispatchEvent('listening');
-  }
-
-  get listingError(): Error | undefined {
-    return this.getAddrs().length === 0 ? this.#listingError : undefined;
-  }
-
-  /** Never throws, because libp2p calls it from a timer, where an exception would crash the process. */
-  getAddrs(): Multiaddr[] {
-    const bound = this.#server.address();
-    if (this.#address === undefined || bound === null || typeof bound === 'string') return [];
-    try {
-      this.#listed = getThinWaistAddresses(this.#address, bound.port);
-    } catch (error) {
-      // Listing the interfaces needs a free file descriptor and, on Linux, netlink. Keep the last known addresses.
-      this.#listingError = asError(error);
-    }
-    return this.#listed.map((address) => (this.#acceptor === undefined ? address : address.encapsulate('/ws')));
-  }
-
-  updateAnnounceAddrs(): void {}
-
-  /**
-   * Stops listening without dispatching a close event. libp2p would handle that event a second later, with a timer that
-   * keeps a stopped process alive.
-   */
-  async close(): Promise<void> {
-    this.#stopped.abort();
-    if (!this.#server.listening) return;
-    const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
-    for (const socket of this.#sockets) socket.destroy();
-    await closed;
-  }
 }

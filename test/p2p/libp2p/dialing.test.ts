@@ -51,6 +51,46 @@ it('does not take a listener that hangs up for another node', async () => {
   rude.close();
 });
 
+it.each(['', '/ws'])('reports that nobody listens (tcp%s)', async (ws) => {
+  const gone = await start(`/ip4/127.0.0.1/tcp/0${ws}`);
+  const address = socketOf(gone);
+  await gone.stop();
+  await expect((await start()).connect(address, { timeoutMs: 10_000 })).rejects.toMatchObject({
+    data: { refused: true },
+  });
+});
+
+it.each(['', '/ws'])('closes the socket of a dial that it gives up (tcp%s)', async (ws) => {
+  const mute = createServer();
+  await once(mute.listen(0, '127.0.0.1'), 'listening');
+  const closed = new Promise((resolve) =>
+    mute.once('connection', (socket) =>
+      socket
+        .on('error', () => undefined)
+        .once('close', resolve)
+        .resume(),
+    ),
+  );
+  const address = `/ip4/127.0.0.1/tcp/${(mute.address() as AddressInfo).port}${ws}`;
+  await expect((await start()).connect(address, { timeoutMs: 1_000 })).rejects.toThrow('no answer within');
+  await closed;
+  mute.close();
+});
+
+it.each(['', '/ws'])('needs no relay because it has dialled a neighbour by name (tcp%s)', async (ws) => {
+  const [a, b] = [await start(), await start(`/ip4/127.0.0.1/tcp/0${ws}`)];
+  // Only the resolver knows that this name is the machine's own.
+  const named = socketOf(b).replace('/ip4/127.0.0.1', '/dns4/LocalHost');
+  expect(await a.connect(named, { timeoutMs: 10_000, configured: true })).toBe(b.self);
+  expect(a.addresses()).toHaveLength(1);
+});
+
+it('opens no path of its machine', async () => {
+  await expect((await start()).connect('/unix/no-such-socket', { timeoutMs: 10_000 })).rejects.toMatchObject({
+    data: { undialable: true },
+  });
+});
+
 it('leaves a host alone that has nothing to do with the mesh, whatever names and ports it is given', async () => {
   let dialled = 0;
   const thirdParty = createServer((socket) => {

@@ -1,13 +1,13 @@
 import { generateKeyPair } from '@libp2p/crypto/keys';
-import type { Logger, Upgrader } from '@libp2p/interface';
+import type { Upgrader } from '@libp2p/interface';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
-import { multiaddr } from '@multiformats/multiaddr';
+import { multiaddrConnectionPair } from '@libp2p/utils';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encryptions } from '../../../src/browser/p2p/libp2p/encryption.ts';
-import { SocketConnection } from '../../../src/p2p/libp2p/connection.ts';
-import { MessageSocket } from '../../../src/p2p/libp2p/message-socket.ts';
+import { GuardedConnection } from '../../../src/p2p/libp2p/connection.ts';
 import { judgeNoiseFrames } from '../../../src/p2p/libp2p/noise-frames.ts';
+import { silent } from '../../../src/p2p/libp2p/silent-log.ts';
 
 const frame = (length: number): Buffer => Buffer.concat([Buffer.of(length >> 8, length & 255), Buffer.alloc(length)]);
 
@@ -30,12 +30,6 @@ it('frames are told from empty ones, in whatever pieces they come', () => {
 
 it('a page ends the connection of a peer that sends empty ones', async () => {
   const [encryption] = encryptions();
-  const silent: Logger = Object.assign(() => undefined, {
-    error: () => undefined,
-    trace: () => undefined,
-    enabled: false,
-    newScope: () => silent,
-  });
   const privateKey = await generateKeyPair('Ed25519');
   const upgrader = { getStreamMuxers: () => new Map() } as Partial<Upgrader> as Upgrader;
   const encrypter = encryption?.({
@@ -44,12 +38,10 @@ it('a page ends the connection of a peer that sends empty ones', async () => {
     peerId: peerIdFromPrivateKey(privateKey),
     upgrader,
   });
-  const carrier = { send: () => undefined, pause: () => undefined, resume: () => undefined, end: () => undefined };
-  const socket = new MessageSocket({ ...carrier, cut: () => undefined });
-  const remoteAddr = multiaddr('/ip4/192.0.2.1/tcp/1');
-  const connection = new SocketConnection(socket, { direction: 'inbound', remoteAddr, log: silent });
+  const [theirs, ours] = multiaddrConnectionPair();
+  const connection = new GuardedConnection(ours, undefined);
   const secured = encrypter?.secureInbound(connection);
-  socket.receive(new Uint8Array(2));
+  theirs.send(new Uint8Array(2));
   await expect(secured).rejects.toThrow();
   expect(connection.status).toBe('aborted');
 });

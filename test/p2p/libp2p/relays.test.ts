@@ -168,10 +168,9 @@ function visited() {
       seen.dialled.push(address);
       return Promise.reject(new Error('nobody there'));
     },
-    accept: () => {
-      seen.accepted += 1;
-    },
     onChange: () => undefined,
+  }).onArrival(() => {
+    seen.accepted += 1;
   });
   /** Resolves when the visit is taken or refused. */
   const visit = (peer: NodeId, visitor: NodeId, addresses: readonly string[]): Promise<void> =>

@@ -1,11 +1,12 @@
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
-import { Duplex } from 'node:stream';
+import { connect } from 'node:net';
 import { createServer } from 'node:tls';
 import { generateKeyPair } from '@libp2p/crypto/keys';
-import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface';
+import type { ConnectionEncrypter, MessageStream, MultiaddrConnection } from '@libp2p/interface';
 import { noise } from '@libp2p/noise';
+import { preSharedKey } from '@libp2p/pnet';
 import { generateCertificate } from '@libp2p/tls/utils';
+import { type AbstractMultiaddrConnection, multiaddrConnectionPair } from '@libp2p/utils';
 import { webSockets } from '@libp2p/websockets';
 import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
@@ -16,13 +17,16 @@ import { WebSocket, WebSocketServer } from 'ws';
 import { createIdentity } from '../../../src/base/identity/identity.ts';
 import type { NodeId } from '../../../src/base/identity/node-id.ts';
 import { encodeHelloFrame, type HelloFrame, helloProtocol } from '../../../src/p2p/admission/handshake.ts';
+import { GuardedConnection } from '../../../src/p2p/libp2p/connection.ts';
 import { encrypterOf } from '../../../src/p2p/libp2p/encrypters.ts';
 import { maxHeaderBytes, writeHeader } from '../../../src/p2p/libp2p/frames.ts';
 import { Libp2pNetwork } from '../../../src/p2p/libp2p/network.ts';
 import { keyProof } from '../../../src/p2p/libp2p/network-key.ts';
-import { connectWebSocket, WebSocketAcceptor } from '../../../src/p2p/libp2p/web-socket.ts';
+import { webSocketTransport } from '../../../src/p2p/libp2p/stock-transports.ts';
+import { WebSocketAcceptor } from '../../../src/p2p/libp2p/web-socket-listener.ts';
 import type { NetworkEvents } from '../../../src/p2p/network.ts';
 import { pollUntil } from '../../mesh/poll.ts';
+import { connectionOf, listenerOf, transportOf } from './bare-transport.ts';
 
 const networkKey = '0123456789abcdef'.repeat(4);
 const stops: (() => Promise<unknown>)[] = [];
@@ -54,9 +58,11 @@ type Encryption = (components: NoiseComponents) => ConnectionEncrypter;
 type NoiseComponents = Parameters<ReturnType<typeof noise>>[0];
 
 /** Dials with the parts of libp2p that a page in a browser has, and says the hello. */
-async function visit(address: string, proofTo?: NodeId, encryption: Encryption = noise()) {
+async function visit(address: string, proofTo?: NodeId, encryption: Encryption = noise(), pnetKey?: string) {
+  const psk = new TextEncoder().encode(`/key/swarm/psk/1.0.0/\n/base16/\n${pnetKey}`);
   const page = await createLibp2p({
     transports: [webSockets()],
+    ...(pnetKey !== undefined && { connectionProtector: preSharedKey({ psk }) }),
     connectionEncrypters: [encryption],
     streamMuxers: [yamux()],
     connectionMonitor: { enabled: false },
@@ -126,6 +132,32 @@ describe('a node that listens for WebSockets', () => {
     expect(network.peers()).toEqual([page]);
   });
 
+  it('lets a libp2p node in that uses the network key for pnet, and no other', async () => {
+    const { network, address, refused } = await start({ networkKey });
+    await expect(visit(address, network.self, noise(), 'f'.repeat(64))).rejects.toThrow();
+    await pollUntil(() => refused.some(({ reason }) => reason.startsWith('WRONG_NETWORK_KEY')));
+    const peer = await visit(address, network.self, noise(), networkKey);
+    await pollUntil(() => network.isConnected(peer));
+  });
+
+  it('outlives an invalid frame, and stops although a visitor is silent', async () => {
+    const { network, port } = await start();
+    const stranger = new WebSocket(`ws://127.0.0.1:${port}`);
+    await once(stranger, 'open');
+    stranger.send('x', { mask: false });
+    await once(stranger, 'close');
+    const silent = connect(port, '127.0.0.1');
+    await once(silent, 'connect');
+    const closed = new Promise((resolve) =>
+      silent
+        .on('error', () => undefined)
+        .once('close', resolve)
+        .resume(),
+    );
+    await network.stop();
+    await closed;
+  });
+
   it('is reached through a proxy that speaks TLS', async () => {
     const { network, port } = await start();
     const proxy = createServer(await generateCertificate(await generateKeyPair('Ed25519')), (visitor) => {
@@ -164,21 +196,20 @@ describe('a node that listens for WebSockets', () => {
   });
 
   it('reads a head that arrives in pieces, and the frames right behind it', async () => {
-    const tcp = new Duplex({ read: () => undefined, write: (_data, _encoding, done) => done() });
-    const entering = new WebSocketAcceptor().enter(tcp as Socket);
+    const tcp = multiaddrConnectionPair()[1] as AbstractMultiaddrConnection;
+    const connection = new WebSocketAcceptor().accept(tcp);
     const key = `Sec-WebSocket-Key: ${'A'.repeat(22)}==\r\nSec-WebSocket-Version: 13`;
     for (const one of `GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${key}\r\n\r`) {
-      tcp.push(one);
+      tcp.onData(Buffer.from(one));
     }
     const frame = (byte: number): Buffer => Buffer.of(0x82, 0x81, 0, 0, 0, 0, byte);
-    tcp.push(Buffer.concat([Buffer.from('\n'), frame(1)]));
-    tcp.push(frame(2));
-    const socket = await entering;
+    tcp.onData(Buffer.concat([Buffer.from('\n'), frame(1)]));
+    tcp.onData(frame(2));
     const received: number[] = [];
-    socket.on('data', (data: Buffer) => received.push(...data));
+    connection.addEventListener('message', ({ data }) => received.push(...data.subarray()));
     await pollUntil(() => received.length === 2);
     expect(received).toEqual([1, 2]);
-    socket.destroy();
+    connection.abort(new Error('done'));
   });
 
   it('answers a visitor who wants a page, and cuts off one who sends too much at once, too slowly, or nothing', async () => {
@@ -200,38 +231,66 @@ describe('a node that listens for WebSockets', () => {
   });
 });
 
-describe('a WebSocket', () => {
-  /** Both ends of one. */
-  async function pair() {
-    const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
-    stops.push(async () => server.close());
-    await once(server, 'listening');
-    const { port } = server.address() as { readonly port: number };
-    const accepted = once(server, 'connection') as Promise<[WebSocket]>;
-    const address = multiaddr(`/ip4/127.0.0.1/tcp/${port}/ws`);
-    const socket = await connectWebSocket(address, AbortSignal.timeout(60_000));
-    stops.push(async () => socket.destroy());
-    const [peer] = await accepted;
-    return { socket: socket.resume(), peer };
-  }
+/** Both ends of a WebSocket that a node has dialled. */
+async function dialled() {
+  const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
+  stops.push(async () => server.close());
+  await once(server, 'listening');
+  const accepted = once(server, 'connection') as Promise<[WebSocket]>;
+  const raw = await connectionOf(transportOf(webSocketTransport), (server.address() as { readonly port: number }).port);
+  return { connection: guarded(raw), peer: (await accepted)[0] };
+}
 
+/** Both ends of a WebSocket that a node has accepted. */
+async function accepted() {
+  const { listener, port, first } = await listenerOf(transportOf(webSocketTransport));
+  stops.push(() => listener.close());
+  const peer = new WebSocket(`ws://127.0.0.1:${port}`);
+  await once(peer, 'open');
+  return { connection: guarded(await first), peer };
+}
+
+function guarded(raw: MultiaddrConnection): GuardedConnection {
+  const connection = new GuardedConnection(raw, undefined);
+  stops.push(async () => connection.abort(new Error('done')));
+  return connection;
+}
+
+describe.each([
+  ['dialled', dialled, 200_000],
+  ['accepted', accepted, 100],
+])('a WebSocket that a node has %s', (_, pair, flood) => {
   it.each<[string, (peer: WebSocket) => void]>([
     ['a message in many fragments', (peer) => peer.send('x', { fin: false, binary: true })],
     ['empty messages', (peer) => peer.send('', { binary: true })],
     ['answers to pings that nobody sent', (peer) => peer.pong()],
-  ])('ends when the peer sends %s', async (_, send) => {
-    const { socket, peer } = await pair();
-    for (let sent = 0; sent < 100; sent++) send(peer);
-    await pollUntil(() => socket.destroyed);
+  ])('ends when the peer sends %s', { tags: flood > 100 ? ['large'] : [] }, async (_, send) => {
+    const { connection, peer } = await pair();
+    peer.on('error', () => undefined);
+    for (let sent = 0; sent < flood; sent++) send(peer);
+    await pollUntil(() => connection.status !== 'open');
+  });
+
+  it('ends when a message is too long, before it is whole', async () => {
+    const { connection, peer } = await pair();
+    peer.on('error', () => undefined).send(new Uint8Array(1_000_000), { fin: false });
+    await pollUntil(() => connection.status === 'aborted');
   });
 
   it('counts what has come of a message that is not whole', async () => {
-    const { socket, peer } = await pair();
+    const { connection, peer } = await pair();
     peer.send(new Uint8Array(10_000), { fin: false });
-    await pollUntil(() => socket.bytesRead > 10_000);
+    await pollUntil(() => connection.progress > 10_000);
     for (let sent = 0; sent < 1_000; sent++) peer.send(new Uint8Array(30));
     peer.send('end');
-    await pollUntil(() => socket.bytesRead > 40_000);
-    expect(socket.destroyed).toBe(false);
+    await pollUntil(() => connection.progress > 40_000);
+    expect(connection.status).toBe('open');
+  });
+
+  it('is gone when its connection is aborted', async () => {
+    const { connection, peer } = await pair();
+    const closed = new Promise((resolve) => peer.on('error', () => undefined).once('close', resolve));
+    connection.abort(new Error('aborted'));
+    await closed;
   });
 });
