@@ -241,13 +241,18 @@ function runMember(node: string, file: string): void {
 }
 writeFileSync(join(folder, 'member.mjs'), member);
 
+/** What esbuild needs to put a CommonJS package, such as ws, into an ES module. */
+const [, requireInModules = ''] =
+  /--banner:js="(.*)"/.exec(readFileSync(join(root, 'docs/dependencies.md'), 'utf8')) ?? [];
+
 step('runs as one bundled file, and knows its own version there', () => {
   for (const [format, suffix] of [
     ['esm', 'mjs'],
     ['cjs', 'cjs'],
   ] as const) {
     const outfile = join(folder, 'bundle', `app.${suffix}`);
-    buildSync({ entryPoints: [join(folder, 'member.mjs')], bundle: true, platform: 'node', format, outfile });
+    const banner = { js: format === 'esm' ? requireInModules : '' };
+    buildSync({ entryPoints: [join(folder, 'member.mjs')], bundle: true, platform: 'node', format, outfile, banner });
     runMember(process.execPath, outfile);
   }
 });

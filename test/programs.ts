@@ -1,6 +1,6 @@
 /**
  * Chooses the code that tests run in other processes. `npm test` builds the package first, and the processes run that
- * build: it is what users get, and it starts in a third of the time. In any other run they use the sources, so that a
+ * build: it is what users get, and it starts sooner. In any other run they use the sources, so that a
  * test never sees a stale build.
  */
 import { join } from 'node:path';

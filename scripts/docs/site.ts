@@ -62,7 +62,7 @@ for (const record of readdirSync(records).filter((name) => /^\d/.test(name)))
 
 const app = await Application.bootstrap({
   name: 'Quorate',
-  entryPoints: ['index', 'admin', 'certificates', 'testing', 'conformance'].map((name) => join(root, `src/${name}.ts`)),
+  entryPoints: [join(root, 'src/*.ts')],
   tsconfig: join(root, 'tsconfig.build.json'),
   readme: join(root, 'README.md'),
   projectDocuments: [...kinds.keys()],
