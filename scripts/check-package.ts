@@ -132,6 +132,16 @@ step(`uses the application's ${shared.map((one) => one.join(' ')).join(' and ')}
   }
   // Yjs complains if it is loaded twice.
   expectOutput('', withMesh(`await import('yjs');`));
+  const metrics = `const { spawn } = require('node:child_process');
+  const flags = ['--listen', '127.0.0.1:0', '--metrics', '127.0.0.1:0'];
+  const node = spawn('node', ['node_modules/.bin/quorate', 'up', '--mesh', 'metrics', ...flags]);
+  require('node:readline').createInterface(node.stdout).on('line', async (line) => {
+    const [url] = /http:\\S+\\/metrics/.exec(line) ?? [];
+    if (url === undefined) return;
+    console.log((await (await fetch(url)).text()).includes('quorate_members'));
+    node.kill();
+  });`;
+  expectOutput('true\n', ['--eval', metrics]);
 });
 
 step('`quorate mcp` tells a coding agent its tools', () => {
@@ -356,4 +366,6 @@ step('installs from git with the files of the tarball, and import, command and t
 step(`installs from git globally${oldNode === undefined ? '' : `, also if npm runs on Node.js ${tooOld}`}`, () => {
   const home = installFromGit(oldNode ?? process.execPath, '--global');
   expectAsPacked(join(home, 'lib', 'node_modules', 'quorate'), join(home, 'bin', 'quorate'));
+  run('npm', ['ls', '--global', '--all', '--prefix', home], home); // Fails if a package is missing.
+  runReadme(join(home, 'lib'));
 });

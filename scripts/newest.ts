@@ -20,7 +20,9 @@ try {
   cpSync(root, copy, { recursive: true, filter: (path) => !leftOut.includes(basename(path)) });
   if (process.argv.includes('--lowest')) {
     const lowest = Object.entries(manifest.dependencies).map(([name, range]) => [name, range.replace(/^[~^]/, '')]);
-    const pinned = { ...manifest, dependencies: Object.fromEntries(lowest) };
+    // The SDK that the tests use needs the newest API. `npm run check:package` has the lowest.
+    const dependencies = { ...Object.fromEntries(lowest), '@opentelemetry/api': '1' };
+    const pinned = { ...manifest, dependencies };
     writeFileSync(join(copy, 'package.json'), `${JSON.stringify(pinned, null, 2)}\n`);
   }
   npm('install', '--no-audit', '--no-fund');
