@@ -5,6 +5,7 @@ import type { Room } from '../protocols/coordination/storage/quota-declaration.t
 import type { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import type { FeedJournal } from '../protocols/replication/feed-journal.ts';
 import type { DiskRoom } from '../storage/disk-room.ts';
+import type { OpenDocuments } from '../storage/document-records.ts';
 import type { ValidatorFiles } from './files/validator-files.ts';
 
 /** The environment of a member: this machine (`real-host.ts`), or a simulated one. */
@@ -22,6 +23,8 @@ export interface Host {
   readonly journal?: FeedJournal | undefined;
   /** Opens the store for the states of agents that the feeds name by reference. Default: one in memory. */
   readonly openStates?: OpenStates | undefined;
+  /** Opens the store for shared documents. Default: one in memory. */
+  readonly openDocuments?: OpenDocuments | undefined;
   /** Checks the disk that holds the journal. */
   readonly lookAtDisk?: (() => Promise<DiskRoom>) | undefined;
   /** Measures the room of a validator here. Undefined in a simulation, where the first quota stays. */

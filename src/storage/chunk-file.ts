@@ -198,12 +198,14 @@ class Reader implements ChunkView {
 /** SQLite's result codes. `error` is what a missing table or column gives. */
 const results = { error: 1, readOnly: 8, io: 10, corrupt: 11, full: 13, cannotOpen: 14, notADatabase: 26 };
 
+const resultOf = (error: unknown): number => Number((error as { readonly errcode?: number }).errcode) & 0xff;
+
+export const isDamageInSqlite = (error: unknown): boolean =>
+  [results.error, results.corrupt, results.notADatabase].includes(resultOf(error));
+
 function explain(path: string, error: unknown): QuorateError {
-  switch (Number((error as { readonly errcode?: number }).errcode) & 0xff) {
-    case results.error:
-    case results.corrupt:
-    case results.notADatabase:
-      return damaged(path, error);
+  if (isDamageInSqlite(error)) return damaged(path, error);
+  switch (resultOf(error)) {
     case results.full:
       return unusable(path, Object.assign(new Error(messageOf(error), { cause: error }), { code: 'ENOSPC' }));
     case results.readOnly:

@@ -261,6 +261,7 @@ class Simulation implements SimulatedMesh {
       meshFiles,
       journal,
       openStates: async () => files.states,
+      openDocuments: async () => files.documents,
       verifier: this.#verifier,
       defer: queueMicrotask,
     };
@@ -311,13 +312,14 @@ function delayOf(rng: Rng, { minMs, maxMs }: Latency, loss: number): number {
   return delayMs;
 }
 
-/** The storage of a simulated node: its validator's log and stores, and its feed journal. */
+/** The storage of a simulated node: its validator's log and stores, its feed journal and its documents. */
 class SimulatedDisk implements ValidatorFiles {
   readonly #clock: Pick<Clock, 'wallNow'>;
   readonly #log: MemoryFiles;
   #stores = new MemoryStores();
   readonly feeds: MemoryFiles;
   readonly states = new MemoryChunkStore();
+  readonly documents = new MemoryChunkStore();
   #group: Uint8Array | undefined;
   #beganAt: number | undefined;
   readonly memory: ValidatorFiles['memory'] = {
@@ -349,8 +351,10 @@ class SimulatedDisk implements ValidatorFiles {
   copy(): SimulatedDisk {
     const copy = new SimulatedDisk(this.#clock, this.#log.copy(), this.feeds.copy());
     copy.#stores = this.#stores.copy();
-    for (const name of this.states.names('', Number.POSITIVE_INFINITY))
-      copy.states.put(name, this.states.get(name) as Uint8Array);
+    for (const store of ['states', 'documents'] as const) {
+      for (const name of this[store].names('', Number.POSITIVE_INFINITY))
+        copy[store].put(name, this[store].get(name) as Uint8Array);
+    }
     copy.#group = this.#group;
     copy.#beganAt = this.#beganAt;
     return copy;

@@ -8,7 +8,6 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
-import { statesName } from '../../agents/states/own-store.ts';
 import { checkCall, oneOf } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
@@ -24,13 +23,13 @@ import { ensureNodeKey } from '../files/node-key.ts';
 import { memoryFile } from '../files/validator-files.ts';
 import { encodeBackup, openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
-import { groupInFiles, isKept, isOfValidator, keyName, type NodeData, type NodeFiles } from './node-data.ts';
+import { groupInFiles, isKept, isOfValidator, keyName, type NodeData, type NodeFiles, ownStores } from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
 import { checkCopiedRows, logsIn } from './stored-rows.ts';
 
 export interface BackupOptions {
   /**
-   * Lets the backup go on without the large values or saved states that the node lacks or cannot read, and is told of
+   * Lets the backup go on without the large values, saved states or documents that the node lacks or cannot read, and is told of
    * them. Default: the backup fails.
    */
   readonly onLoss?: (what: string) => void;
@@ -143,7 +142,7 @@ export async function restoreDataDir(
 /** Comes before all other files, so that a damaged backup leaves nothing behind. */
 async function restoreStores(file: string, data: NodeData, dataDir: string, isNew: boolean): Promise<void> {
   const logs = isNew ? [] : logsIn(data.files);
-  const names = [statesName, ...logs.flatMap(({ rows, values }) => [rows, values])];
+  const names = [...ownStores, ...logs.flatMap(({ rows, values }) => [rows, values])];
   await using stores = new NewStores();
   await stores.fill(data, new Map(names.map((name) => [name, join(dataDir, name)])));
   for (const { rows, root, isCurrent } of logs) {

@@ -3,6 +3,7 @@ import { statesName } from '../../agents/states/own-store.ts';
 import { decodeDefinition, type GroupDefinition } from '../../protocols/coordination/group/definition.ts';
 import { feedsName } from '../../protocols/replication/feed-journal.ts';
 import { hashOf } from '../../storage/chunk-store.ts';
+import { documentsName } from '../../storage/document-records.ts';
 import { memoryFile } from '../files/validator-files.ts';
 
 /** Files by their names in the data directory. */
@@ -33,8 +34,10 @@ export const isKept = (name: string): boolean =>
 const isGroup = (name: string): boolean => [memoryFile, `mesh/${memoryFile}`].includes(name);
 export const isOfValidator = (name: string): boolean =>
   /^(mesh\/)?validator(-[0-9a-f]{16})?\/(started|volatile|pbft\.log)$/.test(name);
+/** The stores that every node may have, validator or not. */
+export const ownStores: readonly string[] = [statesName, documentsName];
 export const isStore = (name: string): boolean =>
-  name === statesName || /^(mesh\/)?validator(-[0-9a-f]{16})?\/(rows|values)\.db$/.test(name);
+  ownStores.includes(name) || /^(mesh\/)?validator(-[0-9a-f]{16})?\/(rows|values)\.db$/.test(name);
 
 /** Stores also have records whose names are not hashes, such as counts. Those have only a checksum. */
 export const matchesName = ([name, bytes]: StoredRecord): boolean =>

@@ -6,7 +6,6 @@
  */
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { statesName } from '../../agents/states/own-store.ts';
 import { realClock } from '../../base/runtime/clock.ts';
 import { graceMs } from '../../protocols/coordination/values/group-values.ts';
 import { groupOfLog, readLog } from '../../protocols/pbft/driver/log-frames.ts';
@@ -16,13 +15,22 @@ import { type ChunkView, isDamage } from '../../storage/chunk-store.ts';
 import { namesInDataDir } from '../../storage/data-dir.ts';
 import { pagesOf } from '../../storage/tree/stored-pages.ts';
 import { unusable } from '../../storage/whole-file.ts';
-import { isKept, keyName, matchesName, type NodeData, type RecordBatch, type StoredRecord, wait } from './node-data.ts';
+import {
+  isKept,
+  keyName,
+  matchesName,
+  type NodeData,
+  ownStores,
+  type RecordBatch,
+  type StoredRecord,
+  wait,
+} from './node-data.ts';
 import { countUnfetchedValues, type StoredLog, storedLog, storesOf } from './stored-rows.ts';
 
 export interface ReadOptions {
   /** For a recovery, the node is stopped, and only the stores of its present groups are read. */
   readonly purpose: 'backup' | 'recovery';
-  /** Called for large values and saved states that are left out. It may throw. Damaged rows always fail. */
+  /** Called for large values, saved states and documents that are left out. It may throw. Damaged rows always fail. */
   readonly onLoss: (what: string) => void;
 }
 
@@ -65,7 +73,7 @@ class DirectoryReader {
     const names = all.filter(isKept);
     if (!names.includes(keyName)) throw new Error('no node has run there. Choose the directory of a node');
     for (const name of names) if (!name.endsWith(logName)) this.files[name] = await readFile(this.#pathOf(name));
-    if (this.#options.purpose === 'backup') await this.#viewUnlessDamaged(statesName);
+    if (this.#options.purpose === 'backup') for (const store of ownStores) await this.#viewUnlessDamaged(store);
     for (const name of names) if (name.endsWith(logName)) this.#logs.push(await this.#openLog(name, all));
   }
 

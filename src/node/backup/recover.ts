@@ -2,7 +2,6 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
-import { statesName } from '../../agents/states/own-store.ts';
 import { checkCall } from '../../base/checks/arguments.ts';
 import { isQuorateError, messageOf, QuorateError } from '../../base/errors.ts';
 import { createIdentity, type Identity } from '../../base/identity/identity.ts';
@@ -31,7 +30,7 @@ import { createReducers } from '../wiring/machine.ts';
 import type { RestoredNode } from './backup.ts';
 import { openBackup } from './backup-file.ts';
 import { NewStores } from './new-stores.ts';
-import { groupInFiles, type NodeData, type NodeFiles } from './node-data.ts';
+import { groupInFiles, type NodeData, type NodeFiles, ownStores } from './node-data.ts';
 import { openDirectory } from './read-directory.ts';
 import { checkCopiedRows, countMissingValues, logsIn, type StoredLog } from './stored-rows.ts';
 
@@ -139,7 +138,7 @@ async function recoverGroups(data: NodeData, plan: Plan): Promise<RecoveredGroup
     return former === undefined || log === undefined ? [] : [{ folder, former, log }];
   });
   if (groups.length === 0) throw noValidator(backup ?? dataDir);
-  const paths = new Map(backup === undefined ? [] : [[statesName, join(dataDir, statesName)]]);
+  const paths = new Map(backup === undefined ? [] : ownStores.map((name) => [name, join(dataDir, name)]));
   for (const { folder, former, log } of groups) {
     const next = defineGroup(former.name, [founder.id], 0);
     for (const name of ['rows', 'values'] as const)

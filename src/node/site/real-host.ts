@@ -12,6 +12,7 @@ import { lookAtDisk } from '../../storage/disk-room.ts';
 import { loadOrCreateIdentity, nextEpoch } from '../../storage/key-file.ts';
 import { openLogFiles } from '../../storage/log-files.ts';
 import { areChunksInMemory, memoryBytes } from '../../storage/memory-room.ts';
+import { documentsIn } from '../files/document-file.ts';
 import { migrateFiles } from '../files/format-1/load.ts';
 import { ofWholeMesh, validatorFiles } from '../files/validator-files.ts';
 import type { Host } from '../host.ts';
@@ -46,6 +47,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host
     files: validatorFiles(dataDir, coordination.durable),
     journal: await openJournal(assembly),
     openStates: statesIn(assembly),
+    openDocuments: documentsIn(dataDir, options.logger),
     lookAtDisk: dataDir === undefined ? undefined : () => lookAtDisk(dataDir),
     room: () => roomIn(coordination.durable ? dataDir : undefined),
     ...(isHybrid && { meshFiles: validatorFiles(ofMesh, coordination.durable) }),

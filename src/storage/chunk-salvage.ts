@@ -1,0 +1,75 @@
+/** Rescues the records of a damaged chunk file, for content that may exist nowhere else. */
+import { link, rename, rm, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { crc32 } from 'node:zlib';
+import { isDamageInSqlite, openChunkFile, removeChunkFile } from './chunk-file.ts';
+import { sqlite } from './sqlite.ts';
+import { ifThere, syncDirectory, unusable } from './whole-file.ts';
+
+type Row = Readonly<Record<string, unknown>>;
+
+const maxQueuedBytes = 4 << 20;
+
+/**
+ * Replaces the file of a closed store with a new one that has each record that can be read and matches its checksum.
+ * The damaged file is kept as `aside`. Throws `DATA_DIR_UNUSABLE`.
+ */
+export async function salvageChunkFile(file: string, aside: string): Promise<void> {
+  const rescued = `${file}.rescued`;
+  try {
+    await removeChunkFile(rescued);
+    await copyReadable(file, rescued);
+    await removeChunkFile(aside);
+    for (const end of ['', '-wal']) await ifThere(link(file + end, aside + end));
+    if ((await ifThere(stat(rescued))) === undefined) return await removeChunkFile(file);
+    // SQLite would apply the old log to the new file.
+    for (const end of ['-wal', '-shm']) await rm(file + end, { force: true });
+    await syncDirectory(dirname(file));
+    await rename(rescued, file);
+    await syncDirectory(dirname(file));
+  } catch (error) {
+    throw unusable(file, error);
+  } finally {
+    await removeChunkFile(rescued);
+  }
+}
+
+async function copyReadable(file: string, to: string): Promise<void> {
+  const database = new (sqlite().DatabaseSync)(file, { readOnly: true });
+  const store = await openChunkFile(to);
+  try {
+    for (const { name, sum, bytes } of readableRows(database)) {
+      if (typeof name !== 'string' || !(bytes instanceof Uint8Array) || crc32(bytes) !== sum) continue;
+      store.put(name, bytes);
+      if (store.queuedBytes > maxQueuedBytes) await store.flush();
+    }
+    await store.flush();
+  } finally {
+    database.close();
+    await store.close();
+  }
+}
+
+/** A scan ends at the first damaged page. So this goes by the index, and scans the table only if that is damaged. */
+function* readableRows(database: DatabaseSync): Generator<Row> {
+  const statements = new Map<string, StatementSync>();
+  let isDamaged = false;
+  function* rows(query: string, ...values: string[]): Generator<Row> {
+    try {
+      const statement = statements.get(query) ?? database.prepare(query);
+      statements.set(query, statement);
+      yield* statement.iterate(...values);
+    } catch (error) {
+      if (!isDamageInSqlite(error)) throw error;
+      isDamaged = true;
+    }
+  }
+  // Without this, SQLite reads nothing of a file that is shorter than its header says.
+  yield* rows('PRAGMA writable_schema = ON');
+  const names = [...rows('SELECT name FROM chunks ORDER BY name')];
+  const isIndexDamaged = isDamaged;
+  for (const { name } of names) yield* rows('SELECT name, sum, bytes FROM chunks WHERE name = ?', String(name));
+  if (!isIndexDamaged) return;
+  for (const order of ['ASC', 'DESC']) yield* rows(`SELECT name, sum, bytes FROM chunks ORDER BY rowid ${order}`);
+}
