@@ -31,7 +31,7 @@ export class Endpoint<Node extends ConnectedNode = ConnectedNode> {
   forgotten = false;
   /** The number of deliveries that have arrived here. See `Network.progress`. */
   arrived = 0;
-  pongWaiters: (() => void)[] = [];
+  pongWaiters: ((answered: boolean) => void)[] = [];
   readonly #world: Medium<Node>;
   readonly #ordered: (() => void)[] = [];
   #lastArrival = 0;
@@ -147,7 +147,7 @@ export function admissionOf(endpoint: Endpoint, mine: Hello, events: AdmissionEv
       endpoint.byeReceived = true;
     },
     onPong: () => {
-      for (const answered of endpoint.pongWaiters.splice(0)) answered();
+      for (const waiter of endpoint.pongWaiters.splice(0)) waiter(true);
     },
     onViolation: (reason) => {
       throw new Error(`A simulated node broke the hello protocol: ${reason}`);

@@ -218,16 +218,18 @@ export class SimulatedNetwork implements Network {
       return;
     }
     this.#endpoints.add(endpoint);
+    let rival: Endpoint | undefined;
     endpoint.admission = admissionOf(endpoint, this.#hello, {
       denial: () => this.#denial(endpoint.peer),
       rival: () => {
-        const instance = this.#liveEndpoint(endpoint.peer)?.instance;
+        rival = this.#liveEndpoint(endpoint.peer);
+        const instance = rival?.instance;
         // Two connections between the same two processes are harmless here, so both stay.
         return instance === undefined ? undefined : { instance, admitted: true, preferred: 'this' };
       },
-      probeRival: () => this.#probe(this.#liveEndpoint(endpoint.peer)),
+      probeRival: () => this.#probe(rival),
       dropRival: () => {
-        for (const old of this.#endpointsOf(endpoint.peer)) if (old !== endpoint) this.#reset(old);
+        if (rival?.alive === true) this.#reset(rival);
       },
       onAdmitted: () => {
         if (outcome?.signal.aborted === true) return this.#closeConnection(endpoint);
@@ -255,8 +257,8 @@ export class SimulatedNetwork implements Network {
 
   async #probe(endpoint: Endpoint | undefined): Promise<boolean> {
     if (endpoint === undefined) return false;
-    const pong = Promise.withResolvers<true>();
-    endpoint.pongWaiters.push(() => pong.resolve(true));
+    const pong = Promise.withResolvers<boolean>();
+    endpoint.pongWaiters.push(pong.resolve);
     endpoint.transmit(() => endpoint.other.admission.receive({ type: 'ping' }));
     return (await within(this.clock, probeTimeoutMs, pong.promise)) === true;
   }
@@ -337,6 +339,7 @@ export class SimulatedNetwork implements Network {
       ? undefined
       : new QuorateError('PEER_UNREACHABLE', `The connection to ${peer} was lost.`, { peer });
     for (const channel of [...endpoint.channels]) channel.ended(error);
+    for (const waiter of endpoint.pongWaiters.splice(0)) waiter(false);
     if (endpoint.admission?.admitted === true && !this.isConnected(peer)) {
       this.#events.emit('peer:disconnected', { peer, graceful });
     }

@@ -68,10 +68,7 @@ async function race(seed: number, kills: boolean) {
       } else {
         const host = at(3 + rng.below(2));
         if (kills) mesh.crash(host);
-        const again = await mesh.restart(host);
-        // The first connections of a node that has just started may still be replaced.
-        if (!kills) await mesh.advance(2_000);
-        define(again);
+        define(await mesh.restart(host));
       }
     }
   };
@@ -95,7 +92,7 @@ async function race(seed: number, kills: boolean) {
   for (const node of mesh.nodes) expect([node.registry.count(), node.agents.list()]).toEqual([0, []]);
 }
 
-it.each(seeds(6))('every message is handled once and in order (seed %i)', (seed) => race(seed, false));
+it.each(seeds(6, [19]))('every message is handled once and in order (seed %i)', (seed) => race(seed, false));
 
 it.each(seeds(6))('when hosts are killed, every answered call counts once and in order (seed %i)', (seed) =>
   race(seed, true),
