@@ -41,6 +41,7 @@ const internals = layers('crdt', 'p2p', 'protocols', 'agents', 'node');
 
 /** The parts of `src/protocols`, in the order of the map in ARCHITECTURE.md. A part may use its row and those below. */
 const rows = [
+  ['documents'],
   ['variables'],
   ['infrastructure'],
   ['coordination'],

@@ -171,6 +171,13 @@ export type {
 } from './protocols/coordination/primitives/tasks/tasks.ts';
 export type { StorageUsage, StorageUser } from './protocols/coordination/storage/usage.ts';
 export type {
+  DocumentInfo,
+  DocumentSyncOptions,
+  Documents,
+  OpenDocumentOptions,
+  SharedDocument,
+} from './protocols/documents/documents.ts';
+export type {
   BreakerChange,
   BreakerOptions,
   BreakerState,

@@ -22,6 +22,8 @@ import type { FormerFeed } from '../crdt/feeds/feed-file.ts';
 import type { StoreName } from '../crdt/feeds/feeds.ts';
 import type { CoordinationTools } from '../protocols/coordination/client/tools.ts';
 import type { CoordinationParts } from '../protocols/coordination/primitives.ts';
+import { MeshDocuments } from '../protocols/documents/mesh-documents.ts';
+import type { Member as DocumentsMember } from '../protocols/documents/parts.ts';
 import type { MemberInfo, Membership } from '../protocols/membership/membership.ts';
 import type { LocalMessaging, LocalMessagingOptions } from '../protocols/messaging/local.ts';
 import type { ExclusiveNames } from '../protocols/registry/exclusive-names.ts';
@@ -46,6 +48,8 @@ export interface Platform<Custom> {
   };
   registry(parts: RegistryDependencies<Custom>): LocalRegistry<Custom>;
   stores(): SharedStores;
+  /** Creates the documents with this node's disk and network, if it has them. */
+  documents(make: (member: DocumentsMember | undefined) => MeshDocuments): MeshDocuments;
   messaging(parts: LocalMessagingOptions): LocalMessaging;
   coordination(locate: Locate): PlatformCoordination;
   /** Resolves when this node has joined the mesh. All parts that handle remote messages exist before it is called. */
@@ -128,6 +132,8 @@ export async function assemble<Custom>(
     flush: () => void settled().catch(() => undefined), // The health checks report a full disk.
     onError: of('outbox').onError,
   });
+  // Stopped after messaging, because running calls may still edit documents.
+  const documents = documentsOver(of('documents'), platform, stores.entries);
   const messaging: LocalMessaging = platform.messaging({
     self,
     registry: agents,
@@ -142,6 +148,7 @@ export async function assemble<Custom>(
   lifecycle.add('messaging', () => drainAndStop(messaging, clock));
   const coordination: PlatformCoordination = platform.coordination((agent) => agents.lookup(agent));
   lifecycle.add('coordination', () => coordination.stop());
+  await documents.start();
   await platform.join();
 
   const variables = variablesOver(of('variables'), {
@@ -241,10 +248,22 @@ export async function assemble<Custom>(
     schedules: new MeshSchedules(coordination.tools),
     streams,
     outbox,
+    documents,
     variables: variables.variables,
     infrastructure,
     refused: () => ({ ...report.refused(), 'infrastructure: malformed entry': stores.entries.malformed }),
   };
+}
+
+function documentsOver<Custom>(
+  { options, clock, rng, lifecycle, onError }: Assembly<Custom>,
+  platform: Platform<Custom>,
+  entries: SharedEntries,
+): MeshDocuments {
+  const { logger } = options;
+  const documents = platform.documents((member) => new MeshDocuments({ entries, clock, rng, logger, onError, member }));
+  lifecycle.add('documents', () => documents.stop());
+  return documents;
 }
 
 function streamsOver<Custom>(

@@ -22,6 +22,7 @@ import { tooOld, version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
 import { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
+import type { Documents } from '../protocols/documents/documents.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Member, MemberState, Members } from '../protocols/membership/membership.ts';
 import type {
@@ -97,6 +98,14 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    * await mesh.outbox.cast('head-office', { sold: 3 });
    */
   readonly outbox: Outbox;
+  /**
+   * Yjs documents that agents, devices and pages edit together, also offline.
+   *
+   * @example
+   * await using plan = await mesh.documents.open('plan');
+   * plan.getText('body').insert(0, 'Ship on Friday');
+   */
+  readonly documents: Documents;
   /**
    * Shares settings among nodes, such as a temperature, a batch size or a model. Each node may contribute a value.
    *
@@ -321,6 +330,10 @@ class Node<Custom> implements Mesh<Custom> {
     return this.#running.outbox;
   }
 
+  get documents(): Documents {
+    return this.#running.documents;
+  }
+
   get variables(): Variables {
     return this.#running.variables;
   }
@@ -428,6 +441,7 @@ class Node<Custom> implements Mesh<Custom> {
         isPinned: this.#options.coordination.group !== undefined,
         agentsStuck: this.#running.agentsStuck(),
         agentsHeld: this.#running.agentsHeld(),
+        documents: this.#running.documents.problems(),
         failing: this.#faultBoundary.failing(),
         isolation: this.#options.bootstrap.length === 0 ? undefined : isolation(),
         nameOf: (node) => membership.nameOf(node),

@@ -18,6 +18,7 @@ import type { Lifecycle } from '../base/runtime/lifecycle.ts';
 import { Deadline } from '../base/runtime/waiting.ts';
 import type { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
+import type { Documents } from '../protocols/documents/documents.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Alert } from '../protocols/infrastructure/monitor/monitor.ts';
@@ -116,6 +117,8 @@ export interface MeshParts<Custom> {
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly outbox: Outbox;
+  /** `problems` says why documents cannot be saved or shared now. */
+  readonly documents: Documents & { problems(): readonly string[] };
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;
   addresses(): readonly string[];

@@ -19,6 +19,7 @@ import type { ResolvedOptions } from '../node/options.ts';
 import type { SimulatedNetwork } from '../p2p/simulated/network.ts';
 import { SimulatedWorld } from '../p2p/simulated/world.ts';
 import type { GroupDefinition } from '../protocols/coordination/group/definition.ts';
+import { loadProvider } from '../protocols/documents/mesh-documents.ts';
 import { SignatureVerifier } from '../protocols/pbft/driver/verifier.ts';
 import { openLog, type WriteAheadLog } from '../protocols/pbft/driver/write-ahead-log.ts';
 import { FeedJournal } from '../protocols/replication/feed-journal.ts';
@@ -90,7 +91,7 @@ export async function simulateMesh<const Nodes extends SimulationOptions['nodes'
 
 /** Starts a simulation whose options are already checked. */
 export async function startSimulation(options: ResolvedSimulation): Promise<SimulatedMesh> {
-  await loadCron();
+  await Promise.all([loadCron(), loadProvider()]);
   const simulation = new Simulation(options);
   try {
     await simulation.start();

@@ -35,6 +35,7 @@ export const logParts = [
   'agents',
   'variables',
   'infrastructure',
+  'documents',
 ] as const;
 export type LogPart = (typeof logParts)[number];
 /** One level for all parts, or a level per part. `rest` applies to the unlisted parts, and defaults to `warn`. */

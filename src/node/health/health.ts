@@ -31,6 +31,8 @@ export interface HealthFacts {
   /** Why agents cannot run here yet. */
   readonly agentsHeld?: string | undefined;
   readonly agentsStuck?: StuckAgents | undefined;
+  /** Why documents cannot be saved or shared. */
+  readonly documents?: readonly string[];
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
   readonly isolation: string | undefined;
@@ -46,7 +48,7 @@ const lookMs = 1_000;
 const beginsAfterMs = 3_000;
 const endsAfterMs = 5_000;
 /** The checks whose findings are reported at once. */
-const neverTransient = /^(zone )?(stopping|storage|retention)$/;
+const neverTransient = /^(zone )?(stopping|storage|retention|documents)$/;
 /** The number of recent timers whose median lateness is checked. */
 const looks = 5;
 /** A disk that misses this many checks has stalled. The feed journal allows a write the same time. */
@@ -98,6 +100,7 @@ export function* symptoms(
     const found = count === 1 ? 'an agent cannot start' : `${count} agents cannot start`;
     yield warn('agents', found, printable(`Agent '${id}' does not run: ${why}`));
   }
+  yield* ofDocuments(facts.documents ?? []);
   for (const part of facts.failing) yield ofPart(part);
   if (isolation !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
@@ -105,6 +108,12 @@ export function* symptoms(
     const decides = lost === undefined && coordination.quorum > 0;
     yield (decides ? warn : unready)('link', isolation, advice);
   }
+}
+
+function* ofDocuments([first, ...more]: readonly string[]): Generator<Finding> {
+  if (first === undefined) return;
+  const found = `documents cannot be saved or shared${more.length > 0 ? `, for ${more.length + 1} reasons` : ''}`;
+  yield fail('documents', found, printable(first));
 }
 
 function ofPart({ part, failures, error }: FailingPart): Finding {

@@ -16,6 +16,8 @@ import { FeedStore } from '../../crdt/feeds/feed-store.ts';
 import type { StoreName } from '../../crdt/feeds/feeds.ts';
 import { misbehaviourBanMs, Reputation } from '../../p2p/limits/reputation.ts';
 import type { Network } from '../../p2p/network.ts';
+import type { MeshDocuments } from '../../protocols/documents/mesh-documents.ts';
+import type { Member as DocumentsMember } from '../../protocols/documents/parts.ts';
 import { answerCheckups } from '../../protocols/membership/checkup.ts';
 import { formerMembers } from '../../protocols/membership/entries.ts';
 import { holdsAll, zoneOnlyRole } from '../../protocols/membership/membership.ts';
@@ -37,6 +39,7 @@ import { feedStatus, peerStatus, RefusalCounts } from '../health/status.ts';
 import type { Host } from '../host.ts';
 import { type Assembly, partOf } from '../parts.ts';
 import type { Locate } from '../wiring/coordination-tools.ts';
+import { documentsMember } from '../wiring/documents.ts';
 import { sourceChoice } from '../wiring/zone-only.ts';
 import { clusterCoordination } from './coordination.ts';
 import { Departures } from './departures.ts';
@@ -64,11 +67,14 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
   readonly #replication: Replication;
   readonly #departures: Departures;
   readonly #isolation: IsolationMonitor;
+  /** Resolves when this node has joined, or has found that it is alone. */
+  #joined = Promise.resolve();
   // Created later, by the methods of the same names.
   #registry!: ClusterRegistry<Custom>;
   #finds: Finds | undefined;
   #stores!: MemberStores;
   #resumption: MeshResumption | undefined;
+  #documents!: MeshDocuments;
   #messaging!: ClusterMessaging;
   #coordination!: ClusterCoordination;
 
@@ -128,7 +134,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
         ...this.#coordination.neededPeers(),
         ...(this.states.peers?.peers() ?? []),
       ],
-      busyPeers: () => this.#messaging.busyPeers(),
+      busyPeers: () => [...this.#messaging.busyPeers(), ...this.#documents.peers()],
       onMisbehaviour: (peer, reason) => this.#misbehaved(peer, reason),
     });
     this.membership = membership;
@@ -242,6 +248,16 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     return this.#resumption;
   }
 
+  documents(make: (member: DocumentsMember) => MeshDocuments): MeshDocuments {
+    this.#documents = make(
+      documentsMember(partOf(this.#assembly, 'documents'), this.#host, this.membership, {
+        joined: () => this.#joined,
+        onMisbehaviour: (peer, reason) => this.#misbehaved(peer, `documents: ${reason}`),
+      }),
+    );
+    return this.#documents;
+  }
+
   messaging(parts: LocalMessagingOptions): ClusterMessaging {
     this.#messaging = new ClusterMessaging({
       ...parts,
@@ -288,6 +304,7 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     const joined = untilJoinedOrAlone(this.#assembly, this.membership).then(() => {
       messaging.seek = seek;
     });
+    this.#joined = joined;
     messaging.seek = (target) => {
       const isKnown = this.#registry.resolve(target, { strategy: 'random' }) !== undefined;
       return isKnown ? undefined : joined.then(() => seek?.(target));

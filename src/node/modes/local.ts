@@ -32,6 +32,7 @@ export function localPlatform<Custom>(assembly: Assembly<Custom>): Platform<Cust
     membership,
     registry: (parts) => new LocalRegistry<Custom>(parts),
     stores: () => ({ variables: store(), entries: store(), stop: () => undefined }),
+    documents: (make) => make(undefined),
     messaging: (parts) => new LocalMessaging(parts),
     coordination: (locate) => localCoordination(assembly, identity, nameOf, locate),
     join: async () => undefined,

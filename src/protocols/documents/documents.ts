@@ -1,0 +1,74 @@
+/** Shared documents: Yjs documents that agents, devices and pages edit together. */
+import type { Awareness } from 'y-protocols/awareness';
+import type { Doc } from 'yjs';
+import type { NodeId } from '../../base/identity/node-id.ts';
+
+/**
+ * A `Y.Doc` that the mesh stores and shares. Yjs' own `isSynced`, `whenSynced` and `sync` event say whether it has
+ * caught up with the holders that this node can reach.
+ */
+export interface SharedDocument extends Doc, AsyncDisposable {
+  readonly name: string;
+  /** Who has the document open, and what they show of themselves, such as a cursor. It is not stored. */
+  readonly awareness: Awareness;
+  /**
+   * Resolves when all changes so far are on this node's disk, if it has one. Rejects with `DATA_DIR_UNUSABLE`, or with
+   * `PAYLOAD_TOO_LARGE` if an edit made the document too large.
+   */
+  saved(): Promise<void>;
+  /**
+   * Resolves when this node and the holders to which it is linked have each other's changes so far. Offline, it
+   * resolves at once. Rejects with `TIMED_OUT`, or with `PAYLOAD_TOO_LARGE` or `CONFLICT` if changes were refused.
+   */
+  synced(options?: DocumentSyncOptions): Promise<void>;
+  /**
+   * Saves and sends the last changes, and destroys this `Y.Doc`. The node keeps its copy. Rejects as `saved` does.
+   * Idempotent. `destroy()` does the same without waiting.
+   */
+  close(): Promise<void>;
+}
+
+export interface OpenDocumentOptions {
+  /**
+   * How long to wait for holders that send nothing, in milliseconds. The document then opens with `isSynced` false.
+   * Default 10,000.
+   */
+  readonly waitMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface DocumentSyncOptions {
+  /** Default 30,000. */
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface DocumentInfo {
+  readonly name: string;
+  /** Undefined if this node has no copy. */
+  readonly here: 'open' | 'stored' | undefined;
+  /** The live nodes that have a copy, including this one. */
+  readonly holders: readonly NodeId[];
+}
+
+/** Every member of the mesh may read and write every document. */
+export interface Documents {
+  /**
+   * Opens a document, which is empty if it is new. It has this node's stored copy, merged with those of the holders
+   * that can be reached. Each call returns a `Y.Doc` of its own. A name is any text of 1 to 256 bytes.
+   *
+   * Rejects with `INVALID_ARGUMENT`, `LIMIT_EXCEEDED`, `DATA_DIR_UNUSABLE` or `STOPPED`.
+   *
+   * @example
+   * await using plan = await mesh.documents.open('plan');
+   * plan.getText('body').insert(0, 'Ship on Friday');
+   */
+  open(name: string, options?: OpenDocumentOptions): Promise<SharedDocument>;
+  /** Returns the documents that this node or another live node holds, sorted by name. */
+  list(): Promise<readonly DocumentInfo[]>;
+  /**
+   * Deletes this node's copy, with the changes that no other node has yet. Other nodes keep theirs. Resolves with
+   * whether there was one. Rejects with `CONFLICT` while the document is open here.
+   */
+  forget(name: string): Promise<boolean>;
+}

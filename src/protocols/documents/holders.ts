@@ -1,0 +1,73 @@
+/**
+ * Which nodes hold which documents. A node has one shared entry for each document that it holds. Its value is a
+ * *stamp*: 0 while the document is only stored there, and a new random number each time that it is opened there.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Value } from '../../base/value.ts';
+import type { SharedEntries } from '../sharing/shared-entries.ts';
+import { maxAnnouncedBytes } from './limits.ts';
+
+const prefix = 'document/';
+export const storedStamp = 0;
+
+const isStamp = (value: Value): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+const bytesOf = (name: string): number => Buffer.byteLength(name) + 32;
+
+export class Holders {
+  readonly #entries: SharedEntries;
+  #bytes = 0;
+
+  constructor(entries: SharedEntries) {
+    this.#entries = entries;
+  }
+
+  get self(): NodeId {
+    return this.#entries.self;
+  }
+
+  /** Returns the stamp of a live node, or undefined if it has no copy. */
+  stampOf(name: string, node: NodeId = this.self): number | undefined {
+    const value = this.#entries.of(prefix + name).get(node);
+    return isStamp(value) ? value : undefined;
+  }
+
+  /** Returns the other live holders. */
+  others(name: string): { readonly open: readonly NodeId[]; readonly stored: readonly NodeId[] } {
+    const open: NodeId[] = [];
+    const stored: NodeId[] = [];
+    for (const [node, value] of this.#entries.of(prefix + name)) {
+      if (node !== this.self && isStamp(value)) (value === storedStamp ? stored : open).push(node);
+    }
+    return { open, stored };
+  }
+
+  names(): string[] {
+    return [...this.#entries.keys()].filter((key) => key.startsWith(prefix)).map((key) => key.slice(prefix.length));
+  }
+
+  /** Throws `LIMIT_EXCEEDED` if this node cannot hold another document. */
+  announce(name: string, stamp: number): void {
+    const more = this.stampOf(name) === undefined ? bytesOf(name) : 0;
+    if (this.#bytes + more > maxAnnouncedBytes) {
+      const text = `This node holds too many documents to add '${name}'. Drop some with documents.forget, or use shorter names.`;
+      throw new QuorateError('LIMIT_EXCEEDED', text, { name, limit: maxAnnouncedBytes });
+    }
+    this.#entries.holdAll();
+    this.#entries.set(prefix + name, stamp);
+    this.#bytes += more;
+  }
+
+  withdraw(name: string): void {
+    if (this.stampOf(name) === undefined) return;
+    this.#entries.delete(prefix + name);
+    this.#bytes -= bytesOf(name);
+  }
+
+  /** Calls `listener` when the holders of a document that this node holds have changed. */
+  onChange(listener: (name: string) => void): () => void {
+    return this.#entries.onAnyKey((key) => {
+      if (key.startsWith(prefix) && this.#entries.of(key).has(this.self)) listener(key.slice(prefix.length));
+    });
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * A document in memory. It passes each change that is new to the copy, and each new awareness state, to all handles
+ * and peers but the one that it came from.
+ */
+import * as Y from 'yjs';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import { type Clock, every, type Rng } from '../../base/runtime/clock.ts';
+import type { DocumentCopy } from './copies/document-copy.ts';
+import type { DocumentStore } from './copies/document-store.ts';
+import type { ClientState } from './frames.ts';
+import { Handle } from './handle.ts';
+import type { Holders } from './holders.ts';
+import { Presence } from './presence.ts';
+
+/** Just before the timer of y-protocols would. That timer is real, and so too slow for a simulation. */
+const renewMs = 14_000;
+
+export interface HubParts {
+  readonly store: DocumentStore;
+  readonly holders: Holders;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly logger: Logger;
+  readonly onError: (error: unknown, where: string) => void;
+}
+
+/** Passes news on to the peers. `origin` is a handle, or what a peer's change was applied with. */
+export interface Outlet {
+  update(update: Uint8Array, origin: unknown): void;
+  state(state: ClientState, origin: unknown): void;
+}
+
+export class Hub {
+  readonly copy: DocumentCopy;
+  readonly presence = new Presence();
+  readonly handles = new Set<Handle>();
+  readonly #name: string;
+  readonly #parts: HubParts;
+  readonly #outlet: Outlet;
+  /** The clients that the handles show. */
+  readonly #shown = new Set<number>();
+  readonly #stopRenewing: () => void;
+
+  static async load(name: string, parts: HubParts, outlet: Outlet): Promise<Hub> {
+    return new Hub(name, await parts.store.open(name, new Y.Doc()), parts, outlet);
+  }
+
+  private constructor(name: string, copy: DocumentCopy, parts: HubParts, outlet: Outlet) {
+    this.copy = copy;
+    this.#name = name;
+    this.#parts = parts;
+    this.#outlet = outlet;
+    copy.doc.on('update', (update, origin) => {
+      outlet.update(update, origin);
+      for (const handle of this.handles) if (handle !== origin) handle.receive(update);
+    });
+    this.#stopRenewing = every(parts.clock, renewMs, () => {
+      for (const handle of this.handles) handle.renewState();
+      for (const state of this.presence.expire(parts.clock.now())) this.#show(state, false);
+    });
+  }
+
+  /** Adds a handle. This node must have announced the document as open, with `stamp`. */
+  attach(stamp: number): Handle {
+    const { clock, rng, logger, holders, onError } = this.#parts;
+    const handle: Handle = new Handle({
+      name: this.#name,
+      client: new DataView(rng.bytes(4).slice().buffer).getUint32(0),
+      copy: this.copy,
+      clock,
+      logger,
+      onState: (state) => this.#spread({ ...state, owner: holders.self, stamp }, handle, true),
+      onError: (error) => onError(error, `listener of document '${this.#name}'`),
+    });
+    this.handles.add(handle);
+    for (const state of this.presence.all()) if (this.#shown.has(state.client)) handle.show(state, true);
+    return handle;
+  }
+
+  takeState(state: ClientState, origin: unknown): void {
+    if (state.owner !== this.#parts.holders.self) this.#spread(state, origin, false);
+  }
+
+  /** Shows the clients whose nodes have come, and hides those whose nodes have gone. */
+  onHolders(): void {
+    for (const state of [...this.presence.all()]) {
+      const isThere = this.#isThere(state);
+      if (isThere !== this.#shown.has(state.client)) this.#show(state, isThere);
+    }
+  }
+
+  /** Rejects if the last changes cannot be saved yet. */
+  unload(): Promise<void> {
+    this.#stopRenewing();
+    return this.copy.close();
+  }
+
+  #spread(state: ClientState, origin: unknown, isOwn: boolean): void {
+    if (!this.presence.take(state, this.#parts.clock.now(), isOwn)) return;
+    this.#outlet.state(state, origin);
+    this.#show(state, this.#isThere(state));
+  }
+
+  /** A client is gone when its node has died, restarted or closed the document: then the stamp is another. */
+  #isThere({ owner, stamp, json }: { owner: NodeId; stamp: number; json: string }): boolean {
+    return json !== 'null' && this.#parts.holders.stampOf(this.#name, owner) === stamp;
+  }
+
+  #show(state: ClientState, isShown: boolean): void {
+    if (isShown) this.#shown.add(state.client);
+    else if (!this.#shown.delete(state.client)) return;
+    for (const handle of [...this.handles]) handle.show(state, isShown);
+  }
+}

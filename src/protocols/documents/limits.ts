@@ -1,0 +1,27 @@
+/** The limits of the protocol for documents, in bytes, counts and milliseconds. */
+import { defaultMaxBytes } from '../../crdt/documents/limits.ts';
+
+export const documentsProtocol = '/quorate/documents/1';
+
+export const maxNameBytes = 256;
+/** What one node's documents may take of its feed, which has other uses too. About 20,000 names of 20 bytes. */
+export const maxAnnouncedBytes = 1024 * 1024;
+/** Only a state vector is larger than a piece. This one has 100,000 clients. */
+export const maxFrameBytes = 1024 * 1024;
+/** A larger answer goes in pieces of this size, and a larger update is fetched as an answer. */
+export const pieceBytes = 64 * 1024;
+/** Twice a document, because deleted content may be sent before it is collected. */
+export const maxAnswerBytes = 2 * defaultMaxBytes;
+/** What may wait for a slow peer, beyond its channel's buffer or behind an answer. It then has to ask again. */
+export const maxBacklogBytes = 256 * 1024;
+/** The holders that one node names to another, and the closed copies that an opening node fetches itself. */
+export const maxNamedHolders = 8;
+
+/** One client's awareness state, as JSON. */
+export const maxStateBytes = 32 * 1024;
+export const maxStateDepth = 32;
+/** The awareness states of one document. */
+export const maxStates = 4_096;
+export const maxStatesBytes = 4 * 1024 * 1024;
+/** As in y-protocols. */
+export const stateLifeMs = 30_000;

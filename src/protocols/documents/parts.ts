@@ -1,0 +1,47 @@
+/** What `mesh.documents` needs from its node, and the checks of its arguments. */
+import * as v from 'valibot';
+import { checkCall, checked, numberFrom, text } from '../../base/checks/arguments.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Logger } from '../../base/reporting/log.ts';
+import type { Clock, Rng } from '../../base/runtime/clock.ts';
+import type { Channel, Network } from '../../p2p/network.ts';
+import type { SharedEntries } from '../sharing/shared-entries.ts';
+import type { DocumentStore } from './copies/document-store.ts';
+import type { DocumentSyncOptions, OpenDocumentOptions } from './documents.ts';
+import { maxNameBytes } from './limits.ts';
+
+export interface DocumentsParts {
+  readonly entries: SharedEntries;
+  readonly clock: Clock;
+  readonly rng: Rng;
+  readonly logger: Logger;
+  readonly onError: (error: unknown, where: string) => void;
+  /** Undefined in a single process, which keeps its documents in memory. */
+  readonly member: Member | undefined;
+}
+
+export interface Member {
+  readonly store: DocumentStore;
+  readonly network: Pick<Network, 'self' | 'handle' | 'peers' | 'isConnected' | 'on'>;
+  /** Opens a channel for documents, and connects first if necessary. */
+  readonly open: (peer: NodeId, signal: AbortSignal) => Promise<Channel>;
+  /** Resolves when this node has joined its mesh, or has found that it is alone. */
+  readonly joined: () => Promise<void>;
+  readonly onMisbehaviour: (peer: NodeId, reason: string) => void;
+}
+
+const name = text(maxNameBytes);
+const signal = v.optional(v.instance(AbortSignal, 'must be an AbortSignal'));
+const ms = (usually: number) => v.optional(numberFrom(0, Number.POSITIVE_INFINITY), usually);
+const openArguments = v.object({ name, waitMs: ms(10_000), signal });
+const syncArguments = v.object({ timeoutMs: ms(30_000), signal });
+
+export const checkName = (given: string): string => checked(v.object({ name }), { name: given }).name;
+
+export const checkOpen = (
+  given: string,
+  options: OpenDocumentOptions | undefined,
+): v.InferOutput<typeof openArguments> => checkCall('documents.open', openArguments, options, { name: given });
+
+export const checkSync = (options: DocumentSyncOptions | undefined): v.InferOutput<typeof syncArguments> =>
+  checkCall('synced', syncArguments, options);
