@@ -15,6 +15,10 @@ for (const [name, value] of Object.entries({ true: true, false: false, null: nul
     (this as unknown as Chai.Assertion).equal(value);
   });
 }
+Reflect.deleteProperty(chai.Assertion.prototype, 'exist');
+chai.Assertion.addMethod('exist', function () {
+  (this as unknown as Chai.Assertion).satisfy((value: unknown) => value !== undefined && value !== null);
+});
 chai.use(require('chai-as-promised').default);
 
 export const { expect } = chai;
