@@ -85,6 +85,7 @@ export type {
 export * from './deprecated/exports.ts';
 export { createMesh, type Mesh, type MeshEvents } from './node/mesh.ts';
 export type { CoordinationOptions, MeshOptions, OpenTelemetryApi } from './node/options.ts';
+export type { Libp2pOptions, MeshLibp2p } from './p2p/libp2p-options.ts';
 export type { OrderingOptions, ReadOptions } from './protocols/coordination/client/ordering.ts';
 export type { Coordination } from './protocols/coordination/coordination.ts';
 export type {

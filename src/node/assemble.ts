@@ -70,6 +70,8 @@ export interface Platform<Custom> {
   /** Undefined when there are no other nodes. */
   readonly replicationLag: (() => number) | undefined;
   readonly report: PlatformReport;
+  /** Read after `join`. */
+  readonly libp2p?: MeshParts<Custom>['libp2p'];
 }
 
 /** The shared entries, by store. */
@@ -235,6 +237,7 @@ export async function assemble<Custom>(
   return {
     ...report,
     id: self,
+    libp2p: platform.libp2p,
     giveUpSeat: coordination.giveUpSeat,
     registry,
     messaging,

@@ -20,6 +20,7 @@ import { untilAborted } from '../base/runtime/waiting.ts';
 import type { AgentId, Value } from '../base/value.ts';
 import { tooOld, version } from '../base/version.ts';
 import type { Criteria } from '../crdt/registry/criteria.ts';
+import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
@@ -49,7 +50,9 @@ import { openTelemetry } from './telemetry/open-telemetry.ts';
 export type { MeshEvents } from './parts.ts';
 
 /** A node of a mesh. It runs from `createMesh` until `stop`, and keeps the process alive during that time. */
-export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDisposable {
+export interface Mesh<Custom = Record<string, Value>, Services = Record<string, unknown>>
+  extends Messaging,
+    AsyncDisposable {
   readonly id: NodeId;
   readonly registry: Registry<Custom>;
   readonly membership: Members;
@@ -121,6 +124,18 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
    */
   readonly infrastructure: Infrastructure;
   /**
+   * The running libp2p node, for your own protocols and the services of the option `libp2p`. Only peers that pass
+   * `networkKey` and `allow` reach them. The mesh starts and stops the node. Throws `INVALID_OPTIONS` in `local` mode
+   * and in a simulation, which have none.
+   *
+   * @example
+   * await mesh.libp2p.handle('/clock/1.0.0', (stream) => {
+   *   stream.send(new TextEncoder().encode(new Date().toISOString()));
+   *   return stream.close();
+   * });
+   */
+  readonly libp2p: MeshLibp2p<Services>;
+  /**
    * Returns an object with the typed methods of an agent.
    *
    * @example
@@ -185,12 +200,12 @@ export interface Mesh<Custom = Record<string, Value>> extends Messaging, AsyncDi
  * @example
  * await using mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/127.0.0.1/tcp/4700'] });
  */
-export async function createMesh<Custom = Record<string, Value>>(
-  options: MeshOptions<Custom> = {},
-): Promise<Mesh<Custom>> {
+export async function createMesh<Custom = Record<string, Value>, Services = Record<string, unknown>>(
+  options: MeshOptions<Custom, Services> = {},
+): Promise<Mesh<Custom, Services>> {
   const problem = tooOld(process.versions.node);
   if (problem !== undefined) throw new QuorateError('WRONG_VERSION', problem, { node: process.versions.node });
-  return startNode(resolveOptions(options));
+  return startNode(resolveOptions(options)) as Promise<Mesh<Custom, Services>>;
 }
 
 /** The environment in which a node runs. Simulations supply their own in place of the real machine. */
@@ -340,6 +355,14 @@ class Node<Custom> implements Mesh<Custom> {
 
   get infrastructure(): Infrastructure {
     return this.#running.infrastructure;
+  }
+
+  get libp2p(): MeshLibp2p {
+    const { libp2p } = this.#running;
+    if (libp2p !== undefined) return libp2p;
+    const text =
+      "mesh.libp2p needs a real network, and this mesh is local or simulated. Use createMesh with mode: 'cluster' or 'hybrid'.";
+    throw new QuorateError('INVALID_OPTIONS', text, { mode: this.#options.mode });
   }
 
   call<Reply = Value>(target: AgentId | Criteria, message: unknown, options?: CallOptions): Promise<Reply> {

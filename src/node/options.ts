@@ -15,6 +15,7 @@ import { type Logger, type LogLevels, logLevels, logParts } from '../base/report
 import { printable } from '../base/reporting/printable.ts';
 import { callListener } from '../base/runtime/emitter.ts';
 import type { Value } from '../base/value.ts';
+import type { Libp2pOptions } from '../p2p/libp2p-options.ts';
 import { leastQuotaBytes, mostQuotaBytes } from '../protocols/coordination/machine/quota.ts';
 
 /**
@@ -23,7 +24,7 @@ import { leastQuotaBytes, mostQuotaBytes } from '../protocols/coordination/machi
  * @example
  * const mesh = await createMesh({ mode: 'cluster', bootstrap: ['/ip4/10.0.0.1/tcp/4700'], dataDir: './node' });
  */
-export interface MeshOptions<Custom = Record<string, Value>> {
+export interface MeshOptions<Custom = Record<string, Value>, Services = Record<string, unknown>> {
   /**
    * How the node runs. Application code is the same in all modes. Default `local`.
    * - `local`: one process, no network.
@@ -101,6 +102,14 @@ export interface MeshOptions<Custom = Record<string, Value>> {
   readonly networkKey?: string;
   /** The ids of the nodes that may be members. Other nodes are rejected. Default: any node that can connect. */
   readonly allow?: readonly NodeId[];
+  /**
+   * Adds transports, peer discovery and services to the node's libp2p (`mesh.libp2p`). `networkKey` and `allow` cover
+   * them all. In `local` mode they are not used.
+   *
+   * @example
+   * libp2p: { transports: [quic()], peerDiscovery: [mdns()] }
+   */
+  readonly libp2p?: Libp2pOptions<Services>;
   /**
    * Validates the `custom` metadata of every agent registered on this node. Accepts any Standard Schema, such as one
    * from valibot, zod or arktype.
@@ -273,6 +282,7 @@ export interface ResolvedOptions<Custom = Record<string, Value>> {
   readonly discover: boolean;
   readonly networkKey: string | undefined;
   readonly allow: readonly NodeId[] | undefined;
+  readonly libp2p: Required<Libp2pOptions>;
   readonly metadata: StandardSchemaV1<unknown, Custom> | undefined;
   readonly calls: Required<Omit<Current<NonNullable<MeshOptions['calls']>, 'calls'>, 'maxMessageBytes'>> & {
     /** Undefined unless it was given, because its default depends on the peer. */
@@ -418,6 +428,25 @@ const coordination = v.object({
   ),
 });
 
+const libp2pModule = (example: string) =>
+  v.custom<never>((input) => typeof input === 'function', `must be a module of libp2p, such as ${example}`);
+const libp2pModules = (example: string) =>
+  v.optional(v.array(libp2pModule(example), `must be a list, such as [${example}]`), []);
+const libp2p = v.object({
+  transports: libp2pModules('quic()'),
+  peerDiscovery: libp2pModules('mdns()'),
+  services: v.optional(
+    v.pipe(
+      v.custom<object>(
+        (input) => typeof input === 'object' && !Array.isArray(input),
+        'must be an object, such as { echo: echo() }',
+      ),
+      v.record(v.string(), libp2pModule('echo()')),
+    ),
+    {},
+  ),
+});
+
 const isTelemetry = (input: unknown): boolean =>
   input === false ||
   ['trace', 'metrics', 'context'].every((name) => typeof (input as OpenTelemetryApi)?.[name as 'trace'] === 'object');
@@ -427,7 +456,7 @@ const maxCapacities = 32;
 
 const level = v.picklist(logLevels);
 
-const groups = { calls, membership, registry, coordination };
+const groups = { calls, membership, registry, coordination, libp2p };
 
 const schema = v.object({
   mode: v.optional(v.picklist(['local', 'cluster', 'hybrid'], "must be 'local', 'cluster' or 'hybrid'"), 'local'),
@@ -467,6 +496,7 @@ const schema = v.object({
   metadata: v.optional(
     v.custom<StandardSchemaV1>(isStandardSchema, 'must be a Standard Schema (valibot, zod, arktype …)'),
   ),
+  libp2p: v.optional(libp2p, {}),
   calls: v.optional(calls, {}),
   membership: v.optional(membership, {}),
   registry: v.optional(registry, {}),
@@ -499,7 +529,7 @@ const ofClusters = [
  * Validates the options and applies the defaults. Throws one `INVALID_OPTIONS` error whose `data.fields` maps every
  * invalid field to its problem.
  */
-export function resolveOptions<Custom>(written: MeshOptions<Custom>): ResolvedOptions<Custom> {
+export function resolveOptions<Custom>(written: MeshOptions<Custom, unknown>): ResolvedOptions<Custom> {
   const options = written?.calls ? { ...written, calls: current('calls', written.calls, 'INVALID_OPTIONS') } : written;
   const parsed = v.safeParse(schema, options, { message: problemOf });
   const fields = { ...problemsIn(parsed.issues), ...unknownIn(options, schema.entries, 'createMesh') };

@@ -16,6 +16,7 @@ import type { Emitter } from '../base/runtime/emitter.ts';
 import type { FaultBoundary } from '../base/runtime/fault-boundary.ts';
 import type { Lifecycle } from '../base/runtime/lifecycle.ts';
 import { Deadline } from '../base/runtime/waiting.ts';
+import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
 import type { Documents } from '../protocols/documents/documents.ts';
@@ -121,6 +122,8 @@ export interface MeshParts<Custom> {
   readonly documents: Documents & { problems(): readonly string[] };
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;
+  /** Undefined without a real network. */
+  readonly libp2p?: MeshLibp2p | undefined;
   addresses(): readonly string[];
   peers(): readonly PeerStatus[];
   feeds(): readonly FeedStatus[];

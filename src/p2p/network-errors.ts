@@ -32,6 +32,9 @@ export function undialable(address: string): QuorateError {
   return unreachable(address, 'this node cannot dial addresses of that kind', undefined, { undialable: true });
 }
 
+/** The `why` of `unreachable` for a peer that does not know the hello. */
+export const notQuorate = 'a libp2p node listens there, but not a Quorate node';
+
 export function ownAddress(address: string): QuorateError {
   return new QuorateError('INVALID_ARGUMENT', `${address} is an address of this node itself.`, { address, self: true });
 }

@@ -3,6 +3,7 @@
  * There are two implementations: libp2p, and a seeded simulated network for tests.
  * A network has no notion of agents or proposals.
  */
+import type { Libp2p } from '@libp2p/interface';
 import type { ErrorCode } from '../base/errors.ts';
 import type { NodeId } from '../base/identity/node-id.ts';
 
@@ -57,6 +58,8 @@ export interface NetworkEvents {
   'peer:connected': { readonly peer: NodeId; readonly addresses: readonly string[]; readonly outbound: boolean };
   /** The last connection to a peer is gone. `graceful` when one of the two sides closed it on purpose. */
   'peer:disconnected': { readonly peer: NodeId; readonly graceful: boolean };
+  /** Peer discovery has reported a peer, which may be of any mesh or none. Its addresses end in its id. */
+  'peer:found': { readonly peer: NodeId; readonly addresses: readonly string[] };
   /** The addresses at which other nodes can reach this node have changed. */
   moved: Record<never, never>;
   /** Input from the network was refused. Use this for counters and logs, never for control flow. */
@@ -93,6 +96,8 @@ export const connectTimeoutMs = 2_500;
 export interface Network {
   readonly self: NodeId;
   readonly counters: Readonly<NetworkCounters>;
+  /** The node below, for the application. Undefined before `start`, and in a simulation. */
+  readonly libp2p?: Libp2p | undefined;
   /** Returns the multiaddrs at which other nodes can dial this node, ending in `/p2p/<id>`. Empty before `start`. */
   addresses(): readonly string[];
   /** Starts listening. Throws `PORT_IN_USE` if a listen address is taken. */
@@ -124,7 +129,7 @@ export interface Network {
   ban(peer: NodeId, forMs: number, reason: string): void;
   isConnected(peer: NodeId): boolean;
   peers(): readonly NodeId[];
-  /** Returns the peers whose connections carry relayed connections. Disconnecting such a peer ends those too. */
+  /** Returns the peers whose connections carry relayed connections or the application's own streams. */
   carriers(): readonly NodeId[];
   /**
    * Returns a number that changes whenever bytes arrive from the peer or the peer accepts bytes buffered here.

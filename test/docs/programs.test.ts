@@ -44,7 +44,9 @@ beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-docs-'));
   mkdirSync(join(directory, 'node_modules'));
   symlinkSync(root, join(directory, 'node_modules/quorate'));
-  symlinkSync(join(root, 'node_modules/zod'), join(directory, 'node_modules/zod'));
+  for (const name of ['zod', '@chainsafe', '@libp2p']) {
+    symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
+  }
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
   for (const [name, body] of programs) writeFileSync(join(directory, name), body);
 });

@@ -80,6 +80,10 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['highest wire version', 'max', 'helloProtocol'],
     ['time for both hellos and answers', 'helloTimeoutMs'],
     ['time for the answer to a ping', 'pingTimeoutMs'],
+    ['guests of a node', 'maxGuests'],
+    ['idle time of a guest', 'idleGuestMs'],
+    ["data on one stream of libp2p's ping", 'maxPingBytes'],
+    ['streams that a stranger may open over a transport with its own muxer', 'maxStrangerOpenings'],
   ],
   'docs/protocol/control.md': [
     ['frame', 'maxControlFrameBytes'],

@@ -164,8 +164,10 @@ async function checkBootstrap({ peers, joinFailures }: Status, address: string, 
   const check = 'bootstrap';
   const id = /\/p2p\/([^/]+)$/.exec(address)?.[1];
   if (peers.some((peer) => peer.id === id)) return ok(check, `${address} is connected`);
-  const port = await dial(address, signal);
   const last = joinFailures.find((failure) => failure.address === address);
+  // Only the node has the transport for an address without TCP, so its last attempt decides.
+  if (last === undefined && !address.includes('/tcp/')) return ok(check, `${address} answered the node`);
+  const port = await dial(address, signal);
   // The address was unreachable earlier but accepts connections now, so that failure is out of date.
   const failure = port.open && last?.code === 'PEER_UNREACHABLE' ? undefined : last;
   const reason = failure === undefined ? undefined : `${failure.code}: ${failure.message}`;

@@ -311,6 +311,10 @@ export class ClusterPlatform<Custom> implements Platform<Custom> {
     };
   }
 
+  get libp2p(): Network['libp2p'] {
+    return this.#host.network.libp2p;
+  }
+
   get former(): readonly FormerFeed[] {
     return this.#host.journal?.former ?? [];
   }
@@ -445,6 +449,7 @@ function makeMembership<Custom>(
       bootstrap: options.bootstrap,
       neighbours,
       isOptional: options.mode === 'hybrid',
+      discovers: options.libp2p.peerDiscovery.length > 0,
       former: formerMembers(former, network.self),
       name: options.name ?? defaultNodeName(network.self, options.dataDir),
       zone: options.zone,

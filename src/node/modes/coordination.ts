@@ -18,13 +18,15 @@ export function clusterCoordination<Custom>(
 ): ClusterCoordination {
   const { options, rng } = assembly;
   const { zone, mesh } = options;
+  const isFound = options.bootstrap.length === 0 && options.libp2p.peerDiscovery.length > 0;
   const { coordination, registryNames, ...rest } = new FollowedGroup(assembly, host, {
     ...parts,
     name: mesh,
     files: host.files,
     founding: {
       founder: assembly.founding?.founder,
-      list: () => listOf(options.bootstrap, host.identity.id, parts.membership),
+      list: () =>
+        isFound ? membersOf(parts.membership) : listOf(options.bootstrap, host.identity.id, parts.membership),
     },
   }).coordination();
   const checkZone = (other: string): void => {
@@ -38,6 +40,15 @@ export function clusterCoordination<Custom>(
     coordination: scoped({ zone, ofCluster: coordination, rng, checkZone }),
     registryNames: scopedNames(zone, registryNames, { checkZone }),
   };
+}
+
+/** Returns the live members in the same order on every node. With peer discovery, they stand for the bootstrap list. */
+function membersOf(membership: ClusterCoordinationParts['membership']): ListedAddress[] {
+  const live = membership.members().filter(({ state }) => state === 'alive' || state === 'suspect');
+  return live
+    .map(({ id }) => id)
+    .sort()
+    .map((peer) => ({ address: membership.nameOf(peer), peer }));
 }
 
 /** Returns the bootstrap list, with the node that answered last at each address. */

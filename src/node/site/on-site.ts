@@ -170,11 +170,11 @@ const foundedAlready =
 /**
  * Founds a group with this machine's validator as its only member, if the machine knows none and has nobody to ask.
  * The validator may be running in an earlier process that is still waiting for a group (`GroupFinder`).
- * If there is a bootstrap list, returns the validator for which this node may found one later (`founding.ts`).
+ * With a bootstrap list or peer discovery, returns the validator for which it may found one later (`founding.ts`).
  */
 async function prepareFounding<Custom>(
   { seat, dataDir, hasGuest, isDecidedBeside }: Site,
-  { mesh, bootstrap, coordination, logger }: ResolvedOptions<Custom>,
+  { mesh, bootstrap, libp2p, coordination, logger }: ResolvedOptions<Custom>,
   isGuest: boolean,
 ): Promise<NodeId | undefined> {
   if (seat === undefined) return undefined;
@@ -190,7 +190,7 @@ async function prepareFounding<Custom>(
   }
   if (!isNow && (isDecidedBeside || (hasGuest && !isGuest))) return undefined;
   const founder = await ensureNodeKey(seat);
-  if (!isNow && bootstrap.length > 0) return founder;
+  if (!isNow && bootstrap.length + libp2p.peerDiscovery.length > 0) return founder;
   await ofSeat.save(encodeDefinition(defineGroup(mesh, [founder], 0)));
   return undefined;
 }
@@ -206,7 +206,9 @@ function deciding({ roles, coordination }: DecidingOptions): DecidingOptions {
   };
 }
 
-/** Returns the options for the second node: this node's, without its identity, agents and addresses. */
+const port = /\/(tcp|udp)\/\d+/;
+
+/** Returns the options for the second node: this node's, without its identity, agents, services and addresses. */
 function seatOptions<Custom>(
   { listen, metadata: _, ...options }: ResolvedOptions<Custom>,
   dataDir: string,
@@ -217,7 +219,9 @@ function seatOptions<Custom>(
     name: validatorNameAt(membership.get(id)?.name ?? 'node'),
     metadata: undefined,
     dataDir,
-    listen: listen.map((address) => address.replace(/\/tcp\/\d+/, '/tcp/0')),
+    // An address without a port has no free twin.
+    listen: listen.filter((address) => port.test(address)).map((address) => address.replace(port, '/$1/0')),
+    libp2p: { transports: options.libp2p.transports, peerDiscovery: [], services: {} },
     announce: [],
     bootstrap: directOnes(addresses()),
     discover: false,

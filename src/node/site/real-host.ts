@@ -30,6 +30,7 @@ export async function realHost<Custom>(assembly: Assembly<Custom>): Promise<Host
     listen: options.listen,
     announce: options.announce,
     relay: options.relay,
+    libp2p: options.libp2p,
     ...(options.networkKey === undefined ? {} : { networkKey: options.networkKey }),
     ...(options.allow === undefined ? {} : { allow: options.allow }),
     clock,

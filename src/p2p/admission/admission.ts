@@ -3,16 +3,28 @@
  * Both networks use it. It does no I/O: frames arrive through `receive` and leave through `port.send`.
  *
  * Invariants. At most one of `onAdmitted` and `onRefused` is called, at most once. No input from the peer throws.
- * An unexpected frame is reported as a violation, and the adapter then disconnects the peer.
+ * An unexpected frame is reported as a violation, and the adapter then disconnects the peer. A peer that is not trusted
+ * gets no hello, and without the network key no other refusal than `WRONG_NETWORK_KEY`.
  */
-import { type Decision, decide, type Hello, type HelloFrame, type RefusalCode, type Rival } from './handshake.ts';
+import {
+  type Decision,
+  decide,
+  denied,
+  type Hello,
+  type HelloFrame,
+  type RefusalCode,
+  type Rival,
+  wrongKey,
+} from './handshake.ts';
 
 export interface AdmissionPort {
   send(frame: HelloFrame): void;
-  /** Returns why the peer is not allowed, if it is not. Called when its hello arrives. */
+  /** Returns why the peer is not allowed, if it is not. */
   denial(): string | undefined;
   /** The proof expected from a peer that has this node's network key. Default: this node has no key. */
   readonly proof?: Uint8Array | undefined;
+  /** True if the connection itself has proved that the peer has the key. Default false. */
+  readonly isKeyProved?: boolean;
   /** Returns the rival: another connection with the same peer id, if any. Called when the peer's hello arrives. */
   rival(): Rival | undefined;
   /** Pings the rival, and resolves to true if it answers in time. Never rejects. */
@@ -31,6 +43,8 @@ export class Admission {
   readonly #mine: Hello;
   readonly #port: AdmissionPort;
   #theirs: Hello | undefined;
+  #isKeyProved: boolean;
+  #hasGreeted = false;
   #accepted = false;
   #acceptedByPeer = false;
   #state: 'greeting' | 'admitted' | 'refused' = 'greeting';
@@ -38,6 +52,17 @@ export class Admission {
   constructor(mine: Hello, port: AdmissionPort) {
     this.#mine = mine;
     this.#port = port;
+    this.#isKeyProved = port.proof === undefined || port.isKeyProved === true;
+  }
+
+  /** The peer may be here: it has proved the network key, if there is one, and is neither denied nor refused. */
+  get trusted(): boolean {
+    return this.#isKeyProved && this.#state !== 'refused' && this.#port.denial() === undefined;
+  }
+
+  /** This node has accepted, and waits for the peer's decision. The peer may count the connection as admitted. */
+  get awaitsPeer(): boolean {
+    return this.#accepted && this.#state === 'greeting';
   }
 
   /** True once the connection is admitted or refused. */
@@ -63,7 +88,29 @@ export class Admission {
   }
 
   start(): void {
-    this.#port.send({ type: 'hello', hello: this.#mine });
+    const { proof } = this.#mine;
+    if (this.#isKeyProved || proof === undefined) this.#greet();
+    else this.#port.send({ type: 'proof', proof });
+  }
+
+  /** Sends the hello, once, or refuses a peer that is denied. */
+  #greet(): void {
+    if (this.#hasGreeted || this.#state !== 'greeting') return;
+    this.#hasGreeted = true;
+    const refusal = denied(this.#port.denial());
+    if (refusal === undefined) this.#port.send({ type: 'hello', hello: this.#mine });
+    else this.#follow(refusal);
+  }
+
+  #onProof(proof: Uint8Array | undefined): void {
+    const refusal = wrongKey(this.#port.proof, proof);
+    if (refusal !== undefined) {
+      this.refuse(refusal);
+      return;
+    }
+    if (this.#isKeyProved) return;
+    this.#isKeyProved = true;
+    this.#greet();
   }
 
   /** Handles one decoded frame. `undefined` stands for bytes that are not a valid frame. */
@@ -72,6 +119,9 @@ export class Admission {
     switch (frame?.type) {
       case 'hello':
         this.#onHello(frame.hello);
+        return;
+      case 'proof':
+        this.#onProof(frame.proof);
         return;
       case 'accept':
         this.#acceptedByPeer = true;
@@ -103,6 +153,8 @@ export class Admission {
       return;
     }
     this.#theirs = theirs;
+    this.#onProof(theirs.proof);
+    if (this.settled) return;
     const { proof } = this.#port;
     this.#follow(decide({ mine: this.#mine, theirs, proof, denial: this.#port.denial(), rival: this.#port.rival() }));
   }

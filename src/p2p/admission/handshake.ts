@@ -2,10 +2,13 @@
  * The hello: the frames that two nodes exchange on a new, encrypted connection to decide whether to admit each other.
  * This file is pure: it decodes frames, and turns two hellos into a decision. Adapters run it on `/quorate/hello/1`.
  *
- * Intuition. Both sides send a `hello` immediately and check the other's. Each then sends `accept`, or `refuse` with
- * a reason that both ends can report. A connection is admitted when both sides have accepted. The stream stays open
- * afterwards. `bye` announces an intentional close. `ping` and `pong` check whether the peer is still running when
- * a second connection claims its identity.
+ * Intuition. Both sides send a `hello` and check the other's. Each then sends `accept`, or `refuse` with a reason that
+ * both ends can report. A connection is admitted when both sides have accepted. The stream stays open afterwards.
+ * `bye` announces an intentional close. `ping` and `pong` check whether the peer is still running when a second
+ * connection claims its identity.
+ *
+ * A hello names the mesh and the version, so only a trusted peer gets one. Where the connection itself has not proved
+ * the network key, a node begins with `proof`, and sends its hello once the peer has proved the key too.
  *
  * Invariants. Decoding never throws. Unknown fields of a hello are ignored, so that later versions can add some.
  * The version range decides whether two nodes are compatible. No frame longer than `maxHelloBytes` is read.
@@ -29,6 +32,7 @@ const maxDetailLength = 256;
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const name = v.pipe(v.string(), v.minLength(1), v.maxLength(maxNameLength));
+const proofShape = v.custom<Uint8Array>((value) => value instanceof Uint8Array && value.length === 32);
 const helloShape = v.pipe(
   v.object({
     wireMin: count,
@@ -44,7 +48,7 @@ const helloShape = v.pipe(
     /** The node relays connections for other nodes (libp2p/relays.ts). */
     relays: v.exactOptional(v.literal(true)),
     /** Proof that the node has the network key, valid for this peer only. Absent if the node has no key. */
-    proof: v.exactOptional(v.custom<Uint8Array>((value) => value instanceof Uint8Array && value.length === 32)),
+    proof: v.exactOptional(proofShape),
   }),
   v.check(({ wireMin, wireMax }) => wireMin <= wireMax),
 );
@@ -60,13 +64,15 @@ export type RefusalCode =
 
 export type HelloFrame =
   | { readonly type: 'hello'; readonly hello: Hello }
+  | { readonly type: 'proof'; readonly proof: Uint8Array }
   | { readonly type: 'accept' }
   | { readonly type: 'refuse'; readonly code: RefusalCode; readonly detail: string }
   | { readonly type: 'bye' }
   | { readonly type: 'ping' }
   | { readonly type: 'pong' };
 
-const frameNumbers = { hello: 1, accept: 2, refuse: 3, bye: 4, ping: 5, pong: 6 } as const;
+/** A proof is a ping with content. Earlier releases ignore that before admission, and would end on a new number. */
+const frameNumbers = { hello: 1, accept: 2, refuse: 3, bye: 4, ping: 5, proof: 5, pong: 6 } as const;
 const refusalNumbers: Readonly<Record<RefusalCode, number>> = {
   WRONG_MESH: 1,
   WRONG_VERSION: 2,
@@ -87,7 +93,7 @@ export function encodeHelloFrame(frame: HelloFrame): Uint8Array {
     return encodeValue([number, { wireMin, wireMax, mesh, version, instance, epoch, ...optional }]);
   }
   if (frame.type === 'refuse') return encodeValue([number, refusalNumbers[frame.code], clip(frame.detail)]);
-  return encodeValue([number]);
+  return encodeValue(frame.type === 'proof' ? [number, frame.proof] : [number]);
 }
 
 /** Decodes a frame. Returns undefined if `bytes` is not a valid frame. */
@@ -111,7 +117,7 @@ export function decodeHelloFrame(bytes: Uint8Array): HelloFrame | undefined {
     case frameNumbers.bye:
       return { type: 'bye' };
     case frameNumbers.ping:
-      return { type: 'ping' };
+      return v.is(proofShape, first) ? { type: 'proof', proof: first } : { type: 'ping' };
     case frameNumbers.pong:
       return { type: 'pong' };
     default:
@@ -159,11 +165,8 @@ export interface DecisionInput {
 /** Decides on the peer's hello. The result is deterministic, and symmetric except for `denial` and `rival`. */
 export function decide(input: DecisionInput): Decision {
   const { mine, theirs, rival, proof } = input;
-  if (input.denial !== undefined) return { type: 'refuse', code: 'NOT_ALLOWED', detail: input.denial };
-  if (proof === undefined ? theirs.proof !== undefined : !isSameProof(proof, theirs.proof)) {
-    const detail = proof === undefined ? 'this node has no network key' : 'this node has another network key';
-    return { type: 'refuse', code: 'WRONG_NETWORK_KEY', detail };
-  }
+  const refusal = wrongKey(proof, theirs.proof) ?? denied(input.denial);
+  if (refusal !== undefined) return refusal;
   if (mine.mesh !== theirs.mesh) {
     return { type: 'refuse', code: 'WRONG_MESH', detail: `this node is in mesh "${mine.mesh}", not "${theirs.mesh}"` };
   }
@@ -172,6 +175,17 @@ export function decide(input: DecisionInput): Decision {
     return { type: 'refuse', code: 'WRONG_VERSION', detail };
   }
   return rival === undefined ? { type: 'admit' } : decideBesideRival(theirs, rival);
+}
+
+/** Returns the refusal for a peer whose proof is not the expected one. It comes first, as other refusals say more. */
+export function wrongKey(expected: Uint8Array | undefined, theirs: Uint8Array | undefined): Refusal | undefined {
+  if (expected === undefined ? theirs === undefined : isSameProof(expected, theirs)) return undefined;
+  const detail = expected === undefined ? 'this node has no network key' : 'this node has another network key';
+  return { type: 'refuse', code: 'WRONG_NETWORK_KEY', detail };
+}
+
+export function denied(denial: string | undefined): Refusal | undefined {
+  return denial === undefined ? undefined : { type: 'refuse', code: 'NOT_ALLOWED', detail: denial };
 }
 
 /** Compares in constant time, so that an attacker cannot find the proof byte by byte. */

@@ -41,7 +41,7 @@ export class InboundGate {
     const lose = (): void => session.abort('it was evicted for other connections that are waiting for admission');
     const leave = this.#waitingRoom.enter(originOf(session.connection.remoteAddr), lose);
     if (leave === undefined) lose();
-    else void session.outcome.then(leave);
+    else void session.waited.then(leave);
   }
 }
 

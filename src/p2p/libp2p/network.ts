@@ -1,6 +1,6 @@
 /** The real `Network`: libp2p over TCP, TLS, Yamux and gossipsub, behind Quorate's own admission. */
-import type { Connection, Stream } from '@libp2p/interface';
-import { multiaddr } from '@multiformats/multiaddr';
+import type { Connection, Libp2p } from '@libp2p/interface';
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { Meter } from '@opentelemetry/api';
 import { QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
@@ -8,7 +8,8 @@ import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
 import { type Clock, realClock, realRng } from '../../base/runtime/clock.ts';
 import { Emitter } from '../../base/runtime/emitter.ts';
 import { untilAborted } from '../../base/runtime/waiting.ts';
-import { type Hello, helloProtocol, maxNameLength, wireVersions } from '../admission/handshake.ts';
+import { type Hello, maxNameLength, wireVersions } from '../admission/handshake.ts';
+import type { Libp2pOptions } from '../libp2p-options.ts';
 import { Bans } from '../limits/reputation.ts';
 import type {
   Channel,
@@ -22,17 +23,19 @@ import type {
 import { notConnected, ownAddress, startedBefore, stopped } from '../network-errors.ts';
 import { reaches } from '../reach.ts';
 import { ConnectionLedger, type GuardedConnection, progressOf, remoteHostOf } from './connection.ts';
+import { Connections } from './connections.ts';
 import { inboundFailure } from './dial-error.ts';
 import { Dialer } from './dialer.ts';
+import { withDoor } from './door.ts';
 import { Gossip } from './gossip.ts';
 import { InboundGate } from './inbound-gate.ts';
+import { modulesOf } from './modules.ts';
 import { checkNetworkKey, keyProof, protectorOf } from './network-key.ts';
 import { createNode, type Node } from './node.ts';
 import { isCarrier, Relays, reachOfAddress } from './relays.ts';
-import type { Session } from './session.ts';
 import { Sessions } from './sessions.ts';
 import { knock } from './stock-transports.ts';
-import { isUnsupported, Streams } from './streams.ts';
+import { Streams } from './streams.ts';
 
 export interface Libp2pNetworkOptions {
   readonly identity: Identity;
@@ -56,6 +59,8 @@ export interface Libp2pNetworkOptions {
   readonly announce?: readonly string[];
   /** Whether members can reach others through this node. Default: when it listens. */
   readonly relay?: boolean;
+  /** The application's modules. Default: none. */
+  readonly libp2p?: Libp2pOptions;
   /** Receives libp2p's metrics. */
   readonly meter?: Meter | undefined;
   /** Receives the exceptions that listeners, handlers and validators throw. */
@@ -75,6 +80,7 @@ export class Libp2pNetwork implements Network {
   readonly #gossip: Gossip;
   readonly #streams: Streams;
   readonly #relays: Relays;
+  readonly #connections: Connections;
   #node: Node | undefined;
   #state: 'new' | 'started' | 'stopped' = 'new';
   #stopping: Promise<void> | undefined;
@@ -98,10 +104,7 @@ export class Libp2pNetwork implements Network {
       sessions: this.#sessions,
       events: this.#events,
       ownAddresses: () => this.#node?.addresses() ?? [],
-      dial: (address, signal) => {
-        if (this.#node === undefined || this.#state !== 'started') throw stopped();
-        return this.#node.dial(address, signal);
-      },
+      dial: (address, signal) => this.#dial(address, signal),
       denial: (peer) => this.#denial(peer),
     });
     this.#streams = new Streams({
@@ -133,6 +136,19 @@ export class Libp2pNetwork implements Network {
         void this.disconnect(peer);
       },
     });
+    this.#connections = new Connections({
+      clock,
+      reportError,
+      sessions: this.#sessions,
+      streams: this.#streams,
+      gate: this.#gate,
+      isRunning: () => this.#state === 'started',
+      denial: (peer) => this.#denial(peer),
+    });
+  }
+
+  get libp2p(): Libp2p | undefined {
+    return this.#node?.libp2p;
   }
 
   /** Bytes on the sockets, including the overhead of encryption, framing and libp2p itself. */
@@ -153,16 +169,23 @@ export class Libp2pNetwork implements Network {
   async start(): Promise<void> {
     if (this.#state !== 'new') throw startedBefore();
     this.#state = 'started';
-    const { identity, listen, announce = [], networkKey } = this.#options;
+    const { identity, listen, announce = [], networkKey, version, libp2p = {} } = this.#options;
     const node = await createNode({
       identity,
       clock: this.#clock,
       listen,
       announce,
       gossip: this.#gossip,
+      version,
+      connections: this.#connections,
+      ...modulesOf(libp2p, {
+        onFound: (found) => this.#events.emit('peer:found', found),
+        reportError: (error, where) => this.#reportError(error, where),
+      }),
       transport: {
         ledger: this.#ledger,
         keyed: networkKey !== undefined,
+        ownMuxer: (factory) => withDoor(factory, this.#clock),
         onInbound: (remoteAddr, lose) => this.#gate.enter(remoteAddr, lose),
         onInboundFailure: (error, connection) => this.#onInboundFailure(error, connection),
       },
@@ -173,8 +196,8 @@ export class Libp2pNetwork implements Network {
     });
     this.#node = node;
     try {
-      this.#listenToConnections(node);
-      await this.#handleStreams(node);
+      await this.#connections.attach(node.libp2p);
+      await this.#streams.start(node.libp2p);
       await node.start();
       if (this.#stopping !== undefined) {
         // `stop` was called in the meantime, and libp2p ignores a stop until it has started.
@@ -209,34 +232,19 @@ export class Libp2pNetwork implements Network {
     await this.#stopping;
   }
 
-  #listenToConnections({ libp2p }: Node): void {
-    libp2p.addEventListener('connection:open', ({ detail }) =>
-      this.#guard('connection:open', () => {
-        if (this.#state === 'started') this.#onOpen(detail);
-        else detail.abort(stopped());
-      }),
-    );
-    libp2p.addEventListener('connection:close', ({ detail }) =>
-      this.#guard('connection:close', () => {
-        this.#onClose(detail);
-      }),
-    );
-  }
-
-  async #handleStreams({ libp2p }: Node): Promise<void> {
-    await libp2p.handle(
-      helloProtocol,
-      (stream, connection) => this.#guard('hello', () => this.#onHelloStream(stream, connection)),
-      { maxInboundStreams: 2, maxOutboundStreams: 2 },
-    );
-    await this.#streams.start(libp2p);
-  }
-
   // Peers.
 
   async connect(address: string, options: ConnectOptions): Promise<NodeId> {
     if (this.#state !== 'started') throw stopped();
     return this.#dialer.connect(address, options);
+  }
+
+  async #dial(address: Multiaddr, signal: AbortSignal): Promise<Connection> {
+    if (this.#node === undefined || this.#state !== 'started') throw stopped();
+    const connection = await this.#node.dial(address, signal);
+    const session = this.#sessions.of(connection);
+    if (session !== undefined) session.isForMesh = true;
+    return connection;
   }
 
   async knock(address: string, timeoutMs: number): Promise<void> {
@@ -268,7 +276,9 @@ export class Libp2pNetwork implements Network {
   }
 
   carriers(): readonly NodeId[] {
-    return this.#sessions.all.filter(isCarrier).map(({ peer }) => peer);
+    return this.#sessions.all
+      .filter((session) => session.admitted && (isCarrier(session) || this.#connections.isUsed(session)))
+      .map(({ peer }) => peer);
   }
 
   progress(peer: NodeId): number | undefined {
@@ -348,39 +358,6 @@ export class Libp2pNetwork implements Network {
     });
   }
 
-  /** Starts admission on a connection that has been secured. */
-  #onOpen(connection: Connection): void {
-    const session = this.#sessions.add(connection);
-    if (session.outbound) void this.#openHello(session);
-    else this.#gate.greet(session);
-  }
-
-  #onClose(connection: Connection): void {
-    this.#sessions.remove(connection);
-    const { remotePeer } = connection;
-    if (this.#sessions.ofPeer(remotePeer.toString() as NodeId).length > 0) return;
-    // Libp2p stores each peer's protocols. Nothing here reads them, and new identities would exhaust memory.
-    const forgotten = this.#node?.libp2p.peerStore.delete(remotePeer);
-    forgotten?.catch((error: unknown) => this.#reportError(error, 'forgetting a peer'));
-  }
-
-  #onHelloStream(stream: Stream, connection: Connection): void {
-    const session = this.#sessions.of(connection);
-    if (session === undefined) stream.abort(new Error('The connection is over.'));
-    else session.greetOn(stream);
-  }
-
-  async #openHello(session: Session): Promise<void> {
-    try {
-      session.greetOn(await session.connection.newStream(helloProtocol));
-    } catch (error) {
-      const why = isUnsupported(error)
-        ? 'a libp2p node listens there, but not a Quorate node'
-        : 'no hello was possible';
-      session.abort(why);
-    }
-  }
-
   #newSessions(): Sessions {
     const events = this.#events;
     const { maxConnections = 1_024, networkKey } = this.#options;
@@ -390,7 +367,7 @@ export class Libp2pNetwork implements Network {
       mine: this.#hello(),
       proof: (from, to) => (networkKey === undefined ? undefined : keyProof(networkKey, from, to)),
       maxPeers: maxConnections,
-      isUsed: (session) => this.#streams.isUsed(session),
+      isUsed: (session) => this.#streams.isUsed(session) || this.#connections.isUsed(session),
       denial: (peer) => this.#denial(peer),
       reportError: (error, where) => this.#reportError(error, where),
       onAdmitted: (session, first) => {
@@ -401,6 +378,7 @@ export class Libp2pNetwork implements Network {
           events.emit('peer:connected', { peer, addresses, outbound });
         }
         this.#gossip.attach(session.connection);
+        this.#connections.onAdmitted(session);
         this.#relays.update(session);
       },
       onGone: (session, last) => {
@@ -442,14 +420,6 @@ export class Libp2pNetwork implements Network {
   }
 
   // Boundaries.
-
-  #guard(where: string, act: () => void): void {
-    try {
-      act();
-    } catch (error) {
-      this.#reportError(error, where);
-    }
-  }
 
   #reportError(error: unknown, where: string): void {
     try {

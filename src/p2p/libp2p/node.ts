@@ -4,22 +4,28 @@ import type { Connection, ConnectionProtector, Libp2p, MultiaddrConnection, Peer
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { Meter } from '@opentelemetry/api';
 import { createLibp2p } from 'libp2p';
-import { QuorateError } from '../../base/errors.ts';
+import { asError, QuorateError } from '../../base/errors.ts';
 import type { Identity } from '../../base/identity/identity.ts';
 import type { Clock } from '../../base/runtime/clock.ts';
-import { helloProtocol } from '../admission/handshake.ts';
+import type { Libp2pOptions } from '../libp2p-options.ts';
 import { connectTimeoutMs } from '../network.ts';
+import type { Connections } from './connections.ts';
 import { withoutPeer } from './dialer.ts';
+import { yamuxWithDoor } from './door.ts';
 import { encryptions } from './encryption.ts';
 import { Libp2pFigures } from './figures.ts';
 import type { Gossip, GossipComponents } from './gossip.ts';
-import { hardenedYamux } from './muxer.ts';
+import { modulesError } from './modules.ts';
+import { overriding } from './overriding.ts';
 import { type RelayedConnections, relayTransport } from './relay-transport.ts';
 import { silent } from './silent-log.ts';
 import { tcpTransport, webSocketTransport } from './stock-transports.ts';
 import { type TransportFactory, TransportGuard, type TransportHooks } from './transport.ts';
 
-export interface NodeSettings {
+export interface NodeSettings extends Required<Libp2pOptions> {
+  /** Of the package, for identify. */
+  readonly version: string;
+  readonly connections: Connections;
   readonly identity: Identity;
   readonly clock: Clock;
   readonly listen: readonly string[];
@@ -27,8 +33,6 @@ export interface NodeSettings {
   readonly gossip: Gossip;
   readonly transport: TransportHooks;
   readonly relays: RelayedConnections;
-  /** The application's own transports. */
-  readonly transports?: readonly TransportFactory[] | undefined;
   readonly protector: (() => ConnectionProtector) | undefined;
   isBanned(peer: PeerId): boolean;
   readonly meter: Meter | undefined;
@@ -50,13 +54,13 @@ const upgradeTimeoutMs = 10_000;
 const negotiationTimeoutMs = 10_000;
 
 export async function createNode(settings: NodeSettings): Promise<Node> {
-  const { identity, clock, meter } = settings;
+  const { identity, clock, meter, version, connections } = settings;
   const guard = new TransportGuard(settings.transport);
-  const protocols = (isStranger: boolean): readonly string[] => (isStranger ? [helloProtocol] : libp2p.getProtocols());
   const libp2p: Libp2p = await createLibp2p({
     start: false,
     privateKey: privateKeyFromRaw(Buffer.concat([identity.seed, identity.publicKey])),
     addresses: { listen: [...settings.listen], announce: [...settings.announce] },
+    nodeInfo: { name: 'quorate', version, userAgent: `quorate/${version}` },
     logger: { forComponent: () => silent },
     ...(meter && { metrics: () => new Libp2pFigures(meter).metrics }),
     transports: [
@@ -64,11 +68,12 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
       // Pages and relayed nodes do not use pnet.
       guard.guarded(webSocketTransport, { connectTimeoutMs, isPnetOptional: true }),
       guard.guarded(relayTransport(settings.relays), { isPnetOptional: true }),
-      ...(settings.transports ?? []).map((transport) => guard.guarded(transport)),
-    ],
+      ...settings.transports.map((transport) => guard.guarded(transport)),
+    ].map((transport) => untilUsable(transport, connections)),
+    peerDiscovery: [...settings.peerDiscovery],
     ...(settings.protector === undefined ? {} : { connectionProtector: settings.protector }),
     connectionEncrypters: encryptions(clock),
-    streamMuxers: [hardenedYamux({ clock, protocols })],
+    streamMuxers: [yamuxWithDoor(clock)],
     connectionGater: {
       denyInboundEncryptedConnection: (peer) => settings.isBanned(peer),
       denyInboundUpgradedConnection: hasEnded,
@@ -87,8 +92,12 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
       connectionCloseTimeout: 1_000,
       reconnectRetries: 0,
     },
-    services: { gossipsub: (components: GossipComponents) => settings.gossip.create(components) },
-  });
+    services: {
+      ...connections.probes.services,
+      gossipsub: (components: GossipComponents) => settings.gossip.create(components),
+      ...settings.services,
+    },
+  }).catch((cause: unknown) => Promise.reject(modulesError(cause)));
   const announced = settings.announce.map((address) => multiaddr(address));
   return {
     libp2p,
@@ -101,12 +110,23 @@ export async function createNode(settings: NodeSettings): Promise<Node> {
       try {
         await libp2p.start();
       } catch (cause) {
+        if (asError(cause).name !== 'UnsupportedListenAddressesError') throw modulesError(cause);
         throw listenError(settings.listen, guard.isPortInUse, cause);
       }
       const cause = announced.length === 0 ? guard.listingError : undefined;
       if (cause !== undefined) throw unknownAddresses(settings.listen, cause);
     },
     dial: (address, signal) => guard.connect(address, signal),
+  };
+}
+
+/** Makes the dials of libp2p's own queue, which only the application uses, wait for admission. */
+function untilUsable(create: TransportFactory, connections: Connections): TransportFactory {
+  return (components) => {
+    const transport = create(components);
+    return overriding(transport, {
+      dial: async (address, options) => connections.usable(await transport.dial(address, options), options.signal),
+    });
   };
 }
 
@@ -119,7 +139,7 @@ function listenError(listen: readonly string[], isPortInUse: boolean, cause: unk
     const text = `Cannot listen on ${addresses}: the port is in use by another process. Stop that process, or choose another port; /tcp/0 takes any free one.`;
     return new QuorateError('PORT_IN_USE', text, { listen }); // No cause: it refers to libp2p's settings.
   }
-  const text = `Cannot listen on ${addresses}. The addresses must be multiaddrs of this machine, such as /ip4/0.0.0.0/tcp/4001.`;
+  const text = `Cannot listen on ${addresses}. The addresses must be multiaddrs of this machine, such as /ip4/0.0.0.0/tcp/4001. Other kinds than TCP and /ws need their transport in libp2p.transports.`;
   return new QuorateError('INVALID_OPTIONS', text, { listen }, { cause });
 }
 

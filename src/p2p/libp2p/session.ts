@@ -1,6 +1,6 @@
 /**
- * Quorate's state for one libp2p connection: the exchange on its hello stream, and whether it is
- * admitted. Several connections with one peer can exist for a while; `sessions.ts` decides between them.
+ * Quorate's state for one libp2p connection: the exchange on its hello stream, and whether its peer is a stranger,
+ * a guest or a member. Several connections with one peer can exist for a while; `sessions.ts` decides between them.
  */
 
 import type { Connection, Stream } from '@libp2p/interface';
@@ -21,9 +21,10 @@ import {
 } from '../admission/handshake.ts';
 import type { Allowance } from '../limits/allowance.ts';
 import { Libp2pChannel } from './channel.ts';
+import { provedKeyByPnet } from './connection.ts';
+import { type Door, doorOf } from './door.ts';
 import { FrameRoom } from './frame-room.ts';
-import type { MuxedStream } from './muxed-stream.ts';
-import { asMuxed, MuxerViolation } from './muxer.ts';
+import { MuxerViolation } from './muxer.ts';
 
 /** How long both hellos and decisions may take. Generous: a hundred nodes may be starting on this machine. */
 const helloTimeoutMs = 10_000;
@@ -63,16 +64,22 @@ export class Session {
   readonly admission: Admission;
   /** Resolves once, when it is known whether the connection is admitted. */
   readonly outcome: Promise<SessionOutcome>;
+  /** Resolves when the peer no longer waits for admission: there is an outcome, or it is a guest. */
+  readonly waited: Promise<unknown>;
   /** Resolves when the connection is gone. */
   readonly gone: Promise<void>;
   /** Channels open on it, in both directions. */
   readonly channels = new Set<Libp2pChannel>();
   /** The memory budget for the large frames of all those channels. */
   readonly room = new FrameRoom();
+  /** The mesh dialled it, as opposed to the application or the peer. Without a member at its end it is of no use. */
+  isForMesh = false;
   readonly #port: SessionPort;
+  readonly #door: Door | undefined;
+  readonly #welcomed = Promise.withResolvers<void>();
   readonly #gone = Promise.withResolvers<void>();
   #resolveOutcome: (outcome: SessionOutcome) => void = () => undefined;
-  #stream: MuxedStream | undefined;
+  #isGuest = false;
   #channel: Libp2pChannel | undefined;
   #rival: Session | undefined;
   #pongWaiters: ((answered: boolean) => void)[] = [];
@@ -93,13 +100,44 @@ export class Session {
     this.outcome = new Promise((resolve) => {
       this.#resolveOutcome = resolve;
     });
+    this.waited = Promise.race([this.outcome, this.#welcomed.promise]);
+    this.#door = doorOf(connection);
     connection.addEventListener('close', ({ error }) => {
       if (error instanceof MuxerViolation) port.onViolation(this, error.message);
     });
     this.admission = this.#newAdmission();
-    port.clock.after(helloTimeoutMs, () => {
-      if (!this.#over && !this.admission.settled) this.abort(`no hello within ${helloTimeoutMs} ms`);
-    });
+    this.#limitHello();
+  }
+
+  /** Starts taking streams, of the protocols that `protocols` returns at that moment. */
+  open(protocols: () => readonly string[]): void {
+    this.#door?.open({ protocols, decision: () => (this.admission.awaitsPeer ? this.outcome : undefined) });
+  }
+
+  /** Lets a trusted peer stay without a hello. */
+  welcome(): void {
+    this.#isGuest = true;
+    this.#door?.letIn(this.#port.openings(this.peer));
+    this.#welcomed.resolve();
+  }
+
+  /** The peer was welcomed, and has not begun a hello. */
+  get isGuest(): boolean {
+    return this.#isGuest && !this.hasHello;
+  }
+
+  get hasHello(): boolean {
+    return this.#channel !== undefined;
+  }
+
+  /** The peer may use identify, ping and the application's protocols. */
+  get trusted(): boolean {
+    return !this.#over && !this.#closing && this.admission.trusted;
+  }
+
+  /** Counts the data of a stream that is being read as signs of life. */
+  watch(stream: Stream): void {
+    this.#door?.watch(stream);
   }
 
   /** The peer relays connections for other nodes. */
@@ -122,7 +160,7 @@ export class Session {
 
   /** When the peer last sent anything. */
   get heardAt(): number {
-    return this.#stream?.muxer.heardAt ?? Number.NEGATIVE_INFINITY;
+    return this.#door?.heardAt ?? Number.NEGATIVE_INFINITY;
   }
 
   /** The connection is open, the peer's hello has arrived, and it has not been refused. */
@@ -142,8 +180,8 @@ export class Session {
       if (this.#channel !== undefined) this.#port.onViolation(this, 'a second hello stream');
       return;
     }
-    this.#stream = asMuxed(stream);
-    const channel = new Libp2pChannel(this.#stream, this.peer, maxHelloBytes, {
+    if (this.#isGuest) this.#limitHello();
+    const channel = new Libp2pChannel(stream, this.peer, maxHelloBytes, {
       clock: this.#port.clock,
       room: this.room,
       reportError: (error, where) => this.#port.reportError(error, where),
@@ -151,6 +189,9 @@ export class Session {
       onViolation: (reason) => this.#port.onViolation(this, reason),
     });
     this.#channel = channel;
+    this.watch(stream);
+    // First, because `listen` delivers the frames that have already arrived.
+    this.admission.start();
     channel.listen({
       onFrame: (frame) => {
         if (this.#isFlood()) this.#onViolation('a flood of frames on the hello stream');
@@ -160,7 +201,6 @@ export class Session {
         if (!this.#over && !this.#closing && !this.#byeReceived) this.abort(error?.message ?? 'hello stream closed');
       },
     });
-    this.admission.start();
   }
 
   /** Returns true if the peer sends anything within a second. A pong may be queued behind other data. */
@@ -202,11 +242,18 @@ export class Session {
     for (const waiter of this.#pongWaiters.splice(0)) waiter(false);
   }
 
+  #limitHello(): void {
+    this.#port.clock.after(helloTimeoutMs, () => {
+      if (!this.#over && !this.admission.settled && !this.isGuest) this.abort(`no hello within ${helloTimeoutMs} ms`);
+    });
+  }
+
   #newAdmission(): Admission {
     const { mine, self } = this.#port;
     const proof = this.#port.proof(self, this.peer);
     return new Admission(proof === undefined ? mine : { ...mine, proof }, {
       proof: this.#port.proof(this.peer, self),
+      isKeyProved: provedKeyByPnet(this.connection),
       send: (frame) => this.#send(frame),
       denial: () => this.#port.denial(this.peer),
       rival: () => {
@@ -217,7 +264,7 @@ export class Session {
       probeRival: () => this.#rival?.ping() ?? Promise.resolve(false),
       dropRival: () => this.#rival?.abort('it did not answer, and its peer connected anew'),
       onAdmitted: () => {
-        this.#stream?.muxer.letIn(this.#port.openings(this.peer));
+        this.#door?.letIn(this.#port.openings(this.peer));
         this.#port.onAdmitted(this);
         this.#resolveOutcome({ type: 'admitted' });
       },

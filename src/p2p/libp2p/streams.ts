@@ -6,7 +6,6 @@ import type { Clock } from '../../base/runtime/clock.ts';
 import type { Channel, ChannelLimits } from '../network.ts';
 import { unreachable, unspoken } from '../network-errors.ts';
 import { type ChannelHooks, Libp2pChannel } from './channel.ts';
-import { asMuxed } from './muxer.ts';
 import type { Session } from './session.ts';
 import type { Sessions } from './sessions.ts';
 
@@ -41,6 +40,10 @@ export class Streams {
 
   handle(protocol: string, limits: ChannelLimits, onChannel: (channel: Channel) => void): void {
     this.#handlers.set(protocol, { limits, onChannel, open: new Map() });
+  }
+
+  handles(protocol: string): boolean {
+    return this.#handlers.has(protocol);
   }
 
   async start(libp2p: Libp2p): Promise<void> {
@@ -119,8 +122,9 @@ export class Streams {
       },
       onViolation: (reason) => this.#port.refused(session.peer, reason),
     };
-    const channel = new Libp2pChannel(asMuxed(stream), session.peer, maxFrameBytes, hooks);
+    const channel = new Libp2pChannel(stream, session.peer, maxFrameBytes, hooks);
     this.#taken.add(stream);
+    session.watch(stream);
     if (!channel.closed) session.channels.add(channel);
     return channel;
   }

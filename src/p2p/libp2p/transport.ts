@@ -8,6 +8,7 @@ import type {
   DialTransportOptions,
   Listener,
   MultiaddrConnection,
+  StreamMuxerFactory,
   Transport,
   Upgrader,
   UpgraderOptions,
@@ -36,6 +37,8 @@ export interface TransportRules {
 export interface TransportHooks {
   readonly ledger: ConnectionLedger;
   readonly keyed: boolean;
+  /** Returns what to use in place of a muxer that a transport brings along. */
+  ownMuxer(factory: StreamMuxerFactory): StreamMuxerFactory;
   /**
    * Called for each inbound connection. Returns a function to call when the connection is secured or has failed.
    * Throws to refuse the connection now, or calls `lose` to refuse it later.
@@ -139,7 +142,7 @@ export class TransportGuard {
         const connection = this.#guard(raw, options, opening);
         try {
           const skipProtection = connection === undefined || opening === 'header';
-          return await upgrader.upgradeOutbound(connection ?? raw, { ...options, skipProtection });
+          return await upgrader.upgradeOutbound(connection ?? raw, { ...this.#muxed(options), skipProtection });
         } catch (error) {
           (connection ?? raw).abort(asError(error));
           throw error;
@@ -163,7 +166,11 @@ export class TransportGuard {
       connection = this.#guard(raw, options, expected);
       const opening = connection && (expected ?? (await untilAborted(connection.opening, signal)));
       if (opening === 'header') connection?.judge(untilEncryption());
-      await upgrader.upgradeInbound(connection ?? raw, { ...options, signal, skipProtection: opening !== 'nonce' });
+      await upgrader.upgradeInbound(connection ?? raw, {
+        ...this.#muxed(options),
+        signal,
+        skipProtection: opening !== 'nonce',
+      });
     } catch (error) {
       this.#hooks.onInboundFailure(error, connection);
       (connection ?? raw).abort(asError(error));
@@ -172,6 +179,11 @@ export class TransportGuard {
       signal.clear();
       leave?.();
     }
+  }
+
+  #muxed(options: UpgraderOptions): UpgraderOptions {
+    const { muxerFactory } = options;
+    return muxerFactory === undefined ? options : { ...options, muxerFactory: this.#hooks.ownMuxer(muxerFactory) };
   }
 
   /** Returns how both sides must open a connection, or undefined if the dialler may choose. */

@@ -1,6 +1,6 @@
 /**
- * Joins a mesh by whichever way works first: a bootstrap address, a member from this node's previous run, or a member
- * that connects to this node. The join is complete when the first exchange of feeds with that member is done.
+ * Joins a mesh by whichever way works first: a bootstrap address, peer discovery, a member from this node's previous
+ * run, or a member that connects to this node. The join is complete when the first exchange of feeds with it is done.
  */
 
 import { type QuorateError, stopped } from '../../base/errors.ts';
@@ -12,6 +12,7 @@ import type { Network } from '../../p2p/network.ts';
 import { Bootstrap } from './bootstrap.ts';
 import type { Dialer } from './dialer.ts';
 import type { SelfEntry } from './entries.ts';
+import { FoundPeers } from './found-peers.ts';
 import type { Membership } from './membership.ts';
 
 export interface JoinOptions {
@@ -20,6 +21,8 @@ export interface JoinOptions {
   readonly neighbours?: readonly string[];
   /** True if this node also works offline. While it has no connection, it then retries more often. Default false. */
   readonly isOptional?: boolean;
+  /** True if the network has peer discovery. Default false. */
+  readonly discovers?: boolean;
   /** The other members as they were when this node last ran. Default: none. */
   readonly former?: ReadonlyMap<NodeId, SelfEntry>;
   /**
@@ -53,6 +56,7 @@ export class Joiner {
   readonly bootstrap: Bootstrap;
   readonly #host: JoinerHost;
   readonly #options: JoinOptions;
+  readonly #found: FoundPeers | undefined;
   readonly #joined = Promise.withResolvers<void>();
   readonly #former: Map<NodeId, SelfEntry>;
   /** Resolves when the first dials of former members have ended. */
@@ -85,6 +89,8 @@ export class Joiner {
         nobody: () => this.#joined.resolve(),
       },
     );
+    const onMet = (address: string, peer: NodeId): void => this.#onJoined(address, peer);
+    if (options.discovers === true) this.#found = new FoundPeers({ network, clock, rng, isMember, onMet });
   }
 
   /** The members from the previous run that are not known to have ended. Empty once this node has joined. */
@@ -99,22 +105,30 @@ export class Joiner {
 
   start(): void {
     this.bootstrap.start();
+    this.#found?.start();
     this.#formerDialled = Promise.all([...this.#former.keys()].slice(0, firstDials).map((peer) => this.lookFor(peer)));
   }
 
   stop(): void {
     this.bootstrap.stop();
+    this.#found?.stop();
     this.#joined.reject(stopped());
   }
 
   /** See `MeshMembership.whenJoined`. */
   async whenJoined(signal?: AbortSignal): Promise<void> {
     const { bootstrap, neighbours = [] } = this.#options;
-    const joined =
-      bootstrap.length + neighbours.length > 0
-        ? this.#joined.promise
-        : within(this.#host.clock, formerTimeoutMs, Promise.race([this.#joined.promise, this.#formerDialled]));
-    await untilAborted<unknown>(joined, signal);
+    const isTold = bootstrap.length + neighbours.length > 0;
+    await untilAborted<unknown>(isTold ? this.#joined.promise : this.#joinedOrAlone(), signal);
+  }
+
+  /** Without addresses, there may be no mesh to join. So this waits only briefly for former members and discovery. */
+  async #joinedOrAlone(): Promise<void> {
+    const joined = this.#joined.promise;
+    await within(this.#host.clock, formerTimeoutMs, Promise.race([joined, this.#formerDialled]));
+    if (this.#found === undefined) return;
+    await Promise.race([joined, this.#found.searched]);
+    if (this.isFetching) await joined;
   }
 
   /** Dials a lost or former member. For a former member that answers, it resolves only once this node has joined. */
@@ -129,10 +143,11 @@ export class Joiner {
     await this.#joined.promise.catch(() => undefined);
   }
 
-  /** Joins through a member that has connected to this node, if all bootstrap addresses have failed. */
+  /** Joins through a member that has connected to this node, if no bootstrap address is left to wait for. */
   onConnected(peer: NodeId): void {
     const addresses = this.bootstrap.status();
-    if (addresses.length > 0 && addresses.every(({ error }) => error !== undefined)) this.#joinThrough(peer);
+    const isLooking = addresses.length > 0 || (this.#found !== undefined && !this.#hasSynced);
+    if (isLooking && addresses.every(({ error }) => error !== undefined)) this.#joinThrough(peer);
     this.bootstrap.onConnected(peer);
   }
 

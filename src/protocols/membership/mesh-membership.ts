@@ -255,7 +255,7 @@ export class MeshMembership implements Membership {
 
   /**
    * Resolves when this node has connected to a member and received the membership from it. Without addresses to join
-   * through, it resolves within a second. Rejects with `IDENTITY_IN_USE`, `STOPPED` or the reason of `signal`.
+   * through, it resolves after a brief search. Rejects with `IDENTITY_IN_USE`, `STOPPED` or the reason of `signal`.
    */
   whenJoined(signal?: AbortSignal): Promise<void> {
     return this.#joiner.whenJoined(signal);

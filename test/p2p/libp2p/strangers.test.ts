@@ -18,7 +18,7 @@ import { pollUntil } from '../../mesh/poll.ts';
 
 const secret = '/test/secret/1';
 /** A node, and a stranger beside it. Each test has its own: most of them wait until the node has lost its patience, and do so at the same time. */
-async function meet(listen: string[] = []) {
+async function meet(listen: string[] = [], options: { readonly allow?: NodeId[] } = {}) {
   const network = new Libp2pNetwork({
     identity: createIdentity(),
     meshName: 'mesh',
@@ -26,6 +26,7 @@ async function meet(listen: string[] = []) {
     epoch: 1,
     listen: ['/ip4/127.0.0.1/tcp/0'],
     onError: () => undefined,
+    ...options,
   });
   const seen = { opened: 0, received: 0 };
   const refused: NetworkEvents['refused'][] = [];
@@ -57,7 +58,8 @@ async function meet(listen: string[] = []) {
 
 describe.concurrent('a stranger', () => {
   it('gets no channel and no gossip before it is admitted, and is closed in the end', async ({ expect }) => {
-    await using met = await meet();
+    // A peer that is trusted would be a guest (guests.test.ts).
+    await using met = await meet([], { allow: [createIdentity().id] });
     const { network, seen, dial } = met;
     const connection = await dial();
     let heard = 0;

@@ -1,0 +1,194 @@
+/**
+ * Takes each connection of libp2p through the hello, and decides which protocols its peer may use.
+ *
+ * - A stranger may use the hello.
+ * - A trusted peer passes `allow`, is not banned, and has proved the network key if there is one. It may also use
+ *   identify, ping and the application's protocols. Without a hello, it is a guest (guests.ts).
+ * - A member has completed the hello. It may also use Quorate's protocols and gossip.
+ *
+ * The connection's door offers nothing else (door.ts). A middleware checks every stream again, in both directions.
+ */
+import type { Connection, Libp2p, Stream } from '@libp2p/interface';
+import { QuorateError } from '../../base/errors.ts';
+import type { NodeId } from '../../base/identity/node-id.ts';
+import type { Clock } from '../../base/runtime/clock.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import { helloProtocol, refusalError } from '../admission/handshake.ts';
+import { notQuorate, stopped, unreachable } from '../network-errors.ts';
+import { Guests } from './guests.ts';
+import type { InboundGate } from './inbound-gate.ts';
+import { isProbe, Probes } from './probes.ts';
+import type { Session } from './session.ts';
+import type { Sessions } from './sessions.ts';
+import { isUnsupported, type Streams } from './streams.ts';
+
+const membersOnly = /^\/(quorate|meshsub|floodsub)\//;
+
+export interface ConnectionsPort {
+  readonly clock: Clock;
+  readonly sessions: Sessions;
+  readonly streams: Streams;
+  readonly gate: InboundGate;
+  isRunning(): boolean;
+  /** Returns why a peer may not be connected; undefined when it may. */
+  denial(peer: NodeId): string | undefined;
+  reportError(error: unknown, where: string): void;
+}
+
+export class Connections {
+  readonly probes: Probes;
+  readonly #port: ConnectionsPort;
+  readonly #guests: Guests;
+
+  constructor(port: ConnectionsPort) {
+    this.#port = port;
+    this.#guests = new Guests(port.clock);
+    this.probes = new Probes({
+      isForMembers: (protocol) => this.#isForMembers(protocol),
+      connections: () =>
+        port.sessions.all.filter((one) => one.admitted || one.isGuest).map(({ connection }) => connection),
+    });
+  }
+
+  /** Call it before libp2p starts. */
+  async attach(libp2p: Libp2p): Promise<void> {
+    this.probes.attach(libp2p);
+    libp2p.addEventListener('connection:open', ({ detail }) =>
+      this.#guard('connection:open', () => this.#onOpen(libp2p, detail)),
+    );
+    libp2p.addEventListener('connection:close', ({ detail }) =>
+      this.#guard('connection:close', () => this.#onClose(libp2p, detail)),
+    );
+    libp2p.use((stream, connection, next) => {
+      this.#check(stream, connection);
+      next(stream, connection);
+    });
+    await libp2p.handle(
+      helloProtocol,
+      (stream, connection) => this.#guard('hello', () => this.#port.sessions.of(connection)?.greetOn(stream)),
+      { maxInboundStreams: 2, maxOutboundStreams: 2 },
+    );
+  }
+
+  onAdmitted(session: Session): void {
+    if (!this.#guests.leave(session)) this.probes.met(session.connection);
+  }
+
+  /** Reports whether the application has streams of its own on the connection. */
+  isUsed({ connection }: Session): boolean {
+    return connection.streams.some(
+      ({ protocol }) => protocol !== '' && !this.#isForMembers(protocol) && !isProbe(protocol),
+    );
+  }
+
+  /**
+   * Completes a dial of the application. Resolves when its protocols can be used: with this connection, or with the
+   * one that a member already has. Rejects like `Network.connect`.
+   */
+  async usable(connection: Connection, signal: AbortSignal): Promise<Connection> {
+    const { sessions } = this.#port;
+    const address = connection.remoteAddr.toString();
+    const session = sessions.of(connection);
+    if (session === undefined) throw unreachable(address, 'the connection closed at once');
+    await untilAborted(session.waited, signal);
+    if (session.isUsable || session.isGuest) return connection;
+    const outcome = await untilAborted(session.outcome, signal);
+    const kept = sessions.ofPeer(session.peer).filter((other) => other !== session && other.greeted);
+    await untilAborted(Promise.all(kept.map((other) => other.outcome)), signal);
+    const live = sessions.live(session.peer);
+    if (live !== undefined) return live.connection;
+    if (outcome.type === 'refused') throw refusalError(outcome.code, outcome.detail, outcome.by, address);
+    if (outcome.type === 'admitted') throw unreachable(address, 'the connection closed at once');
+    throw outcome.why === notQuorate ? this.#notWelcome(session, address) : unreachable(address, outcome.why);
+  }
+
+  /** Returns why a libp2p peer that is not a Quorate node could not stay as a guest. */
+  #notWelcome({ peer, admission }: Session, address: string): QuorateError {
+    const denial = this.#port.denial(peer);
+    if (denial !== undefined) return refusalError('NOT_ALLOWED', denial, 'us', address);
+    if (admission.trusted)
+      return new QuorateError(
+        'LIMIT_EXCEEDED',
+        `${address} was disconnected: this node has too many guests. Close some of their streams.`,
+        { address },
+      );
+    const text = `The libp2p peer at ${address} has not proved the network key. Give it the key as its preSharedKey, and dial it over TCP.`;
+    return new QuorateError('WRONG_NETWORK_KEY', text, { address });
+  }
+
+  #isForMembers(protocol: string): boolean {
+    return membersOnly.test(protocol) || this.#port.streams.handles(protocol);
+  }
+
+  #mayUse(session: Session, protocol: string): boolean {
+    if (protocol === helloProtocol || session.admission.admitted) return true;
+    return session.trusted && !this.#isForMembers(protocol);
+  }
+
+  /** Throws for a stream that its peer may not have. A peer's first stream without a hello makes it a guest. */
+  #check(stream: Stream, connection: Connection): void {
+    const { protocol } = stream;
+    const session = this.#port.sessions.of(connection);
+    if (session === undefined) throw new Error('The connection is over.');
+    if (!this.#mayUse(session, protocol)) {
+      throw new QuorateError('NOT_ALLOWED', `${session.peer} may not use ${protocol}: it is not admitted.`, {
+        protocol,
+      });
+    }
+    if (protocol === helloProtocol || session.hasHello) return;
+    // On a connection that this node dialled, the answer to its hello decides.
+    if (!session.outbound && !this.#welcome(session)) session.abort('there are too many guests');
+    // Probes do not count as use, because a stock node pings each of its connections for ever.
+    if (isProbe(protocol)) return;
+    this.#guests.used(session);
+    stream.addEventListener('close', () => this.#guests.used(session), { once: true });
+  }
+
+  #welcome(session: Session): boolean {
+    if (session.isGuest) return true;
+    if (!this.#guests.enter(session)) return false;
+    this.probes.met(session.connection);
+    return true;
+  }
+
+  #onOpen(libp2p: Libp2p, connection: Connection): void {
+    if (!this.#port.isRunning()) {
+      connection.abort(stopped());
+      return;
+    }
+    const session = this.#port.sessions.add(connection);
+    session.open(() => libp2p.getProtocols().filter((protocol) => this.#mayUse(session, protocol)));
+    if (session.outbound) void this.#openHello(session);
+    else this.#port.gate.greet(session);
+  }
+
+  async #openHello(session: Session): Promise<void> {
+    try {
+      session.greetOn(await session.connection.newStream(helloProtocol));
+    } catch (error) {
+      if (!isUnsupported(error)) session.abort('no hello was possible');
+      else if (session.isForMesh || !session.trusted || !this.#welcome(session)) session.abort(notQuorate);
+    }
+  }
+
+  #onClose(libp2p: Libp2p, connection: Connection): void {
+    const { sessions, reportError } = this.#port;
+    const session = sessions.of(connection);
+    if (session !== undefined) this.#guests.leave(session);
+    sessions.remove(connection);
+    const { remotePeer } = connection;
+    if (sessions.ofPeer(remotePeer.toString() as NodeId).length > 0) return;
+    // The application may dial the peer again by its id alone.
+    if (session?.outbound === true && !session.isForMesh) return;
+    // Libp2p stores each peer's protocols, and new identities would exhaust memory.
+    libp2p.peerStore.delete(remotePeer).catch((error: unknown) => reportError(error, 'forgetting a peer'));
+  }
+
+  #guard(where: string, act: () => void): void {
+    try {
+      act();
+    } catch (error) {
+      this.#port.reportError(error, where);
+    }
+  }
+}

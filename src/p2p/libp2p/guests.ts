@@ -1,0 +1,56 @@
+/** Guests: trusted peers that use identify, ping or the application's protocols, and have not said hello. */
+import type { Clock, Timer } from '../../base/runtime/clock.ts';
+import type { Session } from './session.ts';
+
+const maxGuests = 256;
+/** A guest's connection is closed when it has not been used for this long. */
+const idleGuestMs = 60_000;
+/** How soon a guest is checked again if it has a stream at that moment. */
+const againMs = 1_000;
+
+export class Guests {
+  readonly #clock: Clock;
+  /** In order of their last use. */
+  readonly #timers = new Map<Session, Timer>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Gives the peer a place, if necessary that of the guest that has been idle longest. False if all are busy. */
+  enter(session: Session): boolean {
+    if (this.#timers.has(session)) return true;
+    if (this.#timers.size >= maxGuests) {
+      const idle = [...this.#timers.keys()].find(({ connection }) => connection.streams.length === 0);
+      if (idle === undefined) return false;
+      this.#dismiss(idle);
+    }
+    session.welcome();
+    this.#arm(session, idleGuestMs);
+    return true;
+  }
+
+  /** Restarts a guest's idle time. Does nothing for other peers. */
+  used(session: Session): void {
+    if (this.leave(session)) this.#arm(session, idleGuestMs);
+  }
+
+  /** Frees the place of a peer that has gone or become a member. Returns whether it had one. */
+  leave(session: Session): boolean {
+    this.#timers.get(session)?.cancel();
+    return this.#timers.delete(session);
+  }
+
+  #arm(session: Session, delayMs: number): void {
+    const look = (): void => {
+      if (session.connection.streams.length > 0) this.#arm(session, againMs);
+      else this.#dismiss(session);
+    };
+    this.#timers.set(session, this.#clock.after(delayMs, look));
+  }
+
+  #dismiss(session: Session): void {
+    this.leave(session);
+    void session.close();
+  }
+}
