@@ -4,14 +4,19 @@ import { encodeValue } from '../../src/base/encoding/codec.ts';
 import { type Rng, seededRng } from '../../src/base/runtime/clock.ts';
 import { encodeHelloFrame, helloProtocol } from '../../src/p2p/admission/handshake.ts';
 import { controlProtocol } from '../../src/p2p/detector/frames.ts';
+import { maxHeaderBytes, writeHeader } from '../../src/p2p/libp2p/frames.ts';
 import { groupProtocol } from '../../src/protocols/coordination/group/frames.ts';
 import { pbftProtocol } from '../../src/protocols/coordination/group/traffic.ts';
 import { zoneProtocol } from '../../src/protocols/coordination/primitives/barrier/network-zone-link.ts';
 import {
+  bulkProtocol,
   callProtocol,
   earlierBulkProtocol,
+  earlierCallProtocol,
   earlierStreamProtocol,
+  encodeOpen,
   encodeRequest,
+  sharedProtocol,
   streamProtocol,
 } from '../../src/protocols/messaging/frames.ts';
 import { encodeSync, syncProtocol } from '../../src/protocols/replication/sync-wire.ts';
@@ -37,6 +42,21 @@ function requestWith(value: Uint8Array): Uint8Array {
   return Buffer.concat([request.subarray(0, request.length - 1), value]);
 }
 
+/** The same for the frame that opens a stream. */
+function openingWith(value: Uint8Array): Uint8Array {
+  const opening = encodeOpen('worker-0', plain, 1_000, 1_000, null, 100);
+  return Buffer.concat([opening.subarray(0, opening.length - 1), value]);
+}
+
+/** Opens lane 1 with a frame of a stream. */
+const inLane = (frame: Uint8Array): Uint8Array => Buffer.concat([Uint8Array.of(1, 0, 0, 0, 1), frame]);
+
+/** A frame that is longer than the limit by one. At most 5 MB of it are sent, which keeps the rounds short. */
+function oversized(maxFrame: number): Uint8Array {
+  const bytes = new Uint8Array(maxHeaderBytes + Math.min(maxFrame + 1, 5_000_000));
+  return bytes.subarray(0, writeHeader(bytes, 0, maxFrame + 1) + bytes.length - maxHeaderBytes);
+}
+
 function withFlippedBits(bytes: Uint8Array, rng: Rng): Uint8Array {
   const copy = bytes.slice();
   for (let flips = 1 + rng.below(3); flips > 0; flips--) {
@@ -54,6 +74,9 @@ interface Attack {
   readonly valid: Uint8Array;
 }
 
+const request = { deep: requestWith(deep), valid: requestWith(encodeValue({ a: [1, 'b'] })) };
+const opening = { deep: openingWith(deep), valid: openingWith(encodeValue({ a: 1 })) };
+
 const attacks: readonly Attack[] = [
   { protocol: controlProtocol, maxFrame: 64, deep, valid: Uint8Array.of(1, 0, 0, 0, 1, 0, 0) },
   {
@@ -62,25 +85,13 @@ const attacks: readonly Attack[] = [
     deep: encodeSync({ type: 'envelope', bytes: deep }),
     valid: encodeSync({ type: 'buckets', digests: new Uint8Array(512) }),
   },
-  {
-    protocol: callProtocol,
-    maxFrame: 18_432,
-    deep: requestWith(deep),
-    valid: requestWith(encodeValue({ a: [1, 'b'] })),
-  },
-  // Version 2 has the same frames, and a limit that takes too long to exceed in every round.
-  {
-    protocol: earlierBulkProtocol,
-    maxFrame: 4_196_352,
-    deep: requestWith(deep),
-    valid: requestWith(encodeValue({ a: [1] })),
-  },
-  {
-    protocol: earlierStreamProtocol,
-    maxFrame: 4_196_352,
-    deep: requestWith(deep),
-    valid: requestWith(encodeValue({ a: 1 })),
-  },
+  { protocol: callProtocol, maxFrame: 18_432, ...request },
+  { protocol: earlierCallProtocol, maxFrame: 18_432, ...request },
+  { protocol: bulkProtocol, maxFrame: 67_110_912, ...request },
+  { protocol: earlierBulkProtocol, maxFrame: 4_196_352, ...request },
+  { protocol: streamProtocol, maxFrame: 67_110_912, ...opening },
+  { protocol: earlierStreamProtocol, maxFrame: 4_196_352, ...opening },
+  { protocol: sharedProtocol, maxFrame: 67_110_917, deep: inLane(opening.deep), valid: inLane(opening.valid) },
 ];
 
 describe('garbage', () => {
@@ -92,12 +103,13 @@ describe('garbage', () => {
         (stream) => stream.raw(declared),
         (stream) => stream.raw(endless),
         (stream) => stream.frame(nested),
-        // Really sent, and above the limit by one.
-        (stream) => stream.raw(framed(new Uint8Array(maxFrame + 1))),
+        (stream) => stream.raw(oversized(maxFrame)),
         (stream) => stream.frame(new Uint8Array(0)),
         (stream) => stream.raw(framed(valid).subarray(0, 3)),
         (stream) => {
-          for (let i = 0; i < 20; i++) stream.frame(withFlippedBits(valid, rng));
+          // Each bad lane counts by itself, so twenty would lead to the ban within one round.
+          const count = protocol === sharedProtocol ? 2 : 20;
+          for (let i = 0; i < count; i++) stream.frame(withFlippedBits(valid, rng));
         },
       ];
       let refusedRounds = 0;
@@ -107,9 +119,12 @@ describe('garbage', () => {
         if (stream === undefined) break;
         once[round % once.length]?.(stream);
         if (round % once.length < 5) {
-          await stream.whenOver();
+          // Garbage in a lane resets that lane, and leaves the others their channel.
+          const isLaneReset = (): boolean => protocol === sharedProtocol && stream.frames.some(([type]) => type === 4);
+          await pollUntil(() => stream.over || isLaneReset());
           refusedRounds += 1;
-        } else stream.abort();
+        }
+        stream.abort();
       }
       expect(refusedRounds).toBeGreaterThan(10);
       await pollUntil(
@@ -179,7 +194,9 @@ describe('garbage', () => {
       controlProtocol,
       syncProtocol,
       callProtocol,
+      bulkProtocol,
       streamProtocol,
+      sharedProtocol,
       ...coordination,
       ...gossipProtocols,
     ]) {
