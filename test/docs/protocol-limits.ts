@@ -64,7 +64,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['dials charged for an address with a DNS name', 'nameCost'],
     ['visits from one peer that is not a relay of this node', 'visitsPerSecond'],
     ['the same, burst', 'visitBurst'],
-    ['message of a WebSocket', 'maxReceivedBytes', 'WebSocketAcceptor'],
+    ['message that a WebSocket listener accepts', 'maxReceivedBytes', 'WebSocketAcceptor'],
     ['fragments of such a message', 'maxFragments'],
     ['time to encrypt an inbound connection', 'upgradeTimeoutMs'],
   ],

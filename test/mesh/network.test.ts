@@ -180,8 +180,9 @@ describe('hostile and foreign sockets', () => {
   });
 });
 
-describe('a peer that would choose a muxer after the encryption', () => {
-  it('is refused', async () => {
+describe('a peer that chooses a muxer after the encryption', () => {
+  /** Dials with `unknown` muxers before Yamux, and opens the hello stream. */
+  async function visit(unknown: number): Promise<void> {
     const { network } = await start();
     const late = (components: Parameters<ReturnType<typeof tls>>[0]): ConnectionEncrypter => {
       const inner = tls()(components);
@@ -192,17 +193,26 @@ describe('a peer that would choose a muxer after the encryption', () => {
         secureOutbound: (connection, options) => inner.secureOutbound(connection, { ...options, ...later }),
       };
     };
+    const others = Array.from({ length: unknown }, (_, n) => () => Object.assign(yamux()(), { protocol: `/m/${n}` }));
     const peer = await createLibp2p({
       transports: [tcp()],
       connectionEncrypters: [late],
-      streamMuxers: [yamux()],
+      streamMuxers: [...others, yamux()],
       connectionMonitor: { enabled: false },
     });
     try {
-      expect(await failureOf(peer.dial(multiaddr(addressOf(network))))).toBeInstanceOf(Error);
+      await peer.dialProtocol(multiaddr(addressOf(network)), '/quorate/hello/1');
     } finally {
       await peer.stop();
     }
+  }
+
+  it('is answered', async () => {
+    await expect(visit(1)).resolves.toBeUndefined();
+  });
+
+  it('is refused if it names many', async () => {
+    await expect(visit(20)).rejects.toThrow();
   });
 });
 

@@ -9,7 +9,7 @@ import { asError } from '../../base/errors.ts';
 import { multistreamHeader, nonceBytes, type Opening, openingOf } from './opening.ts';
 
 /** Longer writes are passed on in parts, because WebSockets and relays limit the length of a message. */
-const maxMessageSize = 65_536;
+export const maxMessageSize = 65_536;
 
 /** A cipher below libp2p's own encryption. All bytes of a connection pass through it. */
 export interface Cipher {

@@ -1,7 +1,17 @@
 /** Wrappers around libp2p's connection encrypters. */
-import type { ConnectionEncrypter, MessageStream, SecureConnectionOptions, SecuredConnection } from '@libp2p/interface';
+import type {
+  AbortOptions,
+  ConnectionEncrypter,
+  MessageStream,
+  SecureConnectionOptions,
+  SecuredConnection,
+  StreamMuxerFactory,
+  Upgrader,
+} from '@libp2p/interface';
 import { UnexpectedPeerError } from '@libp2p/interface';
+import { byteStream } from '@libp2p/utils';
 import { GuardedConnection } from './connection.ts';
+import { ProtocolChoice } from './protocol-choice.ts';
 
 /** A factory that libp2p calls with its components. */
 type Encryption<Components> = (components: Components) => ConnectionEncrypter;
@@ -34,20 +44,42 @@ export function loadedWhenUsed<Components>(
 }
 
 /**
- * Accepts only peers that negotiate the muxer during the encryption handshake. Otherwise libp2p would negotiate it
- * afterwards, and read an unlimited number of protocol names from a peer that is not admitted.
+ * Answers a dialler that names its muxer only after the encryption handshake, as some implementations do.
+ * libp2p would read an unlimited number of names from that peer, which is not admitted.
  */
-export function withEarlyMuxer<Components>(create: Encryption<Components>): Encryption<Components> {
+export function withBoundedMuxerChoice<Components extends { readonly upgrader: Upgrader }>(
+  create: Encryption<Components>,
+): Encryption<Components> {
   return (components) => {
     const encrypter = create(components);
     return encrypterOf(encrypter.protocol, async (way, connection, options) => {
       const secured = await encrypter[way](connection, options);
-      if (secured.streamMuxer !== undefined) return secured;
-      const error = new Error('The peer did not agree on a muxer with the encryption.');
-      secured.connection.abort(error);
-      throw error;
+      const isSettled = secured.streamMuxer !== undefined || options?.skipStreamMuxerNegotiation === true;
+      if (isSettled || way === 'secureOutbound') return secured;
+      const muxers = components.upgrader.getStreamMuxers();
+      return { ...secured, streamMuxer: await chosenMuxer(secured.connection, muxers, options) };
     });
   };
+}
+
+async function chosenMuxer(
+  connection: MessageStream,
+  muxers: ReadonlyMap<string, StreamMuxerFactory>,
+  options: AbortOptions | undefined,
+): Promise<StreamMuxerFactory> {
+  const choice = new ProtocolChoice();
+  const stream = byteStream(connection);
+  for (;;) {
+    const data = await stream.read(options);
+    const heard = data === null ? undefined : choice.hear(data.subarray(), [...muxers.keys()]);
+    if (heard === undefined) throw new Error('The peer did not agree on a muxer.');
+    connection.send(heard.answer);
+    const muxer = muxers.get(heard.protocol ?? '');
+    if (muxer === undefined) continue;
+    stream.unwrap();
+    if (heard.rest.length > 0) connection.unshift(heard.rest);
+    return muxer;
+  }
 }
 
 /** Records on the connection that an unexpected peer answered. Libp2p passes on only the text of that error. */

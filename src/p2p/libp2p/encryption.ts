@@ -1,7 +1,7 @@
 /** The encryption protocols that a node offers, in order of preference. */
 
 import type { Clock } from '../../base/runtime/clock.ts';
-import { loadedWhenUsed, notingWrongPeer, withEarlyMuxer } from './encrypters.ts';
+import { loadedWhenUsed, notingWrongPeer, withBoundedMuxerChoice } from './encrypters.ts';
 import { withoutEmptyFrames } from './noise-frames.ts';
 import { guardedTls } from './tls.ts';
 
@@ -9,6 +9,6 @@ import { guardedTls } from './tls.ts';
 const noise = loadedWhenUsed('/noise', async () => (await import('@libp2p/noise')).noise());
 
 export const encryptions = (clock: Clock) => [
-  withEarlyMuxer(notingWrongPeer(guardedTls(clock))),
-  withEarlyMuxer(notingWrongPeer(withoutEmptyFrames(noise))),
+  withBoundedMuxerChoice(notingWrongPeer(guardedTls(clock))),
+  withBoundedMuxerChoice(notingWrongPeer(withoutEmptyFrames(noise))),
 ];

@@ -10,7 +10,7 @@ import type { Session } from './session.ts';
 
 /**
  * The rate and burst of connections from one network address, behind which many nodes may start.
- * Each connection costs up to 8 ms of CPU time before its peer is known.
+ * Each connection costs about 15 ms of CPU time before its peer is known.
  */
 const arrivalsPerSecond = 50;
 const arrivalBurst = 250;

@@ -13,7 +13,7 @@ import type { Uint8ArrayList } from 'uint8arraylist';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { asError } from '../../base/errors.ts';
 import { connectTimeoutMs } from '../network.ts';
-import { wires } from './connection.ts';
+import { maxMessageSize, wires } from './connection.ts';
 import { duplexOf } from './node-duplex.ts';
 
 /** The largest message. Noise adds a few bytes to each part, and libp2p in a browser may join several parts. */
@@ -114,7 +114,7 @@ class WebSocketConnection extends AbstractMultiaddrConnection {
   #debtBytes = 0;
 
   constructor(below: MultiaddrConnection, tcp: Duplex) {
-    super({ direction: 'inbound', remoteAddr: below.remoteAddr.encapsulate('/ws'), log: below.log });
+    super({ direction: 'inbound', remoteAddr: below.remoteAddr.encapsulate('/ws'), log: below.log, maxMessageSize });
     this.#tcp = tcp;
     const wire = { bytesRead: 0 };
     wires.set(this, wire);

@@ -1,0 +1,37 @@
+import { createRequire } from 'node:module';
+import { yamux } from '@libp2p/yamux';
+import { WebSockets } from '@multiformats/multiaddr-matcher';
+import { ConnectionLedger } from '../../../src/p2p/libp2p/connection.ts';
+import { webSocketTransport } from '../../../src/p2p/libp2p/stock-transports.ts';
+import { TransportGuard } from '../../../src/p2p/libp2p/transport.ts';
+import { complianceSuite } from './compliance.ts';
+
+const suite = await complianceSuite(() => import('@libp2p/interface-compliance-tests/transport'));
+
+// This suite calls two more of chai's properties, as in `to.be.empty()`.
+const { Assertion }: Chai.ChaiStatic = createRequire(import.meta.url)('aegir');
+for (const name of ['empty', 'rejected']) {
+  const check = Object.getOwnPropertyDescriptor(Assertion.prototype, name)?.get as () => unknown;
+  Reflect.deleteProperty(Assertion.prototype, name);
+  Assertion.addMethod(name, check);
+}
+
+const guard = new TransportGuard({
+  ledger: new ConnectionLedger(),
+  keyed: false,
+  onInbound: () => () => undefined,
+  onInboundFailure: () => undefined,
+});
+const shared = { streamMuxers: [yamux()], connectionMonitor: { enabled: false } };
+const listen = ['/ip4/127.0.0.1/tcp/0/ws', '/ip4/127.0.0.1/tcp/0/ws'];
+
+suite({
+  setup: async () => ({
+    // The guard keeps a dialler's messages within the listener's limit.
+    dialer: { ...shared, transports: [guard.guarded(webSocketTransport)] },
+    listener: { ...shared, transports: [webSocketTransport], addresses: { listen } },
+    dialMultiaddrMatcher: WebSockets,
+    listenMultiaddrMatcher: WebSockets,
+  }),
+  teardown: async () => undefined,
+});
