@@ -23,10 +23,10 @@ const maxFragments = 64;
 /** The most chunks per fragment: the number of packets that the longest fragment needs on a bad link. */
 const maxBufferedChunks = 1_024;
 const settings = { maxPayload: maxReceivedBytes, maxFragments, maxBufferedChunks, perMessageDeflate: false };
-/** The fixed cost of reading a message or a ping, in bytes. Honest messages are longer, except a proxy's pings. */
-const messageCostBytes = 16;
+/** The fixed cost of reading a message or a ping, in bytes. Honest messages are longer on average, except pings. */
+const messageCostBytes = 12;
 /** How far a peer's cost may exceed the bytes it has sent. This allows 64 empty messages. */
-const maxDebtBytes = 1_024;
+const maxDebtBytes = 768;
 
 /** The longest head of a request, in bytes. This is also the default limit of Node.js. */
 const maxHeadBytes = 16_384;
