@@ -19,7 +19,8 @@ export function duplexOf(stream: MessageStream): Duplex {
     },
     final: (done) => void stream.close().then(() => done(), done),
     destroy(error, done) {
-      stream.abort(error ?? new Error('The connection was closed.'));
+      // Later, because TLS destroys its socket first, and then aborts the stream with the real reason.
+      queueMicrotask(() => stream.abort(error ?? new Error('The connection was closed.')));
       done(error);
     },
   });
