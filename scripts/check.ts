@@ -55,7 +55,7 @@ const quick: Rows = [
     {
       name: 'dependencies',
       what: 'knip: users install only what src imports',
-      command: ['knip', '--production', '--include', 'dependencies'],
+      command: ['knip', '--production', '--workspace', '.', '--include', 'dependencies'],
     },
   ],
   [

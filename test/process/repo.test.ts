@@ -10,6 +10,7 @@ import {
   realpathSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -18,7 +19,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { isAlive } from '../../src/control/shell/process-state.ts';
+import { Background } from '../../src/integrations/repo/background.ts';
 import { cli } from '../programs.ts';
+import { releasedPackage } from '../releases/releases.ts';
 import { QuorateProcess } from './quorate-process.ts';
 
 const run = promisify(execFile);
@@ -162,6 +165,38 @@ it('goes on after a restart of the machine, and for the other worktrees', async 
   await repo(fix, 'remove');
   expect(everything()).toEqual(before);
   expect(background()).toEqual([]);
+});
+
+it('takes over what the released commit has set up, when that is upgraded in place', async () => {
+  const program = join(folder, 'quorate');
+  symlinkSync(join(await releasedPackage('bfe389bf'), 'dist/cli/main.js'), program);
+  await run(process.execPath, [program, 'repo'], { cwd: root, env: environment() });
+  const [released] = background() as [number];
+  const settings = readFileSync(join(root, '.claude/settings.local.json'), 'utf8');
+  const script = join(new Background(join(folder, 'state')).folder, 'hook');
+  const releasedScript = readFileSync(script, 'utf8');
+  expect(releasedScript).toContain('npx');
+  await repo(root);
+  expect(readFileSync(script, 'utf8')).not.toContain('npx');
+
+  // A user who never runs the command again still has the released script at the next start of the machine.
+  writeFileSync(script, releasedScript.replace(/npx .* repo;/, 'false;'));
+  rmSync(program);
+  symlinkSync(cli, program);
+  for (const pid of background()) process.kill(pid, 'SIGKILL');
+  const { command } = JSON.parse(settings).hooks.SessionStart[0].hooks[0];
+  const session = async (): Promise<string> => {
+    const hook = run('sh', ['-c', command], { cwd: root, env: environment() });
+    hook.child.stdin?.end('{}');
+    return (await hook).stdout;
+  };
+  await expect.poll(background).toEqual([]);
+  expect(await session()).toContain('It starts now');
+  await expect.poll(() => background().filter((pid) => pid !== released)).toHaveLength(1);
+  expect(readFileSync(script, 'utf8')).toContain('is_here');
+  await repo(root);
+  expect(await session()).not.toContain('was not running');
+  expect(readFileSync(join(root, '.claude/settings.local.json'), 'utf8')).toBe(settings);
 });
 
 it('finds its process after a logout, which deletes the control socket', async () => {
