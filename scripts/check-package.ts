@@ -130,8 +130,8 @@ step(`uses the application's ${shared.map((one) => one.join(' ')).join(' and ')}
     const found = JSON.parse(run('npm', ['query', `#quorate > [name="${name}"]`], folder));
     if (found.length !== 1 || found[0].version !== version) throw new Error(`It has ${name} ${found[0]?.version}`);
   }
-  // Yjs complains if it is loaded twice.
-  expectOutput('', withMesh(`await import('yjs');`));
+  const isShared = `(await mesh.documents.open('plan')) instanceof (await import('yjs')).Doc`;
+  expectOutput('true\n', withMesh(`console.log(${isShared});`));
   const metrics = `const { spawn } = require('node:child_process');
   const flags = ['--listen', '127.0.0.1:0', '--metrics', '127.0.0.1:0'];
   const node = spawn('node', ['node_modules/.bin/quorate', 'up', '--mesh', 'metrics', ...flags]);

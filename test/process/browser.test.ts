@@ -42,6 +42,15 @@ describe.skipIf(chromiumProgram === undefined)('a page in a browser', () => {
     expect(pages.bytes / 1_024).toBeLessThan(largestBundle);
   });
 
+  it('shares its Yjs with the page, without a bundler', async () => {
+    const page = await pages.page();
+    const isShared = await page.evaluate(`(async () => {
+      const plan = await (await quorate.createMesh()).documents.open('plan');
+      return plan instanceof (await import('yjs')).Doc;
+    })()`);
+    expect(isShared).toBe(true);
+  });
+
   it('reads a durable stream live, and appends to a topic', async () => {
     const server = await node({ listen, discover: false, coordination: decides });
     const page = await pages.page();

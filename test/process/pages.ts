@@ -55,7 +55,7 @@ export const startBrowser = (): Promise<Browser> =>
 
 const html = `<!doctype html>
 <link rel="icon" href="data:,">
-<script type="importmap">{ "imports": { "quorate": "/index.js" } }</script>
+<script type="importmap">{ "imports": { "quorate": "/index.js", "yjs": "/yjs.js" } }</script>
 <script type="module">import * as quorate from 'quorate'; globalThis.quorate = quorate;</script>`;
 const types: Readonly<Record<string, string>> = { '.js': 'text/javascript', '.css': 'text/css', '.html': 'text/html' };
 

@@ -187,7 +187,7 @@ it('takes over what the released commit has set up, when that is upgraded in pla
   const { command } = JSON.parse(settings).hooks.SessionStart[0].hooks[0];
   const session = async (): Promise<string> => {
     const hook = run('sh', ['-c', command], { cwd: root, env: environment() });
-    hook.child.stdin?.end('{}');
+    hook.child.stdin?.end(JSON.stringify({ session_id: 'one', hook_event_name: 'SessionStart', cwd: root }));
     return (await hook).stdout;
   };
   await expect.poll(background).toEqual([]);
