@@ -200,8 +200,12 @@ step('stack traces name lines of the sources', () => {
 
 step('a program in TypeScript compiles, declarations checked', () => {
   writeFileSync(join(folder, 'use.mts'), imports);
-  const settings = ['--strict', '--skipLibCheck', 'false', '--types', 'node', '--lib', 'es2024,esnext.disposable'];
-  run('tsc', ['--noEmit', '--target', 'es2024', '--module', 'nodenext', ...settings, 'use.mts'], folder);
+  const settings = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--types', 'node', '--module', 'nodenext'];
+  const using = (lib: string): string[] => [...settings, '--target', 'es2024', '--lib', lib, 'use.mts'];
+  run('tsc', using('es2024,esnext.disposable,dom'), folder);
+  // The declarations of libp2p and Yjs name types of the DOM. Ours must not.
+  const { stdout } = spawnSync('tsc', using('es2024,esnext.disposable'), { cwd: folder, env, encoding: 'utf8' });
+  if (/^(use\.mts|node_modules\/quorate\/dist)/m.test(stdout)) throw new Error(stdout);
 });
 
 /** Imports only `quorate`, although some of the inferred types are exported by other entry points. */
@@ -224,12 +228,21 @@ export const ada = await agents.start('researcher');
 export const plan = agents.plan('researcher');
 export const history = await workflows.get('release').history();
 export const explanation = variables.boolean('on').explain();
+export const document = await mesh.documents.open('plan');
+export const { libp2p } = mesh;
 export const answers = mesh.callAll({}, null);
 `;
 
 step('a library can emit declarations for what it gets from a mesh', () => {
   writeFileSync(join(folder, 'library.mts'), library);
-  const settings = ['--strict', '--declaration', '--emitDeclarationOnly', '--lib', 'es2024,esnext.disposable'];
+  const settings = [
+    '--strict',
+    '--skipLibCheck',
+    '--declaration',
+    '--emitDeclarationOnly',
+    '--lib',
+    'es2024,esnext.disposable',
+  ];
   run('tsc', ['--target', 'es2024', '--module', 'nodenext', '--types', 'node', ...settings, 'library.mts'], folder);
 });
 
