@@ -7,7 +7,8 @@ import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { realClock } from '../../src/base/runtime/clock.ts';
 import { FrameParser, writeHeader } from '../../src/p2p/libp2p/frames.ts';
-import { asMuxed, hardenedYamux } from '../../src/p2p/libp2p/muxer.ts';
+import type { MuxedStream } from '../../src/p2p/libp2p/muxed-stream.ts';
+import { hardenedYamux } from '../../src/p2p/libp2p/muxer.ts';
 import { Allowance } from '../../src/p2p/limits/allowance.ts';
 import { payload, serveParent, tell } from './side.ts';
 
@@ -33,7 +34,7 @@ const node = await createLibp2p({
 
 /** Length-prefixed frames in both directions. The frames of one tick are sent in one write, as in Quorate. */
 function framed(stream: Stream, onFrame: (frame: Uint8Array) => void): (frame: Uint8Array) => void {
-  asMuxed(stream).muxer.letIn(new Allowance(realClock, 1, 1));
+  (stream as MuxedStream).muxer.letIn(new Allowance(realClock, 1, 1));
   const parser = new FrameParser(1_000_000, onFrame);
   stream.addEventListener('message', ({ data }) => {
     for (const chunk of data instanceof Uint8Array ? [data] : data) parser.push(chunk);

@@ -15,7 +15,6 @@ import {
   type AbortOptions,
   type MessageStream,
   MuxerClosedError,
-  type Stream,
   type StreamMuxer,
   type StreamMuxerFactory,
 } from '@libp2p/interface';
@@ -51,10 +50,10 @@ export class MuxerViolation extends Error {}
 export interface MuxerSettings {
   readonly clock: Clock;
   /**
-   * Returns the protocols that a peer may open streams for. A stranger gets a restricted list.
+   * Returns the protocols that a peer may open streams for at this moment.
    * Default: streams are passed on before their protocol is negotiated.
    */
-  readonly protocols?: (isStranger: boolean) => readonly string[];
+  readonly protocols?: () => readonly string[];
   /** Streams each way. Default 128. */
   readonly maxStreams?: number;
 }
@@ -63,12 +62,6 @@ type HardenedMuxer = StreamMuxer & Pick<StreamPort, 'letIn' | 'heardAt'>;
 
 export function hardenedYamux(settings: MuxerSettings): () => StreamMuxerFactory<HardenedMuxer> {
   return () => ({ protocol, createStreamMuxer: (connection) => new Muxer(connection, settings) });
-}
-
-/** Narrows a stream to `MuxedStream`, the only kind that this network creates. */
-export function asMuxed(stream: Stream): MuxedStream {
-  if (stream instanceof MuxedStream) return stream;
-  throw new Error('unreachable: connections have no other muxer');
 }
 
 class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
@@ -197,7 +190,7 @@ class Muxer extends AbstractStreamMuxer<MuxedStream> implements StreamPort {
       stream.receive(bytes);
       return;
     }
-    const heard = choice.hear(bytes, this.#settings.protocols?.(this.#openings === undefined) ?? []);
+    const heard = choice.hear(bytes, this.#settings.protocols?.() ?? []);
     if (heard === undefined) throw new MuxerViolation('no protocol asked for');
     stream.send(heard.answer);
     if (heard.protocol === undefined) return;

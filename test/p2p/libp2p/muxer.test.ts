@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { realClock } from '../../../src/base/runtime/clock.ts';
 import { MuxedStream } from '../../../src/p2p/libp2p/muxed-stream.ts';
-import { asMuxed, hardenedYamux, MuxerViolation } from '../../../src/p2p/libp2p/muxer.ts';
+import { hardenedYamux, MuxerViolation } from '../../../src/p2p/libp2p/muxer.ts';
 import { Allowance } from '../../../src/p2p/limits/allowance.ts';
 import { pollUntil } from '../../mesh/poll.ts';
 import { data, fedByHand, frame, goAway, ping, window } from './yamux-wire.ts';
@@ -13,6 +13,8 @@ import { data, fedByHand, frame, goAway, ping, window } from './yamux-wire.ts';
 const ours = hardenedYamux({ clock: realClock, protocols: () => ['echo'] })();
 const libp2ps = yamux()() as StreamMuxerFactory;
 const trusted = (): Allowance => new Allowance(realClock, 1_000, 1_000);
+
+const asMuxed = (stream: Stream) => stream as MuxedStream;
 
 /** A stream of libp2p's own muxer lets everybody in. */
 function letIn(stream: Stream, openings: Allowance): void {
