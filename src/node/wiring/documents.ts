@@ -12,7 +12,7 @@ import type { Host } from '../host.ts';
 import type { Assembly } from '../parts.ts';
 
 /** The connected members that are asked to relay to a holder that cannot be dialled. */
-const maxRelays = 3;
+const maxRelaysTried = 3;
 
 export function documentsMember<Custom>(
   { options, clock, onError }: Assembly<Custom>,
@@ -40,7 +40,7 @@ export function documentsMember<Custom>(
 /** Changes do not travel by gossip, so two holders that cannot dial each other need a member that reaches both. */
 async function connectThroughOthers(network: Network, peer: NodeId, signal: AbortSignal): Promise<boolean> {
   const others = network.peers().filter((other) => other !== peer);
-  for (const relay of around(peer, others).slice(0, maxRelays)) {
+  for (const relay of around(peer, others).slice(0, maxRelaysTried)) {
     // The caller reports the failure of the direct dial.
     await network.connect(relayedAddress(relay, peer), { signal, timeoutMs: connectTimeoutMs }).catch(() => undefined);
     if (network.isConnected(peer)) return true;

@@ -6,7 +6,7 @@ import * as decoding from 'lib0/decoding';
 import * as encoding from 'lib0/encoding';
 import { messageYjsSyncStep1, messageYjsSyncStep2, messageYjsUpdate } from 'y-protocols/sync';
 import { isNodeId, type NodeId } from '../../base/identity/node-id.ts';
-import { maxAnswerBytes, maxNameBytes, maxNamedHolders, maxStateBytes, maxStateDepth, pieceBytes } from './limits.ts';
+import { maxNameBytes, maxNamedHolders, maxStateBytes, maxStateDepth, maxStep2Bytes, pieceBytes } from './limits.ts';
 
 /** One client's awareness. `json` is `null` once it has left. */
 export interface ClientState {
@@ -111,7 +111,7 @@ function readMessage(type: (typeof types)[number], reader: Reader): Message {
       return { type, state };
     }
     case 'piece': {
-      const [total, offset, bytes] = [reader.number(maxAnswerBytes), reader.number(), reader.bytes()];
+      const [total, offset, bytes] = [reader.number(maxStep2Bytes), reader.number(), reader.bytes()];
       if (offset >= total || bytes.length !== Math.min(pieceBytes, total - offset)) throw new Error('wrong size');
       return { type, total, offset, bytes };
     }

@@ -11,7 +11,7 @@ export const maxFrameBytes = 1024 * 1024;
 /** A larger answer goes in pieces of this size, and a larger update is fetched as an answer. */
 export const pieceBytes = 64 * 1024;
 /** Twice a document, because deleted content may be sent before it is collected. */
-export const maxAnswerBytes = 2 * defaultMaxBytes;
+export const maxStep2Bytes = 2 * defaultMaxBytes;
 /** What may wait for a slow peer, beyond its channel's buffer or behind an answer. It then has to ask again. */
 export const maxBacklogBytes = 256 * 1024;
 /** The holders that one node names to another, and the closed copies that an opening node fetches itself. */

@@ -15,7 +15,7 @@ import { Slots } from './slots.ts';
 import { Wire } from './wire.ts';
 
 /** A channel that has been silent this long is closed if nothing uses it, and replaced if something waits for it. */
-const silenceMs = 60_000;
+const watchMs = 60_000;
 /** The time that one peer may cost: half of each second, after a burst. In milliseconds. */
 const budget = { rate: 500, capacity: 5_000, tokens: 5_000 };
 /** The closed documents that are in memory for one peer: at its wish, and as many at this node's. */
@@ -41,8 +41,8 @@ export class Link {
   readonly sessions = new Map<string, Session>();
   readonly serving = new Slots(maxLoaded);
   readonly visiting = new Slots(maxLoaded);
-  /** True from a failed attempt to open the channel until there is one. */
-  isDown = false;
+  /** When an attempt to open the channel first failed. Undefined once there is a channel. */
+  downSince: number | undefined;
   readonly #parts: LinkParts;
   readonly #budget: TokenBucket;
   readonly #backoff: Backoff;
@@ -62,7 +62,11 @@ export class Link {
     this.#parts = parts;
     this.#budget = new TokenBucket({ ...budget, now: parts.clock.now() });
     this.#backoff = new Backoff(parts.rng, firstPauseMs, lastPauseMs);
-    this.#stopWatching = every(parts.clock, silenceMs, () => this.#watch());
+    this.#stopWatching = every(parts.clock, watchMs, () => this.#watch());
+  }
+
+  get isDown(): boolean {
+    return this.downSince !== undefined;
   }
 
   /** True if the last attempt failed, and the next is not due yet. */
@@ -128,7 +132,7 @@ export class Link {
     this.#opening = undefined;
     if (channel !== undefined) this.#use(channel, self < this.peer);
     else if (this.#wire === undefined) {
-      this.isDown = true;
+      this.downSince ??= clock.now();
       this.#onLost();
     }
   }
@@ -158,7 +162,7 @@ export class Link {
     });
     this.#wire = wire;
     this.#isPreferred = isPreferred;
-    this.isDown = false;
+    this.downSince = undefined;
     former?.abort(new Error('Another channel takes its place.'));
     for (const name of this.#questions.keys()) wire.send(encodeFrame(name, { type: 'who' }));
     this.#endPause();

@@ -27,6 +27,9 @@ const turnMs = 1_000;
 /** The further links to connected holders that a node keeps while it cannot reach some holder. */
 const maxDetours = 2 * maxNeighbours;
 
+/** Longer than membership takes to find a node lost. Working offline is no fault. */
+const cutOffMs = 20_000;
+
 export interface PeersParts {
   readonly holders: Holders;
   readonly clock: Clock;
@@ -75,6 +78,14 @@ export class Peers implements Outlet {
 
   sessions(): Session[] {
     return [...this.#ties.values()].map(({ session }) => session);
+  }
+
+  /** Returns a live node that has the document open, if this node has long been unable to reach any such node. */
+  cutOffFrom(): NodeId | undefined {
+    const { holders, clock, isDown, linkTo } = this.#parts;
+    const { open } = holders.others(this.#name);
+    if (open.length === 0 || !open.every(isDown)) return undefined;
+    return open.find((peer) => clock.now() - (linkTo(peer).downSince as number) >= cutOffMs);
   }
 
   /** The link of some peer that has a session. */

@@ -61,7 +61,12 @@ export class Room {
     for (const { refusal, stateProblem } of this.#hub?.handles ?? []) {
       if (refusal !== undefined || stateProblem !== undefined) return refusal?.message ?? stateProblem;
     }
-    return this.#loadProblem ?? this.#peers.setbacks.error(this.#name, this.#parts.nameOf)?.message;
+    const { nameOf } = this.#parts;
+    const apart = this.isOpen ? this.#peers.cutOffFrom() : undefined;
+    if (apart !== undefined) {
+      return `Document '${this.#name}' is not shared with ${nameOf(apart)}, which is alive but cannot be reached from here, also not through a relay. Check the network between the two.`;
+    }
+    return this.#loadProblem ?? this.#peers.setbacks.error(this.#name, nameOf)?.message;
   }
 
   readonly look = (): void => {
@@ -90,6 +95,7 @@ export class Room {
     try {
       const hub = await untilAborted(this.#load(), signal);
       await this.#catchUp(waitMs, signal);
+      if (this.#hasEnded) throw stopped();
       const handle = hub.attach(this.#stamp);
       handle.setSynced(this.#isSynced);
       return handle;
@@ -177,7 +183,6 @@ export class Room {
         leftMs = this.#peers.heardAt + waitMs - clock.now();
         if (leftMs <= 0) break;
       }
-      if (this.#hasEnded) throw stopped();
     } finally {
       over.abort();
     }

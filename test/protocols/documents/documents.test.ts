@@ -166,6 +166,18 @@ describe('documents in a mesh', () => {
     expect(textOf(doc)).toBe('Ship');
   });
 
+  it('says so if a live holder cannot be reached, but not while it is offline', async () => {
+    await using mesh = await simulateMesh({ nodes: 4, seed: 10 });
+    const [a, b] = mesh.nodes;
+    for (const node of [a, b]) await node.documents.open('plan');
+    mesh.partition([a], [b]);
+    await mesh.advance(60_000);
+    expect(troubleOf(a)?.advice).toContain('alive but cannot be reached');
+    mesh.partition([b]);
+    await mesh.advance(30_000);
+    expect(troubleOf(a)).toBeUndefined();
+  });
+
   it('shows awareness states while their nodes are there', async () => {
     await using mesh = await simulateMesh({ nodes: 4, seed: 5 });
     const docs = await Promise.all(mesh.nodes.map((node) => node.documents.open('plan')));
