@@ -18,6 +18,19 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['uploads of one client at once. A validator works on twice as many', 'maxUploads'],
     ['time for which a validator keeps a released value', 'graceMs', 'GroupValues'],
   ],
+  'docs/protocol/documents.md': [
+    ['a name', 'maxNameBytes', 'documentsProtocol'],
+    ['a frame', 'maxFrameBytes', 'documentsProtocol'],
+    ['a piece, and an update in a sync frame', 'pieceBytes', 'documentsProtocol'],
+    ['backlog for a slow peer', 'maxBacklogBytes', 'documentsProtocol'],
+    ['nodes in `holders`', 'maxNamedHolders', 'documentsProtocol'],
+    ['an awareness state', 'maxStateBytes', 'documentsProtocol'],
+    ['its depth', 'maxStateDepth', 'documentsProtocol'],
+    ['awareness states of a document', 'maxStates', 'documentsProtocol'],
+    ['their size', 'maxStatesBytes', 'documentsProtocol'],
+    ['life of a state that is not renewed', 'stateLifeMs', 'documentsProtocol'],
+    ['closed documents that a node loads at once for one peer', 'maxLoaded', 'Link'],
+  ],
   'docs/protocol/saved-states.md': [
     ['conflicting saves of one agent in the archive', 'maxConflicts'],
     ['time for which a deletion is kept', 'deletionMs'],
@@ -69,7 +82,7 @@ export const limitSources: Record<string, readonly LimitSource[]> = {
     ['time to encrypt an inbound connection', 'upgradeTimeoutMs'],
   ],
   'docs/protocol/values.md': [
-    ['nesting of a value', 'maxDepth'],
+    ['nesting of a value', 'maxDepth', 'AgentId'],
     ['items of a message; a byte string of less than 16 bytes counts as four', 'maxItems'],
   ],
   'docs/protocol/hello.md': [
