@@ -19,7 +19,7 @@ import { Deadline } from '../base/runtime/waiting.ts';
 import type { MeshLibp2p } from '../p2p/libp2p-options.ts';
 import type { Suspects } from '../protocols/coordination/client/suspects.ts';
 import type { Coordination } from '../protocols/coordination/coordination.ts';
-import type { Documents } from '../protocols/documents/documents.ts';
+import type { DocumentProblems, Documents } from '../protocols/documents/documents.ts';
 import type { BreakerChange } from '../protocols/infrastructure/breaker/breaker.ts';
 import type { Infrastructure } from '../protocols/infrastructure/infrastructure.ts';
 import type { Alert } from '../protocols/infrastructure/monitor/monitor.ts';
@@ -118,8 +118,7 @@ export interface MeshParts<Custom> {
   readonly schedules: Schedules;
   readonly streams: Streams;
   readonly outbox: Outbox;
-  /** `problems` says why documents cannot be saved or shared now. */
-  readonly documents: Documents & { problems(): readonly string[] };
+  readonly documents: Documents & { problems(): DocumentProblems };
   readonly variables: Variables;
   readonly infrastructure: Infrastructure;
   /** Undefined without a real network. */

@@ -15,6 +15,7 @@ import type { Emitter } from '../../base/runtime/emitter.ts';
 import type { FailingPart } from '../../base/runtime/fault-boundary.ts';
 import type { CoordinationStatus, OrderingStatus } from '../../protocols/coordination/coordination.ts';
 import { describeFounding } from '../../protocols/coordination/group/founding.ts';
+import type { DocumentProblems } from '../../protocols/documents/documents.ts';
 import type { DiskRoom } from '../../storage/disk-room.ts';
 import type { MeshEvents } from '../parts.ts';
 import type { MeshStatus } from './status.ts';
@@ -31,8 +32,7 @@ export interface HealthFacts {
   /** Why agents cannot run here yet. */
   readonly agentsHeld?: string | undefined;
   readonly agentsStuck?: StuckAgents | undefined;
-  /** Why documents cannot be saved or shared. */
-  readonly documents?: readonly string[];
+  readonly documents?: DocumentProblems;
   readonly failing: readonly FailingPart[];
   /** Why this node is alone although it expects other nodes. */
   readonly isolation: string | undefined;
@@ -100,7 +100,7 @@ export function* symptoms(
     const found = count === 1 ? 'an agent cannot start' : `${count} agents cannot start`;
     yield warn('agents', found, printable(`Agent '${id}' does not run: ${why}`));
   }
-  yield* ofDocuments(facts.documents ?? []);
+  if (facts.documents !== undefined) yield* ofDocuments(facts.documents);
   for (const part of facts.failing) yield ofPart(part);
   if (isolation !== undefined && mode !== 'hybrid') {
     const advice = 'Are those nodes up, and the addresses right? This node tries them again for as long as it runs.';
@@ -110,8 +110,11 @@ export function* symptoms(
   }
 }
 
-function* ofDocuments([first, ...more]: readonly string[]): Generator<Finding> {
-  if (first === undefined) return;
+function* ofDocuments({ content: [first, ...more], awareness: [state] }: DocumentProblems): Generator<Finding> {
+  if (first === undefined) {
+    if (state !== undefined) yield warn('documents', 'an awareness state is not shared', printable(state));
+    return;
+  }
   const found = `documents cannot be saved or shared${more.length > 0 ? `, for ${more.length + 1} reasons` : ''}`;
   yield fail('documents', found, printable(first));
 }

@@ -12,8 +12,8 @@ export interface SharedDocument extends Doc, AsyncDisposable {
   /** Who has the document open, and what they show of themselves, such as a cursor. It is not stored. */
   readonly awareness: Awareness;
   /**
-   * Resolves when all changes so far are on this node's disk, if it has one. Rejects with `DATA_DIR_UNUSABLE`, or with
-   * `PAYLOAD_TOO_LARGE` if an edit made the document too large.
+   * Resolves when all changes so far are on this node's disk, if it has one. Rejects with `DATA_DIR_UNUSABLE`, with
+   * `PAYLOAD_TOO_LARGE` if an edit made the document too large, or with `STOPPED` once it is closed.
    */
   saved(): Promise<void>;
   /**
@@ -22,7 +22,7 @@ export interface SharedDocument extends Doc, AsyncDisposable {
    */
   synced(options?: DocumentSyncOptions): Promise<void>;
   /**
-   * Saves and sends the last changes, and destroys this `Y.Doc`. The node keeps its copy. Rejects as `saved` does.
+   * Saves and sends the last changes, and destroys this `Y.Doc`. The node keeps its copy. Rejects if saving fails.
    * Idempotent. `destroy()` does the same without waiting.
    */
   close(): Promise<void>;
@@ -49,6 +49,12 @@ export interface DocumentInfo {
   readonly here: 'open' | 'stored' | undefined;
   /** The live nodes that have a copy, including this one. */
   readonly holders: readonly NodeId[];
+}
+
+/** Why documents cannot be saved or shared now, and why awareness states cannot be shared. For `mesh.health()`. */
+export interface DocumentProblems {
+  readonly content: readonly string[];
+  readonly awareness: readonly string[];
 }
 
 /** Every member of the mesh may read and write every document. */

@@ -118,6 +118,10 @@ export class Handle {
   end(): void {
     this.flush(true);
     this.#offerAgain.cancel();
+    // Yjs drops all listeners when this one returns, and still allows edits.
+    const { name, logger } = this.#parts;
+    const text = `Document '${name}' was edited after it was closed. That edit is neither saved nor shared. Open it again.`;
+    queueMicrotask(() => this.doc.once('update', () => logger.warn(text, { name })));
   }
 
   #flushSoon(): void {

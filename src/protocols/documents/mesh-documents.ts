@@ -4,7 +4,7 @@
  */
 import { asError, messageOf, stopped } from '../../base/errors.ts';
 import type { NodeId } from '../../base/identity/node-id.ts';
-import type { DocumentInfo, Documents, OpenDocumentOptions, SharedDocument } from './documents.ts';
+import type { DocumentInfo, DocumentProblems, Documents, OpenDocumentOptions, SharedDocument } from './documents.ts';
 import { Holders, storedStamp } from './holders.ts';
 import { documentsProtocol, maxFrameBytes } from './limits.ts';
 import { checkName, checkOpen, type DocumentsParts } from './parts.ts';
@@ -87,11 +87,13 @@ export class MeshDocuments implements Documents {
     return this.#use((provider) => provider.forget(name));
   }
 
-  /** Says why documents cannot be saved or shared now. */
-  problems(): readonly string[] {
+  problems(): DocumentProblems {
     const disk = this.#parts.member?.store.problem;
     const ofStore = [disk && `Check the disk: ${disk}`, this.#startProblem].filter((problem) => problem !== undefined);
-    return [...ofStore, ...(this.#provider?.problems() ?? [])];
+    return {
+      content: [...ofStore, ...(this.#provider?.problems() ?? [])],
+      awareness: [...(this.#provider?.awarenessProblems() ?? [])],
+    };
   }
 
   /** The peers with which a document is being shared. */

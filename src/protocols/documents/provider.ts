@@ -101,6 +101,10 @@ export class Provider {
     for (const { problem } of this.#rooms.values()) if (problem !== undefined) yield problem;
   }
 
+  *awarenessProblems(): Iterable<string> {
+    for (const { awarenessProblem } of this.#rooms.values()) if (awarenessProblem !== undefined) yield awarenessProblem;
+  }
+
   /** The peers with which a document is being shared. */
   peers(): NodeId[] {
     return [...this.#links.values()].filter(({ sessions }) => sessions.size > 0).map(({ peer }) => peer);
@@ -126,13 +130,20 @@ export class Provider {
       if (closing === undefined) doc.destroy();
       return closing as Promise<void>;
     };
+    const checkNotClosed = (): void => {
+      if (closing === undefined) return;
+      throw new QuorateError('STOPPED', `Document '${name}' is closed, and later edits are not kept. Open it again.`);
+    };
     const document: SharedDocument = Object.assign(doc, {
       name,
       awareness,
-      saved: () => closing ?? room.saved(handle),
+      async saved() {
+        checkNotClosed();
+        await room.saved(handle);
+      },
       async synced(options?: DocumentSyncOptions) {
         const { timeoutMs, signal } = checkSync(options);
-        if (closing !== undefined) throw new QuorateError('STOPPED', `Document '${name}' is closed. Open it again.`);
+        checkNotClosed();
         await room.synced(handle, timeoutMs, signal);
       },
       close,

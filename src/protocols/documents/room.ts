@@ -58,15 +58,17 @@ export class Room {
 
   /** Why the document cannot be saved or shared. */
   get problem(): string | undefined {
-    for (const { refusal, stateProblem } of this.#hub?.handles ?? []) {
-      if (refusal !== undefined || stateProblem !== undefined) return refusal?.message ?? stateProblem;
-    }
+    for (const { refusal } of this.#hub?.handles ?? []) if (refusal !== undefined) return refusal.message;
     const { nameOf } = this.#parts;
     const apart = this.isOpen ? this.#peers.cutOffFrom() : undefined;
     if (apart !== undefined) {
       return `Document '${this.#name}' is not shared with ${nameOf(apart)}, which is alive but cannot be reached from here, also not through a relay. Check the network between the two.`;
     }
     return this.#loadProblem ?? this.#peers.setbacks.error(this.#name, nameOf)?.message;
+  }
+
+  get awarenessProblem(): string | undefined {
+    return [...(this.#hub?.handles ?? [])].find(({ stateProblem }) => stateProblem !== undefined)?.stateProblem;
   }
 
   readonly look = (): void => {

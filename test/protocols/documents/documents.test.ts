@@ -93,7 +93,17 @@ describe('documents in one process', () => {
     const doc = await mesh.documents.open('plan');
     doc.awareness.setLocalStateField('photo', 'x'.repeat(40_000));
     await doc.saved();
-    expect(troubleOf(mesh)?.advice).toContain('awareness state');
+    expect(troubleOf(mesh)).toMatchObject({ level: 'warn', advice: expect.stringContaining('awareness state') });
+  });
+
+  it('does not pass off an edit after the close as saved', async () => {
+    const logger = quiet();
+    await using mesh = await createMesh({ logger });
+    const doc = await mesh.documents.open('plan');
+    await doc.close();
+    append(doc, 'late');
+    for (const wait of [doc.saved, doc.synced]) await expect(wait()).rejects.toMatchObject({ code: 'STOPPED' });
+    expect(logger.warn.mock.calls[0]?.[0]).toContain('edited after it was closed');
   });
 
   it('closes its documents, and their timers, when the mesh stops', async () => {
