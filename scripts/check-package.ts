@@ -198,14 +198,20 @@ step('stack traces name lines of the sources', () => {
   if (!existsSync(file)) throw new Error(`No source is named in: ${stack}`);
 });
 
+/** Runs tsc, and allows errors only in other packages: libp2p and Yjs name types of both the DOM and Node.js. */
+function compileOurs(args: readonly string[]): void {
+  const { status, stdout } = spawnSync('tsc', args, { cwd: folder, env, encoding: 'utf8' });
+  const errors = stdout.split('\n').filter((line) => /^\S/.test(line));
+  const isOfOthers = errors.length > 0 && errors.every((line) => /^node_modules\/(?!quorate\/dist)/.test(line));
+  if (status !== 0 && !isOfOthers) throw new Error(`tsc ended with ${status}: ${stdout}`);
+}
+
 step('a program in TypeScript compiles, declarations checked', () => {
   writeFileSync(join(folder, 'use.mts'), imports);
   const settings = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--types', 'node', '--module', 'nodenext'];
   const using = (lib: string): string[] => [...settings, '--target', 'es2024', '--lib', lib, 'use.mts'];
   run('tsc', using('es2024,esnext.disposable,dom'), folder);
-  // The declarations of libp2p and Yjs name types of the DOM. Ours must not.
-  const { stdout } = spawnSync('tsc', using('es2024,esnext.disposable'), { cwd: folder, env, encoding: 'utf8' });
-  if (/^(use\.mts|node_modules\/quorate\/dist)/m.test(stdout)) throw new Error(stdout);
+  compileOurs(using('es2024,esnext.disposable'));
 });
 
 /** Imports only `quorate`, although some of the inferred types are exported by other entry points. */
@@ -295,7 +301,7 @@ step('is bundled for a page, with nothing of Node.js, and with the Yjs of the pa
   const copies = Object.keys(metafile.inputs).filter((file) => /\/yjs\/|quorate\/dist\/browser/.test(file));
   if (copies.join() !== 'node_modules/yjs/dist/yjs.mjs') throw new Error(`Its Yjs is in ${copies.join(', ')}`);
   const settings = ['--strict', '--skipLibCheck', 'false', '--types', '', '--lib', 'es2024,esnext.disposable,dom'];
-  run('tsc', ['--noEmit', '--module', 'esnext', '--moduleResolution', 'bundler', ...settings, entry], folder);
+  compileOurs(['--noEmit', '--module', 'esnext', '--moduleResolution', 'bundler', ...settings, entry]);
 });
 
 /** The program `node` of that version, by npm; undefined when it cannot be fetched. */
