@@ -36,7 +36,7 @@ export async function salvageChunkFile(file: string, aside: string): Promise<voi
 }
 
 async function copyReadable(file: string, to: string): Promise<void> {
-  const database = new (sqlite().DatabaseSync)(file, { readOnly: true });
+  const database = new (sqlite().DatabaseSync)(file, { readOnly: true, defensive: false });
   const store = await openChunkFile(to);
   try {
     for (const { name, sum, bytes } of readableRows(database)) {
@@ -62,10 +62,12 @@ function* readableRows(database: DatabaseSync): Generator<Row> {
       yield* statement.iterate(...values);
     } catch (error) {
       if (!isDamageInSqlite(error)) throw error;
+      // Its next use would throw the same error again.
+      statements.delete(query);
       isDamaged = true;
     }
   }
-  // Without this, SQLite reads nothing of a file that is shorter than its header says.
+  // Without this, SQLite reads nothing of a file that is shorter than its header says. `defensive` would forbid it.
   yield* rows('PRAGMA writable_schema = ON');
   const names = [...rows('SELECT name FROM chunks ORDER BY name')];
   const isIndexDamaged = isDamaged;

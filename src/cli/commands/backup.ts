@@ -21,7 +21,7 @@ export const backup = command({
     dataDir: option('--data-dir <dir>', 'the data directory to back up (default: that of the running node)', text),
     incomplete: option(
       '--incomplete',
-      'go on without large values or saved states that the node lacks or cannot read',
+      'go on without large values, saved states or documents that the node lacks or cannot read',
       flag,
     ),
   },

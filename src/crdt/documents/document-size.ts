@@ -1,6 +1,6 @@
 /**
  * The size of a document: the bytes of its content that is not deleted, and a fixed amount for each part (`bytesOf`).
- * It is at least the length of the encoded document. Keeping it current costs as much as the change, not the document.
+ * The encoded document is usually shorter. Keeping the size current costs as much as the change, not the document.
  */
 import * as Y from 'yjs';
 import { bytesOf, maxDepth } from './limits.ts';

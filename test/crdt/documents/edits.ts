@@ -161,7 +161,7 @@ function crafted(doc: Y.Doc, rng: Rng): Uint8Array {
 /** Returns a spoiled form of `update`, or a crafted one. */
 export function spoil(update: Uint8Array, others: readonly Uint8Array[], doc: Y.Doc, rng: Rng): Uint8Array {
   const at = rng.below(update.length);
-  const other = pick(rng, others);
+  const other = pick(rng, others) ?? update;
   const head = update.subarray(0, at);
   return pick<() => Uint8Array>(rng, [
     () => update.with(at, (update[at] as number) ^ (1 << rng.below(8))),
