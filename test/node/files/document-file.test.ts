@@ -49,7 +49,7 @@ it('creates no file until a document has content', async () => {
 
 it('has all that was saved after its process is killed', { tags: ['large'] }, async () => {
   for (const lines of [3, 8, 21]) {
-    const child = spawn(process.execPath, [join(import.meta.dirname, 'document-writer.ts'), dir], {
+    const child = spawn(process.execPath, [join(import.meta.dirname, 'document-worker.ts'), dir], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const saved: number[] = [];
