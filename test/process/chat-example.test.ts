@@ -1,37 +1,19 @@
 /** examples/chat in a real browser, with real processes. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
 import { model } from '../../examples/chat/model.ts';
 import { buildForBrowsers } from '../../scripts/build.ts';
-import { execArgv } from '../programs.ts';
 import { chromiumProgram, startBrowser } from './pages.ts';
-
-async function serve(folder: string): Promise<string> {
-  const server = spawn(process.execPath, [...execArgv, join(import.meta.dirname, '../../examples/chat/serve.ts')], {
-    env: { ...process.env, PORT: '0', QUORATE_STATE_DIR: folder },
-    stdio: ['ignore', 'pipe', 'inherit'],
-    detached: true,
-  });
-  const closed = once(server, 'close');
-  onTestFinished(async () => {
-    if (server.exitCode === null) process.kill(-(server.pid as number), 'SIGKILL'); // With its three processes.
-    await closed;
-  });
-  for await (const line of createInterface(server.stdout)) return line.replace('Open ', '');
-  throw new Error('The example ended without an address.');
-}
+import { serveExample } from './served-example.ts';
 
 it.skipIf(chromiumProgram === undefined)('goes on with a chat when the answering process is killed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-chat-'));
   onTestFinished(() => rmSync(folder, { recursive: true, maxRetries: 5 }));
   const [first, second] = ['Who keeps the <b>light</b>? <img src=x> 🕯️', 'And then?'];
   const [url, browser, , ...answers] = await Promise.all([
-    serve(join(folder, 'state')),
+    serveExample('chat', join(folder, 'state')),
     startBrowser(),
     buildForBrowsers(join(folder, 'library')),
     Array.fromAsync(model([], first)).then((words) => words.join('')),
