@@ -25,6 +25,8 @@ export interface AdmissionPort {
   readonly proof?: Uint8Array | undefined;
   /** True if the connection itself has proved that the peer has the key. Default false. */
   readonly isKeyProved?: boolean;
+  /** True if the peer has dialled. If it is denied, the refusal then waits for its first frame. Default false. */
+  readonly isInbound?: boolean;
   /** Returns the rival: another connection with the same peer id, if any. Called when the peer's hello arrives. */
   rival(): Rival | undefined;
   /** Pings the rival, and resolves to true if it answers in time. Never rejects. */
@@ -89,8 +91,8 @@ export class Admission {
 
   start(): void {
     const { proof } = this.#mine;
-    if (this.#isKeyProved || proof === undefined) this.#greet();
-    else this.#port.send({ type: 'proof', proof });
+    if (!this.#isKeyProved && proof !== undefined) this.#port.send({ type: 'proof', proof });
+    else if (this.#port.isInbound !== true || this.#port.denial() === undefined) this.#greet();
   }
 
   /** Sends the hello, once, or refuses a peer that is denied. */
@@ -108,7 +110,6 @@ export class Admission {
       this.refuse(refusal);
       return;
     }
-    if (this.#isKeyProved) return;
     this.#isKeyProved = true;
     this.#greet();
   }

@@ -254,6 +254,7 @@ export class Session {
     return new Admission(proof === undefined ? mine : { ...mine, proof }, {
       proof: this.#port.proof(this.peer, self),
       isKeyProved: provedKeyByPnet(this.connection),
+      isInbound: !this.outbound,
       send: (frame) => this.#send(frame),
       denial: () => this.#port.denial(this.peer),
       rival: () => {

@@ -52,6 +52,14 @@ describe('Admission', () => {
     expect([a.admission.admitted, b.admission.admitted]).toEqual([false, false]);
   });
 
+  it('says nothing to a denied peer that has dialled, until it has spoken', () => {
+    const a = side(hello, { denial: () => 'banned', isInbound: true });
+    a.admission.start();
+    expect(a.sent).toEqual([]);
+    a.admission.receive({ type: 'hello', hello });
+    expect(a.sent).toEqual([{ type: 'refuse', code: 'NOT_ALLOWED', detail: 'banned' }]);
+  });
+
   it('refuses a newcomer whose rival answers, and lets it in when the rival is silent', async () => {
     const taken = [side(hello, { rival: () => rival, probeRival: async () => true }), side(hello)] as const;
     await converse(...taken);
