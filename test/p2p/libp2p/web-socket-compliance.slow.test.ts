@@ -19,6 +19,7 @@ for (const name of ['empty', 'rejected']) {
 const guard = new TransportGuard({
   ledger: new ConnectionLedger(),
   keyed: false,
+  ownMuxer: (factory) => factory,
   onInbound: () => () => undefined,
   onInboundFailure: () => undefined,
 });
