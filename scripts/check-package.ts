@@ -68,8 +68,12 @@ function patchedLibp2p(): string {
   return pack(copy);
 }
 
+/** The optional peers. Each accepts any version, so that Quorate installs beside a framework that it is not used with. */
+const frameworks = Object.keys(manifest.peerDependenciesMeta);
 /** The packages that Quorate shares with the application, each in the lowest version that it accepts. */
-const shared = Object.entries(manifest.peerDependencies).map(([name, range]) => [name, range.slice(1)] as const);
+const shared = Object.entries(manifest.peerDependencies)
+  .filter(([name]) => !frameworks.includes(name))
+  .map(([name, range]) => [name, range.slice(1)] as const);
 const quorate = ['--no', '--', 'quorate'];
 
 step('installs in an application without a conflict, and its command answers', () => {
@@ -164,7 +168,14 @@ step('the documents in it link only to files in it', () => {
   }
 });
 
-const entries = Object.keys(manifest.exports).filter((entry) => !entry.endsWith('.json'));
+const allEntries = Object.keys(manifest.exports).filter((entry) => !entry.endsWith('.json'));
+/** The entry points that need a framework say so in their first comment. */
+const frameworkOf = (entry: string): string | undefined =>
+  /Needs[\s*]+the[\s*]+packages?[\s*]+`([^`]+)`/.exec(
+    readFileSync(join(root, `src/${entry.slice(2) || 'index'}.ts`), 'utf8'),
+  )?.[1];
+const entries = allEntries.filter((entry) => frameworkOf(entry) === undefined);
+const integrations = allEntries.filter((entry) => !entries.includes(entry)).map((entry) => entry.slice(2));
 const linesOf = (line: (name: string, entry: string) => string): string =>
   entries.map((entry, i) => `${line(`e${i}`, `quorate${entry.slice(1)}`)}\n`).join('');
 const check = `for (const e of [${entries.map((_, i) => `e${i}`)}]) if (Object.keys(e).length === 0) process.exit(1);\n`;
@@ -342,6 +353,30 @@ if (oldNode !== undefined) {
     if (!member.stderr.includes(expected)) throw new Error(`createMesh said: ${member.stderr}`);
   });
 }
+
+step('no framework is installed, and an entry point that needs one names it', () => {
+  for (const name of integrations) {
+    const { stderr } = spawnSync('node', ['--eval', `import('quorate/${name}')`], {
+      cwd: folder,
+      env,
+      encoding: 'utf8',
+    });
+    const [, missing = ''] = /Cannot find package '([^']+)'/.exec(stderr) ?? [];
+    if (!frameworks.includes(missing)) throw new Error(`quorate/${name} said: ${stderr}`);
+  }
+});
+
+step('with the frameworks, these entry points can be imported and required, and have types', () => {
+  const tested: Readonly<Record<string, string>> = manifest.devDependencies;
+  const packages = frameworks.map((name) => `${name}@${tested[name]}`);
+  run('npm', ['install', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', ...packages], folder);
+  const program = integrations.map((name, i) => `export * as e${i} from 'quorate/${name}';\n`).join('');
+  writeFileSync(join(folder, 'frameworks.mts'), program);
+  run('node', ['frameworks.mts'], folder);
+  run('node', ['--eval', integrations.map((name) => `require('quorate/${name}');`).join('')], folder);
+  const settings = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--types', 'node', '--module', 'nodenext'];
+  compileOurs([...settings, '--target', 'es2024', '--lib', 'es2024,esnext.disposable,dom', 'frameworks.mts']);
+});
 
 const repository = join(folder, 'quorate.git');
 step('the working tree is committed to a repository of its own', () => {

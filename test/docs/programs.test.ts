@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import manifest from '../../package.json' with { type: 'json' };
 import { execArgv } from '../programs.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -44,7 +45,8 @@ beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-docs-'));
   mkdirSync(join(directory, 'node_modules'));
   symlinkSync(root, join(directory, 'node_modules/quorate'));
-  for (const name of ['zod', '@chainsafe', '@libp2p']) {
+  const frameworks = Object.keys(manifest.peerDependenciesMeta).map((name) => name.replace(/\/.*/, ''));
+  for (const name of new Set(['zod', '@chainsafe', '@libp2p', '@mastra', ...frameworks])) {
     symlinkSync(join(root, 'node_modules', name), join(directory, 'node_modules', name));
   }
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');

@@ -33,7 +33,8 @@ const program = (entry: string, body: string): string[] => [
   ...['--input-type=module', '--eval'],
   `import * as quorate from './dist/${entry}.js'; ${body}`,
 ];
-const onlyOnDemand = /libp2p|^@modelcontextprotocol|^@opentelemetry|^@peculiar|^(ws|zod|croner|y-protocols)$/;
+const onlyOnDemand =
+  /libp2p|^@(modelcontextprotocol|opentelemetry|peculiar|a2a-js|langchain|openai)|^(ai|ws|zod|croner|y-protocols)$/;
 
 it('a mesh of one process loads no libp2p, and nothing of other features that it does not use', async () => {
   const body = `const mesh = await quorate.createMesh();

@@ -1,0 +1,57 @@
+/** Agents of the mesh as tools that any agent framework can wrap. */
+import { isQuorateError } from '../base/errors.ts';
+import { describeThrown, withCauses } from '../base/thrown.ts';
+import { plainValue } from '../control/json.ts';
+import { type AgentTool, type Criteria, type Mesh, QuorateError } from '../index.ts';
+
+export interface MeshToolsOptions {
+  /** The time limit of each call, in milliseconds. Default: that of `mesh.call`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface ToolCallOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** The key of the workflow step that makes the call. A repeat with the same key gets the first reply. */
+  readonly idempotencyKey?: string | undefined;
+}
+
+export interface CallableTool extends AgentTool {
+  /**
+   * Calls the agent, and resolves with its reply as text: a string unchanged, anything else as JSON. Rejects with the
+   * `QuorateError` of the call, whose message alone tells a model what went wrong.
+   */
+  call(input: unknown, options?: ToolCallOptions): Promise<string>;
+}
+
+/** Returns the tools of the agents that match `criteria` now. */
+export function agentTools(
+  mesh: Mesh,
+  criteria?: Criteria,
+  { timeoutMs }: MeshToolsOptions = {},
+): readonly CallableTool[] {
+  return mesh.registry.tools(criteria).map((tool) => ({
+    ...tool,
+    // Some providers refuse a schema of an object that lists no properties.
+    inputSchema: { properties: {}, ...tool.inputSchema },
+    async call(input: unknown, { signal, idempotencyKey }: ToolCallOptions = {}): Promise<string> {
+      try {
+        const reply = await mesh.call(tool.agent, input, {
+          ...(tool.method !== '' && { method: tool.method }),
+          ...(signal !== undefined && { signal }),
+          ...(idempotencyKey !== undefined && { idempotencyKey }),
+          ...(timeoutMs !== undefined && { timeoutMs }),
+        });
+        return plainValue(reply);
+      } catch (error) {
+        throw readable(error);
+      }
+    },
+  }));
+}
+
+/** Frameworks show a model only the message of an error, so it must tell the causes too. */
+function readable(error: unknown): unknown {
+  if (!isQuorateError(error)) return error;
+  const message = withCauses(error.message, describeThrown(error));
+  return message === error.message ? error : new QuorateError(error.code, message, error.data, { cause: error.cause });
+}
