@@ -4,7 +4,6 @@
  * Any web page that the user has open can send requests here, even under its own domain name (DNS rebinding). So the
  * `Host` header must be a name that an attacker cannot control, and `Origin`, if present, must be this server.
  */
-import { createHash, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type AddressInfo, isIP } from 'node:net';
@@ -12,6 +11,7 @@ import { hostname } from 'node:os';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { messageOf, QuorateError } from '../../base/errors.ts';
+import { hasToken } from './requests.ts';
 
 /** Answers a request. Its `signal` aborts when the client goes away. */
 export type Answer = (request: Request) => Response | Promise<Response>;
@@ -109,7 +109,7 @@ async function answer(options: WebOptions, incoming: IncomingMessage, outgoing: 
     return refusal(403, 'Requests from pages of other origins are not allowed.');
   const address = new URL((incoming.url ?? '/').replace(/^\/+/, '/'), 'http://localhost');
   const route = routeTo(address.pathname, routes);
-  if (token !== undefined && route?.isOpen !== true && !isSame(authorization, `Bearer ${token}`)) {
+  if (token !== undefined && route?.isOpen !== true && !hasToken(authorization, token)) {
     return refusal(401, 'Send the token that was printed at the start: Authorization: Bearer …');
   }
   if (route === undefined) return refusal(404, `Not found. Available paths: ${Object.keys(routes).join(', ')}`);
@@ -152,12 +152,6 @@ function routeTo(path: string, routes: WebOptions['routes']): Route | undefined 
   const fitting = Object.keys(routes).filter((key) => key === path || (key.endsWith('/') && path.startsWith(key)));
   const [longest] = fitting.sort((a, b) => b.length - a.length);
   return longest === undefined ? undefined : routes[longest];
-}
-
-/** Compares two strings in constant time. */
-function isSame(given: string, expected: string): boolean {
-  const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
-  return timingSafeEqual(digest(given), digest(expected));
 }
 
 /**
