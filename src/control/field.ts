@@ -13,6 +13,8 @@ export interface Kind<T> {
   readonly schema: Schema<T>;
   /** Converts command-line words to a value. The schema validates the result. */
   parse(...words: string[]): unknown;
+  /** The JSON Schema of the value, where it cannot be derived from `schema`. */
+  readonly jsonSchema?: Readonly<Record<string, unknown>>;
 }
 
 export interface Field<T = unknown> extends Kind<T> {
@@ -20,6 +22,13 @@ export interface Field<T = unknown> extends Kind<T> {
   readonly usage: string;
   readonly help: string;
   readonly isRequired: boolean;
+  /** What differs for HTTP clients, which send JSON instead of words. */
+  readonly http?: Partial<Pick<Field<T>, 'schema' | 'help'>>;
+}
+
+/** Gives a field another help text or schema for HTTP clients. */
+export function overHttp<T>(field: Field<T>, http: NonNullable<Field<T>['http']>): Field<T> {
+  return { ...field, http };
 }
 
 export function argument<T>(usage: `<${string}>`, help: string, kind: Kind<T>): Field<T>;
@@ -39,13 +48,8 @@ export function requiredOption<T>(usage: `--${string}`, help: string, kind: Kind
   return { usage, help, isRequired: true, ...kind };
 }
 
-function optional<T>(
-  usage: string,
-  help: string,
-  { schema, parse }: Kind<T>,
-  fallback?: () => T,
-): Field<T | undefined> {
-  return { usage, help, isRequired: false, schema: v.optional(schema, fallback), parse };
+function optional<T>(usage: string, help: string, kind: Kind<T>, fallback?: () => T): Field<T | undefined> {
+  return { ...kind, usage, help, isRequired: false, schema: v.optional(kind.schema, fallback) };
 }
 
 /** Declares `--timeout` for operations that need agreement. `fallback` is the default shown in the help. */
@@ -125,6 +129,7 @@ export function counts(fallback?: number): Kind<Counts> {
       (input) => Array.isArray(input) && input.every((pair) => Array.isArray(pair) && isCount(pair as never)),
       'must be name=number pairs separated by commas, with numbers of at least 1',
     ),
+    jsonSchema: { type: 'array', items: { type: 'array', prefixItems: [{ type: 'string' }, { type: 'integer' }] } },
     parse: (typed) =>
       commas(typed).map((item) => {
         const at = item.lastIndexOf('=');
@@ -150,6 +155,12 @@ type Criteria = NonNullable<Parameters<Mesh['registry']['query']>[0]>;
 /** Accepts any object, because the registry validates criteria itself. */
 export const criteria: Kind<Criteria> = {
   schema: v.custom<Criteria>((input) => typeof input === 'object' && input !== null, 'must be criteria'),
+  jsonSchema: {
+    anyOf: [
+      { type: 'object', additionalProperties: true },
+      { type: 'array', items: {} },
+    ],
+  },
   parse: (...terms) => parseTerms(terms),
 };
 

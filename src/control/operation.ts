@@ -1,6 +1,7 @@
 /**
- * Defines an operation of a running node: its name, input, behaviour and output format. One declaration provides both
- * the command `quorate <name>` and the control socket request. `operations.ts` lists all operations.
+ * Defines an operation of a running node: its name, input, behaviour and output format. One declaration provides
+ * the command `quorate <name>`, the control socket request, the HTTP route and its entry in the OpenAPI document.
+ * `operations.ts` lists all operations.
  */
 import * as v from 'valibot';
 import { QuorateError } from '../base/errors.ts';
@@ -58,6 +59,24 @@ export interface Signature<Of extends Fields = Fields> {
 }
 
 export interface Operation<Of extends Fields = Fields, Answer = unknown> extends Signature<Of> {
+  /**
+   * Who may use the operation over HTTP: any client (`applications`), none (`local`), or by default only those that may
+   * administer. An operation that touches the node's files or process is `local`.
+   */
+  readonly audience?: 'applications' | 'administration' | 'local';
+  /** The shape of each reply, for the OpenAPI document. An operation for applications must have it. */
+  readonly reply?: v.GenericSchema;
+  /** The words of the HTTP route, if they are not those of the name: `tasks take` is `/v1/tasks/take`. */
+  readonly route?: string;
+  /** Whether there may be several replies. `operation` sets it. */
+  readonly isStreamed?: boolean;
+  /** How a client continues after a lost connection: it sends the offset of its last reply in `field`. */
+  readonly resume?: { readonly field: string; offsetOf(answer: Answer): string };
+  /**
+   * Returns an input with which a second run has no further effect, if there is one. `id` is the same for all repeats
+   * of a request. Without it, a request whose node died is never run again, and its outcome stays unknown.
+   */
+  repeatable?(input: Input<Of>, id: string): Input<Of> | undefined;
   /** Whether the operation changes the queried node itself. If several nodes are running, `--node` is required. */
   readonly isAboutNode?: boolean;
   /** Whether the operation is read-only. */
@@ -83,7 +102,8 @@ export interface Operation<Of extends Fields = Fields, Answer = unknown> extends
 
 /** Declares an operation, and infers the input and reply types of its methods. */
 export function operation<Of extends Fields, Answer>(declared: Operation<Of, Answer>): Operation<Of, Answer> {
-  return declared;
+  const isGenerator = Reflect.get(declared.run, Symbol.toStringTag) === 'AsyncGeneratorFunction';
+  return { isStreamed: isGenerator || declared.isEndless === true, ...declared };
 }
 
 /** Validates the input against the declared fields. Throws `INVALID_ARGUMENT` with a list of the invalid ones. */
