@@ -1,11 +1,14 @@
 /** Operations on claims of files and other resources, for users, scripts and the hooks of coding agents. */
+
 import { argument, flag, milliseconds, option, requiredOption, text, timeout, words } from '../field.ts';
 import { type Operation, operation } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { paint, table, until } from '../text.ts';
 import { hold } from './locks.ts';
 
 export const claim = operation({
   name: 'claim',
+  audience: 'local',
   summary: 'hold files while a command runs',
   input: {
     paths: argument('<paths...>', "files, folders or patterns, such as src/auth, 'docs/*.md' and port:3000", words),
@@ -25,6 +28,8 @@ export const claims: readonly Operation[] = [
   claim,
   operation({
     name: 'claims',
+    audience: 'applications',
+    reply: replies.list(replies.claim),
     isReading: true,
     summary: 'list claimed files and their holders',
     input: {

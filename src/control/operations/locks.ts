@@ -1,7 +1,9 @@
 /** Locks for shell scripts. `quorate lock` runs a command while the operation `lock` holds the lock. */
+
 import type { Mesh } from '../../node/mesh.ts';
 import { argument, flag, milliseconds, numberFrom, option, text, timeout, wholeFrom } from '../field.ts';
 import { type Operation, operation, type Reader } from '../operation.ts';
+import * as replies from '../replies.ts';
 import { few, paint, plural, table, until } from '../text.ts';
 import { HeldByClients } from './held.ts';
 import { scoped } from './scope.ts';
@@ -18,6 +20,7 @@ const held = { name, token: argument('<token>', 'the fencing token of the lock',
 export const lock = scoped(
   operation({
     name: 'lock',
+    audience: 'local',
     summary: 'hold a lock while a command runs',
     input: {
       name,
@@ -46,6 +49,8 @@ const maxNamed = 3;
 const questions: readonly Operation[] = [
   operation({
     name: 'lock show',
+    audience: 'applications',
+    reply: replies.orNothing(replies.lock),
     isReading: true,
     summary: 'show the holder, its token and the waiting nodes; exit code 4 if the lock is free',
     input: { name: argument('<name>', 'the name of the lock', text), timeoutMs: timeout() },
@@ -55,6 +60,8 @@ const questions: readonly Operation[] = [
   }),
   operation({
     name: 'lock list',
+    audience: 'applications',
+    reply: replies.list(replies.lock),
     isReading: true,
     summary: 'list the holders and waiters of locks, semaphores and elections',
     input: {
@@ -87,12 +94,14 @@ export const locks: readonly Operation[] = [
   lock,
   operation({
     name: 'lock held',
+    audience: 'local',
     summary: 'for how many milliseconds it stays held even if nothing renews it; 0 when it is not held',
     input: held,
     run: async (mesh, { name: wanted, token }) => heldLocks.find(mesh, wanted, token)?.leaseLeftMs ?? 0,
   }),
   operation({
     name: 'lock release',
+    audience: 'local',
     summary: 'release a lock that a client of this node holds',
     input: held,
     run: (mesh, { name: wanted, token }) => heldLocks.takeOut(mesh, wanted, token).release(),

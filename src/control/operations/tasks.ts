@@ -1,4 +1,5 @@
 /** Operations on task queues. */
+
 import { isQuorateError, QuorateError } from '../../base/errors.ts';
 import { printable } from '../../base/reporting/printable.ts';
 import { explainThrown } from '../../base/thrown.ts';
@@ -9,6 +10,7 @@ import { type Operation, operation, type Reader } from '../operation.ts';
 import { answerTo } from '../overview/acts.ts';
 import { errorLines } from '../overview/excerpts.ts';
 import { limitsInWords } from '../overview/words.ts';
+import * as replies from '../replies.ts';
 import { ago, paint, plural, table } from '../text.ts';
 import { HeldByClients } from './held.ts';
 import { collect, limit, maxListed, omitted, tooLong } from './listing.ts';
@@ -29,6 +31,7 @@ const heldTasks = new HeldByClients<Task>((task) => task.giveBack());
 export const tasks: readonly Operation[] = [
   operation({
     name: 'tasks take',
+    audience: 'local',
     summary: 'hold the next task of a queue; no answer when there is none in time',
     input: {
       queue,
@@ -45,6 +48,7 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks update',
+    audience: 'local',
     summary: 'what the client that holds a task says of it; a question is answered',
     input: {
       key,
@@ -63,6 +67,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks questions',
+    audience: 'applications',
+    reply: replies.list(replies.taskQuestion),
     isReading: true,
     summary: 'list the open questions of tasks in all queues',
     input: { timeoutMs },
@@ -79,6 +85,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks list',
+    audience: 'applications',
+    reply: replies.queuesOrTasks,
     isReading: true,
     summary: 'list the queues, or the tasks of one queue with their workers (most recently changed last)',
     isDefault: true,
@@ -109,6 +117,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks get',
+    audience: 'applications',
+    reply: replies.task,
     isReading: true,
     summary: 'print a task with its whole input and result; exit code 4 if it does not exist',
     input: { queue, key, timeoutMs },
@@ -124,6 +134,9 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks add',
+    audience: 'applications',
+    reply: replies.text,
+    repeatable: (task, id) => (task.replace ? undefined : { key: id, ...task }),
     summary: 'add a task, and print its key',
     largeField: 'input',
     input: {
@@ -147,6 +160,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks retry',
+    audience: 'applications',
+    reply: replies.nothing,
     summary: 'retry a task that failed all its attempts, or take a task away from its worker',
     input: { queue, key, timeoutMs },
     async run(mesh, { queue: name, key: wanted, ...options }, { signal }) {
@@ -159,6 +174,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks cancel',
+    audience: 'applications',
+    reply: replies.nothing,
     summary: 'cancel tasks, and the tasks that depend on them',
     input: { queue, keys: argument('<keys...>', 'the keys of the tasks', words), timeoutMs },
     async run(mesh, { queue: name, keys, ...options }, { signal }) {
@@ -171,6 +188,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks delete',
+    audience: 'applications',
+    reply: replies.deleted,
     summary: 'delete tasks that have ended, and free their space',
     input: {
       queue,
@@ -200,6 +219,8 @@ export const tasks: readonly Operation[] = [
   }),
   operation({
     name: 'tasks answer',
+    audience: 'applications',
+    reply: replies.nothing,
     summary: 'answer the question of a task that waits for a human',
     input: {
       queue,
