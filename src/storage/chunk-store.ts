@@ -1,5 +1,6 @@
 /** Where pages of the agreed state and chunks of large values are kept: bytes by name, read at once and written behind. */
 import { hash } from 'node:crypto';
+import { OrderedMap } from '../base/collections/ordered-map.ts';
 import { QuorateError } from '../base/errors.ts';
 
 /** SHA-256, as 64 hexadecimal digits. */
@@ -47,7 +48,7 @@ export const isDamage = (error: unknown): boolean =>
 export class MemoryChunkStore implements ChunkStore {
   readonly queuedBytes = 0;
   bytes = 0;
-  readonly #chunks = new Map<string, Uint8Array>();
+  readonly #chunks = new OrderedMap<Uint8Array>();
 
   get(name: string): Uint8Array | undefined {
     return this.#chunks.get(name);
@@ -69,7 +70,7 @@ export class MemoryChunkStore implements ChunkStore {
   }
 
   names(after: string, limit: number): string[] {
-    return [...this.#chunks.keys().filter((name) => name > after)].sort().slice(0, limit);
+    return [...this.#chunks.keysAfter(after).take(limit)];
   }
 
   async flush(): Promise<void> {}

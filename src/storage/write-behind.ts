@@ -1,4 +1,5 @@
 /** A `ChunkStore` on a medium that reads at once and writes slowly. Writes stay readable in memory until they are done. */
+import { OrderedMap } from '../base/collections/ordered-map.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ChunkStore } from './chunk-store.ts';
 
@@ -13,7 +14,7 @@ export interface ChunkMedium extends Pick<ChunkStore, 'get' | 'has' | 'names' | 
 
 /** Changes that are written together. */
 class Batch {
-  readonly changes = new Map<string, Uint8Array | undefined>();
+  readonly changes = new OrderedMap<Uint8Array | undefined>();
   /** Resolves when the write has succeeded or failed. */
   readonly over = Promise.withResolvers<void>();
   bytes = 0;
@@ -65,18 +66,21 @@ export class WriteBehindStore implements ChunkStore {
 
   names(after: string, limit: number): string[] {
     return this.#read(() => {
-      const found: string[] = [];
-      for (let from: string | undefined = after; from !== undefined && found.length < limit; ) {
+      const isDeleted = (name: string): boolean => {
+        const changes = this.#changesOf(name);
+        return changes !== undefined && changes.get(name) === undefined;
+      };
+      const found = new Set<string>();
+      for (let from: string | undefined = after; from !== undefined && found.size < limit; ) {
         const stored = this.#medium.names(from, limit);
-        for (const name of stored) if (this.#changesOf(name) === undefined) found.push(name);
+        for (const name of stored) if (!isDeleted(name)) found.add(name);
         from = stored[limit - 1];
       }
       for (const batch of [this.#writing, this.#waiting]) {
-        for (const [name, bytes] of batch?.changes ?? []) {
-          if (name > after && bytes !== undefined && this.#changesOf(name) === batch?.changes) found.push(name);
-        }
+        const written = batch?.changes.keysAfter(after).filter((name) => !isDeleted(name));
+        for (const name of written?.take(limit) ?? []) found.add(name);
       }
-      return found.sort().slice(0, limit);
+      return [...found].sort().slice(0, limit);
     });
   }
 

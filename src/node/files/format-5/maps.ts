@@ -3,13 +3,13 @@
  * for a key that is deleted and created again. Each event names the map's previous change, so listeners detect gaps.
  */
 import * as v from 'valibot';
+import { byKey, byText, Sorted } from '../../../base/collections/sorted.ts';
 import { decodePayload } from '../../../base/encoding/payload.ts';
 import type { Value } from '../../../base/value.ts';
 import { type Answer, type Context, done } from '../../../protocols/coordination/machine/context.ts';
 import { maxNameLength, maxThings, maxValueBytes } from '../../../protocols/coordination/machine/limits.ts';
 import type { Reducer } from '../../../protocols/coordination/machine/reducer.ts';
 import { bytes, name, whole } from '../../../protocols/coordination/machine/shapes.ts';
-import { byKey, byText, Sorted } from '../../../protocols/coordination/machine/sorted.ts';
 import { refused, tooMany } from '../../../protocols/coordination/primitives/atoms/refusals.ts';
 
 /** The most entries in one page. */

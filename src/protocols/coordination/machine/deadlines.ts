@@ -1,5 +1,5 @@
 /** The reducers' deadlines, in agreed time. Ties are broken by reducer and key, never by the order of scheduling. */
-import { byText, Sorted } from './sorted.ts';
+import { byText, Sorted } from '../../../base/collections/sorted.ts';
 
 export interface Deadline {
   readonly at: number;

@@ -3,7 +3,7 @@
  * So the command lengths since the last measurement give an upper bound, and the state is measured again only when
  * that bound reaches the limit. These numbers decide whether commands are refused, so they are part of the snapshot.
  */
-import { byKey } from './sorted.ts';
+import { byKey } from '../../../base/collections/sorted.ts';
 
 interface Weight {
   measured: number;

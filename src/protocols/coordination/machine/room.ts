@@ -2,7 +2,7 @@
  * Divides a reducer's space among nodes. Open items are charged to the nodes that wrote them, and no node gets more
  * than half. Ended items are kept while there is space. Then the node with the most ended bytes loses its oldest item.
  */
-import { type Compare, Sorted } from './sorted.ts';
+import { type Compare, Sorted } from '../../../base/collections/sorted.ts';
 
 interface Kept<Ended> {
   readonly items: Sorted<Ended>;

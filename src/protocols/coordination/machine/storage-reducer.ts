@@ -1,5 +1,6 @@
 /** The quota, and the report of what uses it. */
 import * as v from 'valibot';
+import { byText } from '../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../base/identity/node-id.ts';
 import { bytesOfNode, largestAccounts, type Totals } from './accounts.ts';
 import { type Answer, done, refused } from './context.ts';
@@ -7,7 +8,6 @@ import { quotaAmong } from './quota.ts';
 import type { Need, RowCommandContext, RowReducer } from './row-reducer.ts';
 import { type RowReader, table } from './rows.ts';
 import { knownNode, whole } from './shapes.ts';
-import { byText } from './sorted.ts';
 
 /** A validator says how much its disk can hold. It repeats that when the validators change. */
 const commands = v.strictObject({ kind: v.literal('storage.quota'), bytes: whole(1, 2 ** 50) });

@@ -13,6 +13,7 @@
  * - Every command that adds bytes checks for space. One node gets at most half of the space.
  */
 import * as v from 'valibot';
+import { byKey } from '../../../../base/collections/sorted.ts';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
@@ -26,7 +27,6 @@ import { maxThings } from '../../../../protocols/coordination/machine/limits.ts'
 import type { Reducer } from '../../../../protocols/coordination/machine/reducer.ts';
 import { Room } from '../../../../protocols/coordination/machine/room.ts';
 import { bytes, knownNode, row, whole } from '../../../../protocols/coordination/machine/shapes.ts';
-import { byKey } from '../../../../protocols/coordination/machine/sorted.ts';
 import {
   type Entry,
   entryRow,

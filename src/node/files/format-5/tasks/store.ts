@@ -3,11 +3,11 @@
  * for the space that each node uses. All decisions are made in `reducer.ts`.
  */
 import * as v from 'valibot';
+import { Sorted } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { Room } from '../../../../protocols/coordination/machine/room.ts';
 import { knownNode, name, whole } from '../../../../protocols/coordination/machine/shapes.ts';
-import { Sorted } from '../../../../protocols/coordination/machine/sorted.ts';
 import {
   type Holder,
   type NewTaskCommand,

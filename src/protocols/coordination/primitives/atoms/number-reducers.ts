@@ -1,11 +1,11 @@
 /** Sequences and counters: named numbers that always stay within the safe integers. */
 import * as v from 'valibot';
+import { byKey } from '../../../../base/collections/sorted.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, type Context, done } from '../../machine/context.ts';
 import { maxThings } from '../../machine/limits.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { integer, name, whole } from '../../machine/shapes.ts';
-import { byKey } from '../../machine/sorted.ts';
 import { refused, tooMany } from './refusals.ts';
 
 /** The most numbers that one call can reserve. */

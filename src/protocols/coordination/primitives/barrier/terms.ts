@@ -1,10 +1,10 @@
 /** The terms of a barrier in canonical form, so that equal terms have equal bytes. */
 import * as v from 'valibot';
 import { checked } from '../../../../base/checks/arguments.ts';
+import { byKey } from '../../../../base/collections/sorted.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import { maxNameLength } from '../../machine/limits.ts';
 import { whole } from '../../machine/shapes.ts';
-import { byKey } from '../../machine/sorted.ts';
 import type { BarrierOptions } from './barrier.ts';
 
 export const maxParticipants = 1_024;

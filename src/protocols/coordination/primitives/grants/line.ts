@@ -7,7 +7,7 @@
  */
 
 import { overlap, type Pattern } from '../../../../base/checks/path-patterns.ts';
-import { byText, Sorted } from '../../machine/sorted.ts';
+import { byText, Sorted } from '../../../../base/collections/sorted.ts';
 import type { PathSet } from './path-set.ts';
 
 export interface InLine {

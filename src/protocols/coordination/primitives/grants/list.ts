@@ -1,9 +1,9 @@
 /** Lists holders and waiters, for one name or page by page. */
 
 import { parsePatterns } from '../../../../base/checks/path-patterns.ts';
+import { byText, type Sorted } from '../../../../base/collections/sorted.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, done } from '../../machine/context.ts';
-import { byText, type Sorted } from '../../machine/sorted.ts';
 import { type GrantQuery, maxListedOfEach, namesInPage } from './commands.ts';
 import type { ClaimLine } from './line.ts';
 import { refused } from './refusals.ts';

@@ -16,12 +16,12 @@
  */
 import * as v from 'valibot';
 import { maxPatterns } from '../../../../base/checks/path-patterns.ts';
+import { byKey, byText, Sorted } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import type { Value } from '../../../../base/value.ts';
 import { type Answer, type CommandContext, type Context, done } from '../../machine/context.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { bytes, knownNode, row } from '../../machine/shapes.ts';
-import { byKey, byText, Sorted } from '../../machine/sorted.ts';
 import {
   type AcquireCommand,
   type Ending,

@@ -8,6 +8,7 @@
  * - A limit is removed only when its bucket is full, which takes at most a day.
  */
 import * as v from 'valibot';
+import { byKey } from '../../../../base/collections/sorted.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
 import { TokenBucket } from '../../../../base/runtime/token-bucket.ts';
 import type { Value } from '../../../../base/value.ts';
@@ -15,7 +16,6 @@ import { type Answer, type CommandContext, done } from '../../machine/context.ts
 import type { Reducer } from '../../machine/reducer.ts';
 import { Room } from '../../machine/room.ts';
 import { knownNode, name as limit, row, whole } from '../../machine/shapes.ts';
-import { byKey } from '../../machine/sorted.ts';
 import { refused, tooMany } from './refusals.ts';
 
 /** The most nodes tracked per limit. The least recently seen is evicted first. */

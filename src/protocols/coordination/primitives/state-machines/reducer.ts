@@ -8,6 +8,7 @@
  * - A replica that lacks the code of an active machine stops.
  */
 import * as v from 'valibot';
+import { byKey } from '../../../../base/collections/sorted.ts';
 import { decodePayload } from '../../../../base/encoding/payload.ts';
 import { QuorateError } from '../../../../base/errors.ts';
 import type { NodeId } from '../../../../base/identity/node-id.ts';
@@ -17,7 +18,6 @@ import { type Answer, type CommandContext, type Context, done } from '../../mach
 import { maxValueBytes } from '../../machine/limits.ts';
 import type { Reducer } from '../../machine/reducer.ts';
 import { bytes, knownNode, whole } from '../../machine/shapes.ts';
-import { byKey } from '../../machine/sorted.ts';
 import { machinesShare, maxPlainBytes } from './define.ts';
 import { refused } from './refusals.ts';
 import type { AnyStateMachine, RunningMachine } from './state-machines.ts';

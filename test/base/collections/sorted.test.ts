@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { byText, Sorted } from '../../../../src/protocols/coordination/machine/sorted.ts';
+import { byText, Sorted } from '../../../src/base/collections/sorted.ts';
 
 const sorted = (keys: Iterable<string>): string[] => [...keys].sort((a, b) => (a < b ? -1 : 1));
 
