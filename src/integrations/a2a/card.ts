@@ -1,0 +1,56 @@
+/** Describes an agent of the mesh to A2A clients. */
+import { AgentCard } from '@a2a-js/sdk';
+import { RequestMalformedError } from '@a2a-js/sdk/errors';
+import type { AgentRecord } from '../../index.ts';
+
+export interface ServedAgent {
+  readonly id: string;
+  /** Undefined while the agent sleeps, or moves to another node. */
+  readonly record: AgentRecord<unknown> | undefined;
+}
+
+/** The described methods are the skills. An agent without any has its capabilities as skills, or else itself. */
+function skillsOf({ id, record }: ServedAgent): { id: string; name: string; description: string; tags: string[] }[] {
+  const { methods = {}, capabilities = [], description: ofAgent, inputSchema: ofFunction } = record ?? {};
+  const names = [Object.keys(methods), capabilities, [id]].find(({ length }) => length > 0) ?? [];
+  return names.map((name) => {
+    const { description = ofAgent ?? name, inputSchema } = Object.hasOwn(methods, name)
+      ? (methods[name] ?? {})
+      : { inputSchema: ofFunction };
+    const { $schema, ...schema } = inputSchema ?? {};
+    const input =
+      schema.type === 'object' ? `\nTakes a data part with this JSON Schema: ${JSON.stringify(schema)}` : '';
+    return { id: name, name, description: description + input, tags: [...new Set([name, ...capabilities])] };
+  });
+}
+
+/** Returns the method for the skill that a message names. Clients reach no method that the card leaves out. */
+export function methodOf(agent: ServedAgent, skill: unknown): string {
+  const methods = Object.keys(agent.record?.methods ?? {});
+  if (skill === undefined) return methods.length === 1 && !agent.record?.inputSchema ? (methods[0] as string) : '';
+  const skills = skillsOf(agent).map(({ id }) => id);
+  if (typeof skill === 'string' && skills.includes(skill)) return methods.includes(skill) ? skill : '';
+  throw new RequestMalformedError(`metadata.skill must be one of: ${skills.join(', ')}.`);
+}
+
+export function cardOf(agent: ServedAgent, url: string, needsToken: boolean): AgentCard {
+  const modes = ['text/plain', 'application/json'];
+  return AgentCard.fromJSON({
+    name: agent.id,
+    description: agent.record?.description || `The agent ${agent.id}`,
+    version: agent.record?.version || '0.0.0',
+    supportedInterfaces: ['JSONRPC', 'HTTP+JSON'].map((protocolBinding) => ({
+      url,
+      protocolBinding,
+      protocolVersion: '1.0',
+    })),
+    capabilities: { streaming: true, pushNotifications: false },
+    defaultInputModes: modes,
+    defaultOutputModes: modes,
+    skills: skillsOf(agent),
+    ...(needsToken && {
+      securitySchemes: { token: { httpAuthSecurityScheme: { scheme: 'Bearer' } } },
+      securityRequirements: [{ schemes: { token: { list: [] } } }],
+    }),
+  });
+}

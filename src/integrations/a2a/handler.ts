@@ -1,0 +1,143 @@
+/** Serves chosen agents of the mesh over A2A: finds the agent of a request, and checks who asks. */
+import { isIP } from 'node:net';
+import { AGENT_CARD_PATH, AgentCard } from '@a2a-js/sdk';
+import { isQuorateError, messageOf } from '../../base/errors.ts';
+import { untilAborted } from '../../base/runtime/waiting.ts';
+import type { Criteria, Mesh } from '../../index.ts';
+import { hasToken, readText } from '../web/requests.ts';
+import { answerCall, refusal } from './bindings.ts';
+import { cardOf, type ServedAgent } from './card.ts';
+import { Jobs } from './jobs.ts';
+import { Listing } from './listing.ts';
+import { type A2aOptions, type Settings, settingsOf } from './options.ts';
+import { AgentRequests, type Service } from './requests.ts';
+import { digestOf } from './task-log.ts';
+
+/** A `fetch` handler. It works on tasks until it is stopped, or its mesh is. */
+export interface A2aHandler extends AsyncDisposable {
+  (request: Request): Promise<Response>;
+  /** Ends the open requests and takes no more tasks. Resolves when those that this node works on have ended. */
+  stop(): Promise<void>;
+}
+
+/**
+ * Serves agents over A2A 1.0, each under `/agents/{id}/`. Tasks are kept in the mesh, so every node with such a handler
+ * answers for all of them. Throws `INVALID_ARGUMENT` and `INVALID_CRITERIA`.
+ *
+ * @example
+ * const answer = a2aHandler(mesh, { agents: ['translator'], token });
+ */
+export function a2aHandler<Custom>(mesh: Mesh<Custom>, options: A2aOptions): A2aHandler {
+  const server = new A2aServer(mesh as Mesh<unknown>, settingsOf(options));
+  const stop = (): Promise<void> => server.stop();
+  return Object.assign((request: Request) => server.answer(request), { stop, [Symbol.asyncDispose]: stop });
+}
+
+const isIds = (agents: readonly string[] | Criteria): agents is readonly string[] => Array.isArray(agents);
+
+class A2aServer {
+  readonly #mesh: Mesh<unknown>;
+  readonly #settings: Settings;
+  readonly #service: Service;
+  readonly #stopping = new AbortController();
+  readonly #working: Promise<void>;
+  readonly #open = new Set<AbortController>();
+
+  constructor(mesh: Mesh<unknown>, settings: Settings) {
+    if (!isIds(settings.agents)) mesh.registry.count(settings.agents);
+    const jobs = new Jobs(mesh, settings.keepMs);
+    this.#mesh = mesh;
+    this.#settings = settings;
+    this.#service = { ...settings, mesh, jobs, listing: new Listing(mesh) };
+    this.#working = jobs.work(settings.concurrency, this.#stopping.signal, settings.onError);
+  }
+
+  stop(): Promise<void> {
+    this.#stopping.abort();
+    for (const request of this.#open) request.abort();
+    return this.#working;
+  }
+
+  async answer(request: Request): Promise<Response> {
+    const over = new AbortController();
+    try {
+      return await this.#route(request, over);
+    } catch (error) {
+      over.abort();
+      if (isQuorateError(error, 'PAYLOAD_TOO_LARGE')) return refusal(413, error.message);
+      if (isQuorateError(error, 'INVALID_ARGUMENT') || error instanceof URIError) return refusal(400, error.message);
+      return refusal(503, messageOf(error));
+    }
+  }
+
+  async #route(request: Request, over: AbortController): Promise<Response> {
+    const { url, token, maxRequests, maxBodyBytes } = this.#settings;
+    const { prefix, id, path } = placeOf(request, url);
+    const isForCard = path === AGENT_CARD_PATH && ['GET', 'HEAD'].includes(request.method);
+    if (id === '.well-known') return refusal(404, "End the agent's URL with a slash: /agents/{id}/");
+    if (!isForCard && token !== false && !hasToken(request.headers.get('authorization'), token))
+      return refusal(401, 'Send the token: Authorization: Bearer …', { 'www-authenticate': 'Bearer' });
+    // Any page that the user has open could call an agent on this machine.
+    if (!isForCard && token === false && request.headers.has('origin'))
+      return refusal(403, 'A server without a token takes no requests from web pages.');
+    const agent = await this.#find(id);
+    if (agent === undefined)
+      return refusal(404, 'No agent is served here. Each has its card at /agents/{id}/.well-known/agent-card.json');
+    const base = url ?? ownAddress(request, prefix);
+    const card = cardOf(agent, `${base}/agents/${encodeURIComponent(id)}`, token !== false);
+    if (isForCard) {
+      if (base !== undefined) return cardResponse(request, card);
+      return refusal(421, "This server does not know its public address. Its operator must set the option 'url'.");
+    }
+    if (this.#stopping.signal.aborted || this.#open.size >= maxRequests)
+      return refusal(503, 'This server takes no more requests now. Try again, or try another node.', {
+        'retry-after': '1',
+      });
+    request.signal.throwIfAborted();
+    this.#open.add(over);
+    over.signal.addEventListener('abort', () => this.#open.delete(over));
+    request.signal.addEventListener('abort', () => over.abort());
+    const body = await untilAborted(readText(request, maxBodyBytes), AbortSignal.timeout(60_000));
+    return answerCall({
+      request,
+      path,
+      body,
+      over,
+      handler: new AgentRequests(this.#service, agent, card, over.signal),
+    });
+  }
+
+  async #find(id: string): Promise<ServedAgent | undefined> {
+    const { agents } = this.#settings;
+    const { registry } = this.#mesh;
+    if (isIds(agents)) return agents.includes(id) ? { id, record: await registry.find(id) } : undefined;
+    const record = registry.lookup(id) && registry.query({ id, ...agents }).find((found) => found.id === id);
+    return record && { id, record };
+  }
+}
+
+/** Splits the path of a request. A proxy may or may not have removed the path of `url`. */
+function placeOf(request: Request, url: string | undefined): { prefix: string; id: string; path: string } {
+  const { pathname } = new URL(request.url);
+  const known = url === undefined ? '' : new URL(url).pathname.replace(/\/$/, '');
+  const below = pathname.startsWith(`${known}/agents/`) ? pathname.slice(known.length) : pathname;
+  const [, prefix = '', id = '', path = ''] = /^(.*?)\/agents\/([^/]+)\/?(.*)$/.exec(below) ?? [];
+  return { prefix, id: decodeURIComponent(id), path };
+}
+
+/** A client chooses the `Host` header. So a name there could send other clients, and their tokens, to a stranger. */
+function ownAddress(request: Request, prefix: string): string | undefined {
+  const { protocol, host } = new URL(request.url);
+  const asked = URL.parse(`${protocol}//${request.headers.get('host') ?? host}`);
+  const isOwn =
+    asked !== null && (asked.hostname === 'localhost' || isIP(asked.hostname.replace(/^\[|\]$/g, '')) !== 0);
+  return isOwn ? asked.origin + prefix : undefined;
+}
+
+function cardResponse(request: Request, card: AgentCard): Response {
+  const json = AgentCard.toJSON(card);
+  // No shared cache may keep it: its address may be that of the request.
+  const headers = { etag: `"${digestOf(json).slice(0, 32)}"`, 'cache-control': 'private, max-age=60' };
+  const isKnown = request.headers.get('if-none-match')?.includes(headers.etag);
+  return isKnown ? new Response(null, { status: 304, headers }) : Response.json(json, { headers });
+}
