@@ -105,7 +105,7 @@ export function entriesOrPage<Item>(
   read: () => Promise<Page<Item>>,
 ): AsyncIterable<Item> & Promise<Page<Item> & AsyncIterable<Item>> {
   const asksForPage = typeof given === 'object' && given !== null && ('limit' in given || 'after' in given);
-  // `iterate` refuses the options of a page, so with those it is called only if the program iterates.
+  // A program that awaits a page expects wrong options to reject, so `iterate` must not throw for them here.
   const items = asksForPage ? undefined : iterate();
   // The iterator itself gets no `then`: a promise that is resolved with it must keep it.
   const open = (): AsyncIterator<Item> => (items ?? iterate())[Symbol.asyncIterator]();
@@ -138,12 +138,6 @@ export interface Earlier {
   readonly classify: {
     /** @deprecated Use `durationMs`. */
     readonly ms: number;
-  };
-  readonly entries: {
-    /** @deprecated Iterate over the entries, and leave the loop when you have enough. */
-    readonly limit?: number | undefined;
-    /** @deprecated Iterate over the entries, which reads all pages. */
-    readonly after?: string | undefined;
   };
   readonly trip: {
     /** @deprecated Use `durationMs`. */

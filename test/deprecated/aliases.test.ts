@@ -167,8 +167,17 @@ describe('a map', async () => {
       expect(keys(await Array.fromAsync(entries))).toEqual(['a', 'ab', 'b']);
   });
 
-  test('refuses to iterate with a limit, which it would not keep', async () => {
-    for (const limit of [1, 0]) await expect(first(map.entries({ limit }))).rejects.toThrow("no option 'limit'");
+  test('keeps to the range of a page when it is iterated', async () => {
+    const ranges = [
+      { limit: 2 },
+      { after: 'a' },
+      { after: 'aa', limit: 1 },
+      { prefix: 'b', after: 'a' },
+      { prefix: 'a', after: 'b' },
+    ];
+    const read = await Promise.all(ranges.map(async (range) => keys(await Array.fromAsync(map.entries(range)))));
+    expect(read).toEqual([['a', 'ab'], ['ab', 'b'], ['ab'], ['b'], []]);
+    await expect(async () => first(map.entries({ limit: 0 }))).rejects.toThrow('limit must be');
   });
 
   test('watches a key, and takes the signal in a second argument', async () => {

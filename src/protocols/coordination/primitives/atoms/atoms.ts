@@ -5,7 +5,6 @@
  * Every change is one ordered command. If the call resolves, the change took place. After `UNKNOWN_OUTCOME`, the change
  * may have taken place, or may still.
  */
-import type { Earlier } from '../../../../base/deprecated.ts';
 import type { Value } from '../../../../base/value.ts';
 import type { InScope, OrderingOptions, ReadOptions } from '../../client/ordering.ts';
 
@@ -122,9 +121,13 @@ export interface StrongMap<V = Value> {
   entries(
     options?: ReadOptions & {
       readonly prefix?: string | undefined;
+      /** Begins after this key, which need not exist. */
+      readonly after?: string | undefined;
+      /** Ends after this many entries, and asks the validators for no more than that at a time. */
+      readonly limit?: number | undefined;
       /** With `false`, a value above 32 KiB is not fetched, and is undefined. Default true. */
       readonly largeValues?: boolean | undefined;
-    } & Earlier['entries'],
+    },
   ): MapEntries<V>;
   /** @deprecated Use `watch({ key })`. */
   watch(key: string): AsyncIterable<MapChange<V>>;

@@ -41,13 +41,10 @@ const writeArguments = v.object({ key, ifVersion: v.optional(version), ...orderi
 const compareArguments = v.object({ key, expectedVersion: version, ...orderingOptions });
 const entriesArguments = v.object({
   prefix,
+  after: v.optional(key),
+  limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER)),
   largeValues: v.optional(v.boolean('must be true or false')),
   ...readOptions,
-});
-const pageArguments = v.object({
-  ...entriesArguments.entries,
-  limit: v.optional(wholeFrom(1, Number.MAX_SAFE_INTEGER), maxPageEntries),
-  after: v.optional(key),
 });
 const watchArguments = v.object({ key: v.optional(key), prefix, ...signalArguments.entries });
 
@@ -103,19 +100,28 @@ function mapOver<V>(client: CommandClient, name: string): StrongMap<V> {
     const bytes = encodeLarge('A map entry', value);
     return submit({ kind: 'map.set', name, key: of, value: bytes, ...conditionOf(ifVersion) }, options);
   };
+  const pageQuery = (given: ReadOptions | undefined) => {
+    const {
+      prefix,
+      after,
+      limit = Number.POSITIVE_INFINITY,
+      ...options
+    } = checkCall('map.entries', entriesArguments, given);
+    const range = { prefix, ...(after !== undefined && { after }), limit: Math.min(limit, maxPageEntries) };
+    return { query: { kind: 'map.page', name, ...range }, limit, options };
+  };
   const readAll = (given: ReadOptions | undefined) => {
-    const { prefix: from, ...options } = checkCall('map.entries', entriesArguments, given);
-    const query = { kind: 'map.page', name, prefix: from, limit: maxPageEntries };
+    const { query, limit, options } = pageQuery(given);
     return reader.entriesOf(
       client.pages(query, pageSchema, ({ next }) => next, options),
       options,
+      limit,
     );
   };
   /** Reads one page, for deprecated calls of `entries`. */
   const readPage = async (given: ReadOptions | undefined) => {
-    const { prefix: from, limit, after, ...options } = checkCall('map.entries', pageArguments, given);
-    const query = { kind: 'map.page', name, prefix: from, limit: Math.min(limit, maxPageEntries) };
-    const answer = await client.query(after === undefined ? query : { ...query, after }, options);
+    const { query, options } = pageQuery(given);
+    const answer = await client.query(query, options);
     const page = understood(pageSchema, accepted(answer));
     return { entries: await Array.fromAsync(reader.entriesOf([page], options)), next: page.next };
   };

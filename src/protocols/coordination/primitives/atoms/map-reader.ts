@@ -29,7 +29,9 @@ export class MapReader<V> {
   async *entriesOf(
     pages: AsyncIterable<MapPage> | Iterable<MapPage>,
     { largeValues = true, ...options }: ReadOptions & { readonly largeValues?: boolean | undefined },
+    limit = Number.POSITIVE_INFINITY,
   ): AsyncGenerator<MapEntry<V>, void> {
+    let left = limit;
     for await (const { entries } of pages) {
       for (const [key, ...stored] of entries) {
         const omittedBytes = largeValues ? undefined : referenceIn(stored[0])?.bytes;
@@ -37,7 +39,9 @@ export class MapReader<V> {
           omittedBytes === undefined
             ? await this.loaded(key, stored, options)
             : { value: undefined as V, version: stored[1], omittedBytes };
-        if (entry !== undefined) yield { key, ...entry };
+        if (entry === undefined) continue;
+        yield { key, ...entry };
+        if (--left === 0) return;
       }
     }
   }
