@@ -1,0 +1,183 @@
+/**
+ * LangGraph's store, in one map: a row for each namespace, and one for each item with its vectors.
+ *
+ * LangGraph exports its rules for filters, field paths and namespace patterns only as part of `InMemoryStore`. So rows
+ * are put through a temporary one, and both stores always mean the same by a query.
+ */
+import {
+  BaseStore,
+  type IndexConfig,
+  InMemoryStore,
+  type Item,
+  type ListNamespacesOperation,
+  type Operation,
+  type OperationResults,
+  type PutOperation,
+  type SearchItem,
+  type SearchOperation,
+  validateNamespace,
+} from '@langchain/langgraph-checkpoint';
+import { invalid } from '../../base/checks/arguments.ts';
+import { refuseUnknown } from '../../base/checks/known-names.ts';
+import type { Mesh, StrongMap } from '../../index.ts';
+import { checkMesh, digest, inBatches, update } from './rows.ts';
+import { embed, similarity } from './vectors.ts';
+
+export interface MeshStoreOptions {
+  /** The map that holds the items. Stores with different names share none. Default `langgraph.store`. */
+  readonly name?: string | undefined;
+  /** The embeddings and fields for `search` with a `query`, as for `InMemoryStore`. */
+  readonly index?: IndexConfig | undefined;
+}
+
+interface ItemRow extends Omit<Item, 'namespace'> {
+  /** The version of the item's first write, if this is a later one. Items are listed in that order. */
+  readonly firstVersion: number | undefined;
+  readonly vectors: readonly Uint8Array[];
+}
+
+/** Keys begin with this many labels, so that a search reads only the namespaces under its prefix. */
+const labelsInKey = 16;
+
+const namespacesUnder = (labels: readonly string[]): string =>
+  `namespace/${labels
+    .slice(0, labelsInKey)
+    .map((label) => `${digest(label).slice(0, 10)}/`)
+    .join('')}`;
+const itemsOf = (namespace: readonly string[]): string => `item/${digest(namespace)}/`;
+const keyOf = ({ namespace, key }: Pick<Item, 'namespace' | 'key'>): string => itemsOf(namespace) + digest(key);
+
+const itemOf = (namespace: string[], { key, value, createdAt, updatedAt }: ItemRow): Item => ({
+  namespace,
+  key,
+  value,
+  createdAt,
+  updatedAt,
+});
+
+/**
+ * Keeps LangGraph's long-term memory on the validators of a mesh, where every process and thread finds it.
+ *
+ * @example
+ * const graph = builder.compile({ checkpointer: new MeshSaver(mesh), store: new MeshStore(mesh) });
+ */
+export class MeshStore extends BaseStore {
+  readonly #namespaces: StrongMap<string[]>;
+  readonly #items: StrongMap<ItemRow>;
+  readonly #index: IndexConfig | undefined;
+
+  constructor(mesh: Pick<Mesh, 'coordination'>, options?: MeshStoreOptions) {
+    super();
+    checkMesh('MeshStore', mesh);
+    refuseUnknown('MeshStore', options, { name: true, index: true });
+    const { name = 'langgraph.store', index } = options ?? {};
+    if (index !== undefined && typeof index?.embeddings?.embedQuery !== 'function') {
+      throw invalid('Cannot create a MeshStore', { 'index.embeddings': 'must be a LangChain embeddings model' });
+    }
+    this.#namespaces = mesh.coordination.map(name);
+    this.#items = mesh.coordination.map(name);
+    this.#index = index;
+  }
+
+  /** The reads of a batch come before its writes. Each write is atomic; the batch is not. */
+  override async batch<Op extends Operation[]>(operations: Op): Promise<OperationResults<Op>> {
+    const puts = new Map<string, PutOperation>();
+    for (const operation of operations) {
+      if ('namespace' in operation) validateNamespace(operation.namespace, { allowReservedRoot: true });
+      if ('value' in operation) puts.set(keyOf(operation), operation);
+    }
+    const results: unknown[] = [];
+    for await (const some of inBatches(operations))
+      results.push(...(await Promise.all(some.map((at) => this.#read(at)))));
+    for await (const some of inBatches(puts.values())) await this.#write(some);
+    return results as OperationResults<Op>;
+  }
+
+  async #read(operation: Operation): Promise<unknown> {
+    if ('value' in operation) return null;
+    if ('namespacePrefix' in operation) return this.#search(operation);
+    if (!('namespace' in operation)) return this.#list(operation);
+    const found = await this.#items.get(keyOf(operation));
+    return found === undefined ? null : itemOf(operation.namespace, found.value);
+  }
+
+  async #write(puts: readonly PutOperation[]): Promise<void> {
+    const added = puts.filter(({ value }) => value !== null);
+    const namespaces = new Map(
+      added.map(({ namespace }) => [namespacesUnder(namespace) + digest(namespace), namespace]),
+    );
+    const [vectors, present, known] = await Promise.all([
+      this.#index && embed(this.#index, puts),
+      Promise.all(puts.map((put) => (put.value === null ? undefined : this.#items.get(keyOf(put))))),
+      Promise.all([...namespaces.keys()].map((key) => this.#namespaces.get(key))),
+    ]);
+    // Namespaces first, so that no crash leaves an item that a search cannot find.
+    await Promise.all(
+      [...namespaces].map(([key, labels], at) => known[at] ?? this.#namespaces.compareAndSet(key, 0, labels)),
+    );
+    const now = new Date();
+    await Promise.all(
+      puts.map((put, at) => {
+        const { key, value } = put;
+        if (value === null) return this.#items.delete(keyOf(put));
+        const change = (old: ItemRow | undefined, version: number): ItemRow => ({
+          key,
+          value,
+          createdAt: old?.createdAt ?? now,
+          updatedAt: now,
+          firstVersion: old && (old.firstVersion ?? version),
+          vectors: vectors?.[at] ?? [],
+        });
+        return update(this.#items, keyOf(put), change, present[at]);
+      }),
+    );
+  }
+
+  async #search({ namespacePrefix, filter, limit = 10, offset = 0, query }: SearchOperation): Promise<SearchItem[]> {
+    const wanted = query && this.#index ? await this.#index.embeddings.embedQuery(query) : undefined;
+    const end = offset + limit;
+    let found: (Item & { score: number | undefined })[] = [];
+    for await (const some of inBatches(await this.#namespacesUnder(namespacePrefix))) {
+      if (wanted === undefined && found.length >= end) break;
+      const matches = await Promise.all(
+        some.map(async (namespace) =>
+          (await this.#matching(namespace, filter)).map((row) => ({
+            ...itemOf(namespace, row),
+            score: wanted && similarity(wanted, row.vectors),
+          })),
+        ),
+      );
+      // The sort is stable. Items without vectors come last, since no cosine is below -1.
+      found = [...found, ...matches.flat()].sort((one, other) => (other.score ?? -2) - (one.score ?? -2)).slice(0, end);
+    }
+    return found.slice(offset) as SearchItem[];
+  }
+
+  /** In the order of their creation. */
+  async #matching(namespace: string[], filter: SearchOperation['filter']): Promise<ItemRow[]> {
+    const rows = (await Array.fromAsync(this.#items.entries({ prefix: itemsOf(namespace) })))
+      .sort((one, other) => (one.value.firstVersion ?? one.version) - (other.value.firstVersion ?? other.version))
+      .map(({ value }) => value);
+    if (filter === undefined) return rows;
+    const sieve = new InMemoryStore();
+    await sieve.batch(rows.map(({ value }, at) => ({ namespace: ['rows'], key: String(at), value })));
+    return (await sieve.search([], { filter, limit: rows.length })).map(({ key }) => rows[Number(key)] as ItemRow);
+  }
+
+  async #list(operation: ListNamespacesOperation): Promise<string[][]> {
+    const path = operation.matchConditions?.find(({ matchType }) => matchType === 'prefix')?.path ?? [];
+    const namespaces = await this.#namespacesUnder(path.includes('*') ? path.slice(0, path.indexOf('*')) : path);
+    const sieve = new InMemoryStore();
+    await sieve.batch(namespaces.map((namespace) => ({ namespace, key: '', value: {} })));
+    const [listed] = await sieve.batch([{ matchConditions: [], ...operation }]);
+    return listed as string[][];
+  }
+
+  /** In the order of their creation. */
+  async #namespacesUnder(prefix: readonly string[]): Promise<string[][]> {
+    return (await Array.fromAsync(this.#namespaces.entries({ prefix: namespacesUnder(prefix) })))
+      .filter(({ value }) => prefix.every((label, at) => value[at] === label))
+      .sort((one, other) => one.version - other.version)
+      .map(({ value }) => value);
+  }
+}
