@@ -179,6 +179,7 @@ export type {
   SharedDocument,
 } from './protocols/documents/documents.ts';
 export type {
+  BreakerCall,
   BreakerChange,
   BreakerOptions,
   BreakerState,

@@ -96,6 +96,12 @@ export interface BreakerStatus {
   readonly probes: number;
 }
 
+/** Work of your own that a breaker has let pass. Disposing of it without `end` does not count it. */
+export interface BreakerCall extends Disposable {
+  /** Reports the outcome. Only the first call counts. Throws `INVALID_ARGUMENT`. */
+  end(verdict: CallVerdict): void;
+}
+
 /**
  * Protects the calls that this node sends, until it is disposed of.
  * `state`, `reset` and `trip` throw `INVALID_ARGUMENT` for an agent that the breaker does not protect.
@@ -106,6 +112,16 @@ export interface CircuitBreaker extends Disposable {
   /** Returns an agent's state. Pass `agent` if the breaker uses criteria. An agent that no node called is `closed`. */
   state(agent?: AgentId): BreakerState;
   status(): BreakerStatus;
+  /**
+   * Lets work pass that is no call of an agent, such as a request to an API. The breaker's `agent` is then only a name,
+   * and `classify` and `fallbackAgents` do not apply. Throws `REJECTED` (reason `circuit-open`), or `STOPPED`.
+   *
+   * @example
+   * using call = breaker.begin();
+   * const response = await fetch(url).catch(() => undefined);
+   * call.end(response === undefined || response.status >= 500 ? 'failure' : 'success');
+   */
+  begin(agent?: AgentId): BreakerCall;
   /**
    * Closes the breaker in the whole scope. Other nodes accept one reset per node and recovery time.
    * Pass `agent` if the breaker uses criteria.

@@ -11,8 +11,15 @@ import type { NotDeliveredReason, RejectedReason, UnknownReason } from '../../me
 import { rejected } from '../../messaging/outcome.ts';
 import { type ProtectedAgents, protectedAgents } from '../protected-agents.ts';
 import type { InfrastructureTools } from '../tools.ts';
-import { AgentBreaker, type AgentBreakerHost } from './agent-breaker.ts';
-import type { BreakerChange, BreakerState, BreakerStatus, CallVerdict, CircuitBreaker } from './breaker.ts';
+import { AgentBreaker, type AgentBreakerHost, type Passage } from './agent-breaker.ts';
+import type {
+  BreakerCall,
+  BreakerChange,
+  BreakerState,
+  BreakerStatus,
+  CallVerdict,
+  CircuitBreaker,
+} from './breaker.ts';
 import type { BreakerTerms } from './options.ts';
 
 /** The maximum number of agents that one breaker tracks. Idle agents are evicted first. */
@@ -68,10 +75,31 @@ export class MeshBreaker implements CircuitBreaker {
     if (this.#disposed || (method !== undefined && attempt.method !== method)) return undefined;
     const breaker = this.#byAgent.get(attempt.agent) ?? this.#agentBreaker(attempt.agent);
     const startedAt = this.#host.tools.clock.now();
-    const passage = breaker.pass(attempt.deadlineAt);
+    const passage = this.#pass(breaker, attempt.deadlineAt);
+    return (error) => breaker.ended(passage, this.#verdict(error, attempt, startedAt));
+  }
+
+  begin(agent?: AgentId): BreakerCall {
+    const { tools, options } = this.#host;
+    const breaker = this.#named(agent);
+    const startedAt = tools.clock.now();
+    const passage = this.#pass(breaker, Infinity);
+    let isOpen = true;
+    const end = (verdict: CallVerdict): void => {
+      if (!isVerdict(verdict)) throw wrongVerdict(verdict, 'verdict', 'be');
+      if (!isOpen) return;
+      isOpen = false;
+      const isSlow = tools.clock.now() - startedAt > options.slowCallMs;
+      breaker.ended(passage, verdict === 'success' && isSlow ? 'failure' : verdict);
+    };
+    return { end, [Symbol.dispose]: () => end('ignore') };
+  }
+
+  #pass(breaker: AgentBreaker, deadlineAt: number): Passage {
+    const passage = breaker.pass(deadlineAt);
     if (passage === undefined) throw this.#refusal(breaker);
     if (passage.probe !== undefined) this.#probes += 1;
-    return (error) => breaker.ended(passage, this.#verdict(error, attempt, startedAt));
+    return passage;
   }
 
   countFallback(): void {
@@ -137,7 +165,10 @@ export class MeshBreaker implements CircuitBreaker {
   #named(agent: AgentId | undefined): AgentBreaker {
     const breaker = this.#known(agent);
     if (breaker !== undefined) return breaker;
-    throw new QuorateError('STOPPED', `Breaker '${this.id}' was disposed of, so it can no longer be tripped or reset.`);
+    throw new QuorateError(
+      'STOPPED',
+      `Breaker '${this.id}' was disposed of, so it can no longer be used, tripped or reset.`,
+    );
   }
 
   #agentBreaker(agent: AgentId): AgentBreaker {
@@ -179,8 +210,8 @@ export class MeshBreaker implements CircuitBreaker {
       try {
         const own = classify(error, { agent, method, durationMs, ms: durationMs });
         ignorePromise(own);
-        if (own === 'success' || own === 'failure' || own === 'ignore') verdict = own;
-        else throw wrongVerdict(own);
+        if (isVerdict(own)) verdict = own;
+        else throw wrongVerdict(own, 'classify', 'return');
       } catch (thrown) {
         this.#host.tools.onError(thrown, `classify of breaker '${this.id}'`);
       }
@@ -199,9 +230,12 @@ export class MeshBreaker implements CircuitBreaker {
   }
 }
 
-function wrongVerdict(verdict: unknown): QuorateError {
-  const problem = `must return 'success', 'failure' or 'ignore', not ${String(verdict)}`;
-  return invalid('This breaker cannot count the call', { classify: problem });
+const isVerdict = (given: unknown): given is CallVerdict =>
+  given === 'success' || given === 'failure' || given === 'ignore';
+
+function wrongVerdict(verdict: unknown, field: string, verb: string): QuorateError {
+  const problem = `must ${verb} 'success', 'failure' or 'ignore', not ${String(verdict)}`;
+  return invalid('This breaker cannot count the call', { [field]: problem });
 }
 
 function wrongAgent(why: string): QuorateError {
