@@ -15,6 +15,16 @@ export interface Flow {
   /** The time at which the latest call ended, in milliseconds since 1970. It is the same on every node. */
   readonly now: number;
   /**
+   * The fencing token of this node's turn as the owner, as in a step. It differs between replays: use it only for output
+   * that every replay writes anew, such as a stream, and never to decide what the code does.
+   */
+  readonly token: number;
+  /**
+   * Aborts when the run ends or this node loses it, and with `WORKFLOW_FAILED` when it fails or is cancelled. Use it
+   * like `token`.
+   */
+  readonly signal: AbortSignal;
+  /**
    * Runs a function with side effects, and resolves with its result. Its fields and getters arrive, but no methods, in at most 64
    * MiB (`PAYLOAD_TOO_LARGE`). If the node dies before the result is stored, the step runs again elsewhere, so send
    * `key` or `token` with each write. Rejects with `HANDLER_FAILED` when the last attempt has failed; its `cause`

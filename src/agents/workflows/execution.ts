@@ -130,6 +130,10 @@ export class Execution {
     return this.#parts.token;
   }
 
+  get signal(): AbortSignal {
+    return this.#ending.share();
+  }
+
   get isUpgraded(): boolean {
     return this.#journal.isUpgraded;
   }

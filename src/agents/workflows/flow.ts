@@ -104,6 +104,10 @@ export function flowOver(execution: Execution, version: number): Flow {
     get now() {
       return execution.now;
     },
+    token: execution.token,
+    get signal() {
+      return execution.signal;
+    },
     step: handedOut(
       async <T>(name: string, run: (context: StepContext) => T | Promise<T>, given: StepOptions<T> = {}) => {
         checkCall('flow.step', stepArguments, given, { name, run });
